@@ -10,6 +10,7 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.failpoints import failpoint
 from common.store.tasks import TaskStore
+from common.store.writing import BATCH
 
 log = logging.getLogger("dts.inbox")
 
@@ -43,6 +44,8 @@ class TaskInbox:
             self._check_at = self._clock.monotonic() + LOOK_EVERY
         if self._queue_empty:
             self._clock.wait(threading.Event(), HEAD_START)
+        # A claim gives no more, and fewer tasks than were asked for mean that the queue is empty.
+        limit = min(limit, BATCH)
         try:
             granted = self._store.claim(self._agent, self._boot, limit, wait=timeout if self._queue_empty else 0)
         except Exception:

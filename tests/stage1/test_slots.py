@@ -4,8 +4,15 @@ from pathlib import Path
 
 import pytest
 
+from common.clock import SystemClock
+from common.domain.attempt import Attempt
+from common.domain.ids import Ids
 from common.domain.status import Status
+from common.domain.task import Submission
 from common.lab.until import until
+from common.store.leases import Leases
+from common.store.writing import BATCH
+from stage1_mvp.agent.inbox import TaskInbox
 from tests.servers import RedisAt
 from tests.stage1.conftest import StartLiving
 from tests.stage1.desk import Desk
@@ -120,3 +127,16 @@ def test_thousands_of_empty_tasks_succeed(desk: Desk, living: StartLiving) -> No
     tasks = [task for task in desk.store.get_many(ids) if task]
     assert {(task.status, task.attempt) for task in tasks} == {(Status.SUCCESS, 1)}
     desk.settled()
+
+
+def test_an_agent_with_more_slots_than_one_claim_fills_does_not_wait_for_the_bell(desk: Desk) -> None:
+    store, clock = desk.store, SystemClock()
+    store.submit([Submission(content="true")] * (BATCH + 1), "test", Ids(clock))
+    assert Leases(desk.redis, store.keys).take("agent-1", "boot-1", 60, {})
+    held: set[Attempt] = set()
+    inbox = TaskInbox(store, "agent-1", "boot-1", held=held.copy, clock=clock)
+    for count in (BATCH, BATCH + 1):
+        held.update(map(Attempt.of, inbox.take(2 * BATCH, 1)))
+        assert len(held) == count
+    # A wait would have taken its entry.
+    assert desk.redis.llen(store.keys.bell) == 1
