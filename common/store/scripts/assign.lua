@@ -64,7 +64,7 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why)
   elseif found[9] and not take_places(task, id, found[9], turn) then
     return { 'STALE_STATE', attempt }
   end
-  attempt = attempt + 1
+  attempt = next_attempt(found[2])
   move(id, task, 'PENDING', 'SCHEDULED', 'attempt', attempt, 'agent', agent, 'boot', boot, 'epoch', ARGV[3])
   given.holds = given.holds + hold(held, id)
   if not given.noted then
@@ -75,10 +75,9 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why)
   if found[8] then
     redis.call('HDEL', task, 'waiting')
   end
-  redis.call('RPUSH', history, entry('assign', 'PENDING', 'SCHEDULED', attempt, ',"agent":' .. cjson.encode(agent)
-    .. ',"boot":' .. cjson.encode(boot) .. ',"epoch":' .. (ARGV[3] ~= '' and ARGV[3] or 0)
-    .. (why ~= '' and ',"why":' .. why or '')))
-  return { 'OK', attempt }
+  redis.call('RPUSH', history, entry('assign', 'PENDING', 'SCHEDULED', attempt, where_of(agent, boot)
+    .. ',"epoch":' .. (ARGV[3] ~= '' and ARGV[3] or 0) .. (why ~= '' and ',"why":' .. why or '')))
+  return { 'OK', tonumber(attempt) }
 end
 
 for at = 4, #ARGV, 5 do

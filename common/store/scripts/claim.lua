@@ -12,10 +12,8 @@ local granted = { 'OK' }
 local PARKED_AT_MOST = 200
 local parked = 0
 while #granted <= limit and parked < PARKED_AT_MOST do
-  local popped = redis.call('ZPOPMIN', KEYS[8], limit + 1 - #granted)
-  if #popped == 0 then
-    break
-  end
+  local wanted = limit + 1 - #granted
+  local popped = redis.call('ZPOPMIN', KEYS[8], string.format('%d', wanted))
   for i = 1, #popped, 2 do
     local id = popped[i]
     local task = KEYS[11] .. id
@@ -29,17 +27,19 @@ while #granted <= limit and parked < PARKED_AT_MOST do
     elseif found[1] == 'PENDING' and found[6] and not take_places(task, id, found[6], popped[i + 1]) then
       parked = parked + 1
     elseif found[1] == 'PENDING' then
-      attempt = attempt + 1
-      if attempt > 1 then
+      attempt = next_attempt(attempt)
+      if attempt ~= '1' then
         forget_result(task)
       end
       move(id, task, 'PENDING', 'RUNNING', 'attempt', attempt, 'agent', agent, 'boot', boot, 'startedAt', stamp)
       hold(KEYS[10], id)
-      local where = ',"agent":' .. cjson.encode(agent) .. ',"boot":' .. cjson.encode(boot)
-      redis.call('RPUSH', task .. ':history', entry('assign', 'PENDING', 'SCHEDULED', attempt, where),
-        entry('start', 'SCHEDULED', 'RUNNING', attempt, where))
+      redis.call('RPUSH', task .. ':history', entry('assign', 'PENDING', 'SCHEDULED', attempt, where_of(agent, boot)),
+        start_entry('SCHEDULED', attempt, agent, boot))
       granted[#granted + 1] = redis.call('HGETALL', task)
     end
+  end
+  if #popped < 2 * wanted then
+    break
   end
 end
 if parked == PARKED_AT_MOST then

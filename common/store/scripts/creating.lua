@@ -29,7 +29,7 @@ local function set_times(task, id, asked)
   return due
 end
 
-local created = entry('submit', '', 'PENDING', 0, '')
+local created = entry('submit', '', 'PENDING', '0', '')
 
 -- Creates a PENDING task. It is ready, or waits until it is due or the tasks that it needs have ended.
 -- Its fields are ARGV[from] to ARGV[to]: field, value, ...
@@ -37,8 +37,8 @@ local function create(task, history, id, digest, request_id, from, to)
   redis.call('HSET', task, 'taskId', id, 'status', 'PENDING', 'attempt', '0', 'digest', digest,
     'requestId', request_id, 'createdAt', stamp, 'updatedAt', stamp, unpack(ARGV, from, to))
   redis.call('RPUSH', history, created)
-  redis.call('ZADD', index.PENDING, now, id)
-  redis.call('ZADD', KEYS[8], now, id)
+  redis.call('ZADD', index.PENDING, now_text, id)
+  redis.call('ZADD', KEYS[8], now_text, id)
   local asked = turn_of(from, to)
   local due = set_times(task, id, asked)
   if asked.needs then

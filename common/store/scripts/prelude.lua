@@ -19,6 +19,9 @@ local by_json = cjson.encode(by)
 local clock = redis.call('TIME')
 local now = tonumber(clock[1]) * 1000 + math.floor(tonumber(clock[2]) / 1000)
 
+-- `now` as a score. Redis would convert a number to text for each command, in the slow way that fractions need.
+local now_text = clock[1] .. string.sub('00000' .. clock[2], -6, -4)
+
 -- Converts ms since 1970 to ISO 8601 text. The algorithm for the date, and its inverse in `instant`, are from
 -- http://howardhinnant.github.io/date_algorithms.html#civil_from_days
 local function iso(ms)
@@ -67,6 +70,21 @@ local function last_attempt(id, task_id, attempt)
   return task_id == id and attempt and string.match(attempt, '^%d+$')
 end
 
+-- Returns the number of the next attempt, as text.
+local function next_attempt(attempt)
+  return attempt == '0' and '1' or string.format('%d', attempt + 1)
+end
+
+-- Returns the members of a history entry that name an agent and its boot. Most tasks of a call have the same ones.
+local last_agent, last_boot, last_where
+local function where_of(agent, boot)
+  if agent ~= last_agent or boot ~= last_boot then
+    last_agent, last_boot = agent, boot
+    last_where = ',"agent":' .. cjson.encode(agent) .. ',"boot":' .. cjson.encode(boot)
+  end
+  return last_where
+end
+
 -- Returns a history entry as JSON. `detail` is '' or more JSON members, each with a leading comma.
 local function entry(verb, before, after, attempt, detail)
   return '{"at":"' .. stamp .. '","verb":"' .. verb .. '","from":"' .. before .. '","to":"' .. after
@@ -77,13 +95,13 @@ end
 local function move(id, task, before, after, ...)
   redis.call('HSET', task, 'status', after, 'updatedAt', stamp, ...)
   redis.call('ZREM', index[before], id)
-  redis.call('ZADD', index[after], now, id)
+  redis.call('ZADD', index[after], now_text, id)
 end
 
 -- Adds a task to its agent's list. Returns 1 if it is new there, else 0. The list limits how many tasks an agent gets,
 -- and says which ones to take back if the agent is lost.
 local function hold(held, id)
-  return redis.call('ZADD', held, now, id)
+  return redis.call('ZADD', held, now_text, id)
 end
 
 -- Removes a task from its agent's list.
@@ -114,7 +132,7 @@ local function ready_at(pending, bell, id, turn)
   redis.call('ZADD', pending, turn, id)
   -- One element in the bell is enough.
   if not rung and redis.call('LLEN', bell) == 0 then
-    redis.call('LPUSH', bell, 1)
+    redis.call('LPUSH', bell, '1')
   end
   rung = true
 end
@@ -122,7 +140,8 @@ end
 -- Adds a task to the queue of ready tasks. Its turn is when it became ready: at `since` (ms), or now. Each level of
 -- priority above the default of 4 counts as a minute of waiting, so tasks of a low priority are not delayed forever.
 local function ready(pending, bell, id, priority, since)
-  ready_at(pending, bell, id, (since or now) - ((tonumber(priority) or 4) - 4) * 60000)
+  local usual = not (priority or since)
+  ready_at(pending, bell, id, usual and now_text or (since or now) - ((tonumber(priority) or 4) - 4) * 60000)
 end
 
 -- Adds a PENDING task to the delayed ones if it is due later, else to the ready ones. `due` is ISO 8601 text or nil.
@@ -212,11 +231,10 @@ local begin = { SCHEDULED = true, DISPATCHED = true }
 
 -- Returns the history entry for the start of an attempt.
 local function start_entry(before, attempt, agent, boot)
-  return entry('start', before, 'RUNNING', attempt, ',"agent":' .. cjson.encode(agent)
-    .. ',"boot":' .. cjson.encode(boot))
+  return entry('start', before, 'RUNNING', attempt, where_of(agent, boot))
 end
 
 -- Returns the time `ago` ms ago as ISO 8601 text.
 local function began(ago)
-  return iso(now - (tonumber(ago) or 0))
+  return ago == '0' and stamp or iso(now - (tonumber(ago) or 0))
 end

@@ -6,7 +6,7 @@
 --         then per task:
 --         id, attempt, agent, boot, status, reason or '', exit code or '', error, output, output bytes,
 --         budget ('retries': uses up a retry; 'lost': counts as a lost agent; 'none': returned; '': final),
---         jitter from 0 to 1, log offset, log text, proof that its processes have ended as JSON or '',
+--         jitter from 0 to 1 or '', log offset, log text, proof that its processes have ended as JSON or '',
 --         how many ms it ran, if the agent does not use the start gate, so that its start is stored now, or '',
 --         how many background processes were ended with it, or '', what a function returned as JSON, or ''
 -- Returns per task {answer, status, and for a final status when the task was due or created}
@@ -17,26 +17,27 @@ local answers = {}
 local k = 13
 
 -- How many ms a task waits for its next attempt after so many failures, as it asks for.
-local function before_retry(found, failures, jitter)
-  local delay, longest = tonumber(found.retryDelay) or 0, tonumber(found.maxRetryDelay)
-  if found.backoff == 'fixed' then
+local function before_retry(task, failures, jitter)
+  local asked = fields(task, 'retryDelay', 'maxRetryDelay', 'backoff')
+  local delay, longest = tonumber(asked[1]) or 0, tonumber(asked[2])
+  if asked[3] == 'fixed' then
     return math.min(longest or delay, delay) * 1000
   end
   return math.min(longest and longest * 1000 or tonumber(ARGV[4]), delay * 1000 * 2 ^ failures) * jitter
 end
 
 -- Where the task goes, and how many ms later it may be taken.
-local function outcome(found, status, budget, jitter)
+local function outcome(task, found, status, budget, jitter)
   local failures, lost = tonumber(found.failures) or 0, tonumber(found.lost) or 0
   if budget == '' then
     return status, 0, failures, lost
   end
   local wait = 0
   if budget == 'retries' then
-    if failures >= (tonumber(found.retries) or 0) then
+    if failures >= (tonumber(fields(task, 'retries')[1]) or 0) then
       return status, 0, failures, lost
     end
-    wait = before_retry(found, failures, jitter)
+    wait = before_retry(task, failures, jitter)
     failures = failures + 1
   elseif budget == 'lost' then
     lost = lost + 1
@@ -53,14 +54,10 @@ local function outcome(found, status, budget, jitter)
 end
 
 local function read(task)
-  local names = { 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'retries', 'retryDelay',
-    'cancelRequested', 'maxRetryDelay', 'backoff', 'createdAt', 'dueAt', 'linked' }
-  local values = fields(task, unpack(names))
-  local found = {}
-  for i, name in ipairs(names) do
-    found[name] = values[i] or nil
-  end
-  return found
+  local f = fields(task, 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'cancelRequested',
+    'createdAt', 'dueAt', 'linked')
+  return { status = f[1], attempt = f[2], agent = f[3], boot = f[4], reported = f[5], failures = f[6], lost = f[7],
+    cancelRequested = f[8], createdAt = f[9], dueAt = f[10], linked = f[11] }
 end
 
 local function report(task, history, log, held, at)
@@ -104,7 +101,7 @@ local function report(task, history, log, held, at)
     since[#since + 1], since[#since + 2] = 'logBytes', length
     detail = ',"logBytes":' .. length
   end
-  local after, wait, failures, lost = outcome(found, status, budget, tonumber(jitter))
+  local after, wait, failures, lost = outcome(task, found, status, budget, tonumber(jitter))
   if reason ~= '' then
     detail = detail .. ',"reason":' .. cjson.encode(reason)
   end
@@ -121,7 +118,8 @@ local function report(task, history, log, held, at)
     detail = detail .. ',"retryAt":"' .. iso(now + wait) .. '"'
   end
   move(id, task, found.status, after, 'reason', after == 'CANCELLED' and after or reason, 'exitCode', exit_code,
-    'error', error_text, 'result', output, 'outputBytes', output_bytes, 'reported', attempt, 'failures', failures, 'lost', lost,
+    'error', error_text, 'result', output, 'outputBytes', output_bytes, 'reported', attempt,
+    'failures', failures == 0 and '0' or failures, 'lost', lost == 0 and '0' or lost,
     'finishedAt', final[after] and stamp or '', unpack(since))
   let_go(held, id)
   if found.cancelRequested == '1' then
