@@ -93,7 +93,7 @@ def of_attempt(task: Task | Attempt) -> dict[str, Any]:
 def attempt_of(of: Any) -> Attempt:
     """Read what `of_attempt` returned. Raises BadMessage."""
     if isinstance(of, dict):
-        task_id, attempt, agent, boot = (of.get(name) for name in ("task_id", "attempt", "agent", "boot"))
+        task_id, attempt, agent, boot = of.get("task_id"), of.get("attempt"), of.get("agent"), of.get("boot")
         if isinstance(task_id, str) and type(attempt) is int and isinstance(agent, str) and isinstance(boot, str):
             if trace := of.get("trace"):
                 remember(task_id, str(trace))
@@ -143,7 +143,7 @@ def log_members(text: str) -> dict[str, str]:
     """
     try:
         data = text.encode()
-        binary = 20 * (len(data) - len(data.translate(None, _CONTROLS))) > len(data) > 1000
+        binary = 1000 < len(data) < 20 * (len(data) - len(data.translate(None, _CONTROLS)))
     except UnicodeEncodeError:
         data, binary = as_bytes(text), True
     return {"log": "", "logBase64": b64encode(data).decode()} if binary else {"log": text}

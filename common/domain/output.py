@@ -69,6 +69,8 @@ class TaskOutput:
     def finish(self) -> tuple[int, str]:
         """Return the rest of the log after the last `drain`, as offset and text. Can be called repeatedly."""
         with self._lock:
+            if self._tail is None:
+                return self._drained, as_text(self._undrained())
             cut, tail = self._ending()
             mark = cut_mark(cut) if cut else ""
             return self._drained, as_text(self._undrained()) + mark + as_text(tail)
@@ -80,6 +82,8 @@ class TaskOutput:
         """
         encoding = encoding or "utf-8"
         with self._lock:
+            if self._tail is None and self._total <= EXCERPT_HEAD:
+                return self._first.decode(encoding, "replace")
             cut, tail = self._ending()
             first, size = bytes(self._first), self._from + len(self._head) + len(tail)
             last = (tail if cut else bytes(self._head[-EXCERPT_TAIL:]) + tail)[-EXCERPT_TAIL:]

@@ -111,6 +111,13 @@ class Result:
     def handed_back(self) -> bool:
         return self.reason in HANDED_BACK
 
+    def with_output(self, output: str, output_bytes: int) -> "Result":
+        """Return a copy with this output. Agents do this for each task, and `replace` takes twice as long."""
+        return Result(
+            self.status, self.reason, self.exit_code, self.error, output, output_bytes,
+            self.proof, self.background_ended, self.whole, self.returned_json,
+        )  # fmt: skip
+
 
 def success(output: str = "", output_bytes: int = 0, exit_code: int | None = 0) -> Result:
     """Return the result of a successful attempt."""

@@ -224,8 +224,9 @@ class TaskSpec(BaseModel):
             raise ValueError("needs: names a task more than once")
 
     @classmethod
-    def trusted(cls, **values: Any) -> Self:
-        """Create it from all fields, already validated. Faster than `model_construct`."""
+    def trusted(cls, fields: dict[str, Any] | None = None, /, **values: Any) -> Self:
+        """Create it from all fields, already validated. Faster than `model_construct`, and keeps `fields`."""
+        values = fields or values
         spec = cls.__new__(cls)
         _set(spec, "__dict__", values)
         _set(spec, "__pydantic_fields_set__", set(values))

@@ -252,7 +252,7 @@ class Attempts(TaskWriter):
         shared_args = [limits.lost, int(limits.longest_backoff * 1000)]
         items = (self._end(end, milliseconds(end.seconds) if ungated else "") for end in ends)
         answers = self._batch("report", by, shared_keys, shared_args, items)
-        return [(Answer(answer), Status(status) if status else None) for answer, status, *_ in answers]
+        return [(Answer[one[0]], Status[one[1]] if one[1] else None) for one in answers]
 
     def requeue(
         self, tasks: Sequence[Task], reason: str, by: str, epoch: int = 0
@@ -304,18 +304,19 @@ class Attempts(TaskWriter):
     def _end(self, end: Finished, ran: str | int) -> tuple[list[str], list[Any]]:
         task, result = end.task, end.result
         exit_code = "" if result.exit_code is None else result.exit_code
+        budget = _budget(result) if result.reason else ""
         return (
             [*self.keys.own(task.task_id), self.keys.log(task.task_id, task.attempt), self.keys.held_tasks(task.agent)],
             [
-                *(task.task_id, task.attempt, task.agent, task.boot),
-                *(result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes),
-                *(_budget(result) if result.reason else "", self._jitter(), end.log.offset, as_bytes(end.log.text)),
+                task.task_id, task.attempt, task.agent, task.boot,
+                result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes,
+                budget, self._jitter() if budget else "", end.log.offset, as_bytes(end.log.text),
                 to_json(result.proof.record()).decode() if result.proof else "",
                 ran,
                 result.background_ended or "",
                 result.returned_json,
             ],
-        )
+        )  # fmt: skip
 
 
 def _unreadable(claimed: Attempt, error: CorruptTask) -> Finished:

@@ -4,21 +4,18 @@ import json
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from operator import itemgetter
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic.alias_generators import to_camel
 from pydantic_core import from_json
 
 from common.domain.errors import CorruptTask
-from common.domain.fields import USUAL
 from common.domain.output import as_bytes, is_whole
 from common.domain.result import Reason, Result
 from common.domain.status import Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember, trace_id_of
 from common.store.ended import ENDED, ended_of, needs_text
-
-T = TypeVar("T")
 
 
 def fields_of(submission: Submission) -> list[str]:
@@ -54,8 +51,9 @@ def fields_of(submission: Submission) -> list[str]:
 def task_of(fields: dict[str, str]) -> Task:
     """Read a task from its hash. Raises CorruptTask if a field is invalid; unknown fields are ignored."""
     try:
-        truncated = tuple(name for name in _EXCERPTED if f"truncated:{name}" in fields)
-        if truncated:
+        truncated: tuple[str, ...] = ()
+        if not fields.keys().isdisjoint(_EXCERPTED):
+            truncated = tuple(name for mark, name in _EXCERPTED.items() if mark in fields)
             fields = fields | {name: _excerpt(fields[name], is_json=_is_json(name, fields)) for name in truncated}
         task_id, status, traceparent = fields["taskId"], Status(fields["status"]), fields.get("traceparent", "")
         if traceparent:
@@ -88,8 +86,8 @@ def task_of(fields: dict[str, str]) -> Task:
         raise CorruptTask(f"task {fields.get('taskId', '?')!r} can't be read back: {_wrong(fields, error)}") from error
 
 
-_EXCERPTED = ("content", "args", "kwargs", "env", "returned")
-"""Fields that lists of tasks shorten (see listed.lua)."""
+_EXCERPTED = {f"truncated:{name}": name for name in ("content", "args", "kwargs", "env", "returned")}
+"""Fields that lists of tasks shorten, by the field that says so (see listed.lua)."""
 
 
 def _is_json(name: str, fields: dict[str, str]) -> bool:
@@ -187,39 +185,24 @@ def _spec(fields: dict[str, str]) -> TaskSpec:
     content: str | list[str] = fields["content"]
     if "argv" in fields:
         content = json.loads(fields["content"])
-    # Not validated again: that would take longer than the rest of `take`, and `submit` did it.
-    return TaskSpec.trusted(
+    values = _DEFAULTS.copy()
+    values.update(
         name=fields["name"],
         type=fields["type"],
         content=content,
-        args=_loaded(fields.get("args"), list),
-        kwargs=_loaded(fields.get("kwargs"), dict),
-        env=_loaded(fields.get("env"), dict),
         timeout=float(fields["timeout"]),
         retries=int(fields["retries"]),
         retry_delay=float(fields["retryDelay"]),
-        max_retry_delay=_maybe(float, fields.get("maxRetryDelay")),
-        backoff=fields.get("backoff", "exponential"),
         output_limit=int(fields["outputLimit"]),
-        output_encoding=fields.get("outputEncoding", ""),
         on_agent_lost=fields["onAgentLost"],
-        labels=_loaded(fields.get("labels"), dict),
-        strategy=fields.get("strategy", ""),
-        tags=_loaded(fields.get("tags"), dict),
-        priority=int(fields.get("priority") or USUAL),
-        start_at=fields.get("startAt"),
-        delay=float(fields.get("delay") or 0),
-        start_by=fields.get("startBy"),
-        start_within=_maybe(float, fields.get("startWithin")),
-        memory=_maybe(int, fields.get("memory")),
-        processes=_maybe(int, fields.get("processes")),
-        cwd=fields.get("cwd"),
-        script_encoding=fields.get("scriptEncoding", ""),
-        limits=_loaded(fields.get("limits"), dict),
-        needs=_loaded(fields.get("needs"), list),
-        when=fields.get("when", "success"),
-        notify=_maybe(json.loads, fields.get("notify")),
-    )
+        # Each task has its own lists and dicts.
+        args=[], kwargs={}, env={}, labels={}, tags={}, limits={}, needs=[],
+    )  # fmt: skip
+    for name in fields.keys() & _OPTIONAL.keys():
+        if text := fields[name]:
+            values[_OPTIONAL[name][0]] = _KINDS.get(name, str)(text)
+    # Not validated again: that would take longer than the rest of `take`, and `submit` did it.
+    return TaskSpec.trusted(values)
 
 
 def _result(fields: dict[str, str], status: Status) -> Result:
@@ -238,14 +221,6 @@ def _result(fields: dict[str, str], status: Status) -> Result:
     )
 
 
-def _loaded(text: str | None, kind: type) -> Any:
-    return json.loads(text) if text else kind()
-
-
-def _maybe(kind: Callable[[str], T], text: str | None) -> T | None:
-    return kind(text) if text else None
-
-
 def _json(value: Any) -> str:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
@@ -260,10 +235,8 @@ _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding"), str),
     **dict.fromkeys(("max_retry_delay", "delay", "start_within"), _number),
 }
-_OPTIONAL = {
-    to_camel(name): (name, TaskSpec.model_fields[name].get_default(call_default_factory=True), written)
-    for name, written in _WRITERS.items()
-}
+_DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}
+_OPTIONAL = {to_camel(name): (name, _DEFAULTS[name], written) for name, written in _WRITERS.items()}
 """Field of the hash -> attribute, default value (not stored), and how to write other values."""
 _optional = itemgetter(*(attribute for attribute, _, _ in _OPTIONAL.values()))
 _USUAL = tuple(usual for _, usual, _ in _OPTIONAL.values())

@@ -117,7 +117,8 @@ class Keys:
 
     def own(self, task_id: str) -> list[str]:
         """Return the keys that each change of a task writes: its hash and its history."""
-        return [self.task(task_id), self.history(task_id)]
+        task = f"{self.task_prefix}{task_id}"
+        return [task, f"{task}:history"]
 
     def workflow(self, workflow_id: str) -> str:
         return f"{self.workflow_prefix}{workflow_id}"

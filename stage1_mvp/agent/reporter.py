@@ -6,7 +6,6 @@ A result goes from the Spooler, which writes it to disk, by way of the Outbox to
 import logging
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from typing import TypeVar
 
 from common.clock import Clock
@@ -80,7 +79,7 @@ class Outbox:
                 offset, text = own[0].offset, "".join(chunk.text for chunk in own) + text
         if run.output.total:
             output = run.output.excerpt(run.task.spec.output_encoding)
-            result = replace(result, output=output, output_bytes=run.output.total)
+            result = result.with_output(output, run.output.total)
         return Finished(run.task, result, LogChunk(run.task, offset, text), run.seconds)
 
     def add(self, ends: Mapping[RunningTask, Finished]) -> None:

@@ -9,7 +9,7 @@ from reprlib import Repr
 from typing import Any
 
 from common.contracts import Cancellation, Executor, Inbox, Output
-from common.domain.result import Proof, Reason, Result, failure, stopped
+from common.domain.result import Proof, Reason, Result, failure, stopped, success
 from common.domain.status import Status
 from common.domain.task import Task
 from common.failpoints import failpoint
@@ -25,6 +25,7 @@ TAKE_WITHIN = 0.3
 LONGEST_ERROR = 4096
 """The longest error to store, in characters."""
 
+_SUCCESS = success()
 _shown = Repr()
 """A repr of limited length that never raises."""
 _shown.maxother = LONGEST_ERROR
@@ -176,6 +177,8 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
     except BaseException as error:
         log.exception("executor failed", extra={"task_id": task.task_id, "attempt": task.attempt})
         returned = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {_shown.repr(error)}")
+    if _is_plain_success(returned):
+        return returned
     result = _checked(returned, task)
     if result.status is not Status.SUCCESS:
         result = _with_reason(result, task, cancelled)
@@ -186,6 +189,17 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
         proof=returned.proof,
         background_ended=returned.background_ended,
         returned_json=returned.returned_json,
+    )
+
+
+def _is_plain_success(returned: Any) -> bool:
+    """Return whether it is a success in which nothing has to be corrected, like most results."""
+    return (
+        type(returned) is Result
+        and returned.status is Status.SUCCESS
+        and type(returned.exit_code) is int
+        and (returned.reason, returned.error, returned.output, returned.output_bytes) == (None, "", "", 0)
+        and (type(returned.proof) is Proof or returned == _SUCCESS)
     )
 
 

@@ -6,7 +6,7 @@ From stage 3 on, a Listener adds to Assigned what the message bus brings. In sta
 import logging
 import threading
 import time
-from collections import OrderedDict, deque
+from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from common.clock import Clock
@@ -37,7 +37,7 @@ class Assigned:
     def __init__(self, agent: str, boot: str) -> None:
         self.agent, self.boot = agent, boot
         self._changed = threading.Condition()
-        self._waiting: deque[Attempt] = deque()
+        self._waiting: OrderedDict[Attempt, None] = OrderedDict()
         self._asked: Sequence[Attempt] = ()
         """Returned by `take`, and not answered yet."""
         self._started: OrderedDict[Attempt, None] = OrderedDict()
@@ -54,11 +54,12 @@ class Assigned:
         """
         known: list[Attempt] = []
         with self._changed:
+            asked = set(self._asked)
             for attempt in self._own(tasks):
                 if attempt in self._returned:
                     known.append(attempt)
-                elif not (attempt in self._started or attempt in self._waiting or attempt in self._asked):
-                    self._waiting.append(attempt)
+                elif not (attempt in self._started or attempt in asked):
+                    self._waiting[attempt] = None
             if self._waiting:
                 self._changed.notify()
         return known
@@ -72,7 +73,7 @@ class Assigned:
             self._changed.wait_for(lambda: self._waiting, timeout)
             if self._waiting:
                 self._taken_at = time.monotonic()
-            self._asked = [self._waiting.popleft() for _ in range(min(limit, len(self._waiting)))]
+            self._asked = [self._waiting.popitem(last=False)[0] for _ in range(min(limit, len(self._waiting)))]
             return self._asked
 
     def answered(self, started: Iterable[Attempt]) -> None:
@@ -84,7 +85,7 @@ class Assigned:
     def unanswered(self) -> None:
         """Let the taken attempts wait again, because no answer came."""
         with self._changed:
-            self._waiting.extendleft(reversed(self._asked))
+            self._waiting = OrderedDict.fromkeys([*self._asked, *self._waiting])
             self._asked = ()
 
     def give_back(self) -> list[Attempt]:
@@ -98,8 +99,8 @@ class Assigned:
     def remove(self, tasks: Iterable[tuple[str, int]]) -> None:
         """Remove the attempts that a message names, if they wait."""
         with self._changed:
-            unwanted = set(self._own(tasks))
-            self._waiting = deque(attempt for attempt in self._waiting if attempt not in unwanted)
+            for attempt in self._own(tasks):
+                self._waiting.pop(attempt, None)
 
     def waiting(self) -> set[Attempt]:
         """Return all attempts that have neither been started nor refused."""

@@ -12,6 +12,8 @@ from itertools import chain, islice
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from pydantic_core import to_json
+
 from common.clock import Clock
 from common.contracts import Candidate, Strategy
 from common.domain.task import UNPLACEABLE, Task
@@ -20,9 +22,6 @@ from common.store.reading import TaskReader
 from common.strategies.pool import Pool, View
 
 log = logging.getLogger("dts.assigner")
-
-# Not pydantic's to_json: a task's hash can have any bytes, and it would refuse those that are not UTF-8.
-_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
 COUNTED_AT_ONCE = 128
 """For how many agents to read the number of their tasks in each step. If there are more, they take turns."""
@@ -204,7 +203,7 @@ def chosen(strategy: str, because: str, candidate: Candidate, fitting: Sequence[
     decision: dict[str, Any] = {
         "strategy": strategy,
         "because": because.format(**_fields(candidate)),
-        "candidates": {candidate.agent: _load(candidate)} | beside,
+        "candidates": {candidate.agent: beside.get(candidate.agent) or _load(candidate)} | beside,
     }
     if len(fitting) > SHOWN:
         decision["others"] = len(fitting) - SHOWN
@@ -237,6 +236,14 @@ def verdict(task: Task, one: Candidate) -> tuple[str, str]:
     if one.shut:
         return f"are {one.shut}", one.shut
     return "are full", f"full, {_load(one)}"
+
+
+def _json(decision: Mapping[str, Any]) -> str:
+    try:
+        return to_json(decision).decode()
+    except ValueError:
+        # A task's hash can have bytes that are not UTF-8, which the faster function refuses.
+        return json.dumps(decision, ensure_ascii=False, separators=(",", ":"))
 
 
 def _summary(counted: Counter[str]) -> str:

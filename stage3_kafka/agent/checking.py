@@ -44,6 +44,6 @@ class StoreCheck:
 def _answer(attempt: Attempt, fields: dict[str, str]) -> Answer:
     if not fields:
         return Answer.NOT_FOUND
-    if tuple(fields.get(name) for name in ("attempt", "agent", "boot")) != (str(attempt.attempt), *attempt[2:]):
+    if (fields.get("attempt"), fields.get("agent"), fields.get("boot")) != (str(attempt.attempt), *attempt[2:]):
         return Answer.STALE_ATTEMPT
     return Answer.OK if fields.get("status") in READY else Answer.STALE_STATE

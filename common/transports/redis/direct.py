@@ -30,7 +30,7 @@ class Direct:
         With `after`, a blocking command, both are sent at once. So the server runs `words` as soon as `after` is done,
         whatever its answer was. `meanwhile` is called while the server works, and again if the command is repeated.
         """
-        packed = [pack_command(tuple(command)) for command in (after, words) if command]
+        packed = [(pack_command(tuple(after)) if after else b"") + pack_command(tuple(words))]
         connection = self._take()
 
         def exchange() -> Any:

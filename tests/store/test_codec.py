@@ -1,0 +1,43 @@
+"""The shortcuts by which tasks and results are converted leave out no field, also none that is added later."""
+
+from dataclasses import fields, replace
+from typing import Any
+
+import pytest
+
+from common.domain.result import Result
+from common.domain.task import Submission, TaskSpec
+from common.store.codec import fields_of, task_of
+
+STORED = {"taskId": "t", "status": "PENDING", "attempt": "0", "createdAt": "then", "updatedAt": "now"}
+UNUSUAL: list[dict[str, Any]] = [
+    {"name": "n", "content": ["a", "b"], "args": ["c"], "env": {"A": "1"}, "cwd": "/srv", "timeout": 1.5},
+    {"type": "CALL", "kwargs": {"a": 1}, "memory": 2**30, "processes": 3, "on_agent_lost": "fail"},
+    {"retries": 2, "retry_delay": 0.0, "max_retry_delay": 0.0, "backoff": "fixed", "priority": 0},
+    {"output_limit": 2048, "output_encoding": "gbk", "script_encoding": "gbk", "delay": 2.5, "start_within": 3.0},
+    {"labels": {"a": "b"}, "tags": {"c": "d"}, "limits": {"e": 1}, "strategy": "random"},
+    {"start_at": "2027-01-01T00:00:00Z", "start_by": "2027-01-02T00:00:00Z", "needs": ["a"], "when": "always"},
+    {"notify": {"url": "https://example.org/hook"}},
+]
+
+
+def read_back(submission: Submission) -> TaskSpec:
+    flat = fields_of(submission)
+    return task_of(STORED | dict(zip(flat[::2], flat[1::2], strict=True))).spec
+
+
+@pytest.mark.parametrize("values", UNUSUAL)
+def test_each_field_is_read_as_it_was_submitted(values: dict[str, Any]) -> None:
+    assert set().union(*UNUSUAL) == set(TaskSpec.model_fields)
+    submission = Submission(**{"content": "true", **values})
+    assert read_back(submission).model_dump() == submission.model_dump(exclude={"task_id", "request_id"})
+
+
+def test_tasks_share_no_list_or_dict() -> None:
+    one, other = (vars(read_back(Submission(content="true"))) for _ in range(2))
+    assert [name for name, value in one.items() if isinstance(value, list | dict) and value is other[name]] == []
+
+
+def test_a_result_with_output_keeps_all_other_fields() -> None:
+    result = Result(*(field.name for field in fields(Result)))
+    assert result.with_output("hi", 2) == replace(result, output="hi", output_bytes=2)
