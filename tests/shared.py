@@ -39,10 +39,8 @@ def _cluster(role: str) -> Iterator[str]:
     """Yield the home of a cluster with only this server."""
     with tempfile.TemporaryDirectory(prefix=f"dts-{role}-") as directory:
         home = Path(directory) / "home"
-        with Cluster.owned(home, servers((role,)), Profile.REAL, hurt=False) as cluster:
+        with Cluster.owned(home, servers((role,)), Profile.REAL, hurt=False):
             yield str(home)
-            # Kill it: it has nothing to save, and a normal stop takes seconds.
-            cluster.fault("kill", role)
 
 
 STARTS: Mapping[str, Callable[[], AbstractContextManager[str]]] = {

@@ -4,6 +4,8 @@ If its path is long, programs get a shorter one through a link: they create Unix
 only 107 bytes.
 """
 
+from __future__ import annotations
+
 import contextlib
 import ctypes
 import itertools
@@ -14,9 +16,13 @@ import tempfile
 from collections.abc import Iterable, Mapping
 from hashlib import blake2b
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from common.domain.task import Ended, Task
 from common.executors.launch.compiled import loaded
+
+if TYPE_CHECKING:
+    # `dts down` uses this module, and starts twice as fast without pydantic.
+    from common.domain.task import Ended, Task
 
 log = logging.getLogger("dts.executors")
 

@@ -8,7 +8,7 @@ import contextlib
 import os
 import signal
 import subprocess
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -91,12 +91,24 @@ def marked(name: str, value: str) -> list[Process]:
     ignored.
     """
     needle = b"\0" + os.fsencode(f"{name}={value}") + b"\0"
-    found = []
-    for entry in Path("/proc").iterdir():
-        process = find(int(entry.name)) if entry.name.isdigit() and int(entry.name) != os.getpid() else None
-        if process is not None and needle in b"\0" + _environment(process.pid):
-            found.append(process)
-    return found
+    return matching(lambda pid: pid != os.getpid() and needle in b"\0" + proc_file(pid, "environ"))
+
+
+def matching(wanted: Callable[[int], bool]) -> list[Process]:
+    """Return all processes for whose pid `wanted` returns true."""
+    pids = [int(name) for name in os.listdir("/proc") if name.isdigit()]  # noqa: PTH208
+    # Ask again, because the pid may have gone to another process before `find` read its start time.
+    return [process for pid in pids if wanted(pid) and (process := find(pid)) and wanted(pid)]
+
+
+def proc_file(pid: int, name: str) -> bytes:
+    """Return a file of a process in /proc; empty if it has ended or belongs to another user."""
+    try:
+        # This is called for all processes of the machine, and a Path takes longer than the read.
+        with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:  # noqa: PTH123
+            return file.readall()
+    except OSError:
+        return b""
 
 
 STOP_NOW = ((signal.SIGTERM, 1.0), (signal.SIGTERM, 7.0), (signal.SIGKILL, 5.0))
@@ -174,10 +186,3 @@ def _threads(pid: int) -> int:
         return len(list(Path(f"/proc/{pid}/task").iterdir()))
     except OSError:
         return 0
-
-
-def _environment(pid: int) -> bytes:
-    try:
-        return Path(f"/proc/{pid}/environ").read_bytes()
-    except OSError:
-        return b""

@@ -5,9 +5,8 @@ environment or the command line of all its processes.
 """
 
 from collections.abc import Iterator
-from pathlib import Path
 
-from common.lab.processes import Process, find
+from common.lab.processes import Process, find, matching, proc_file
 
 RUN = "DTS_LEARN_RUN"
 """The variable that contains the id of the check."""
@@ -15,27 +14,20 @@ RUN = "DTS_LEARN_RUN"
 
 def processes_of(run: str) -> Iterator[Process]:
     """Yield the live processes of a check."""
-    for entry in Path("/proc").iterdir():
-        process = process_of(run, int(entry.name)) if entry.name.isdigit() else None
-        if process:
-            yield process
+    yield from filter(Process.alive, matching(lambda pid: _belongs(run, pid)))
 
 
 def process_of(run: str, pid: int) -> Process | None:
     """Return the live process with this pid, or None if it has ended or belongs to somebody else."""
     process = find(pid)
-    # An agent may start commands with an empty environment.
-    belongs = process and (run.encode() in _read(pid, "environ") or run.encode() in _read(pid, "cmdline"))
-    return process if process and belongs and process.alive() else None
+    return process if process and _belongs(run, pid) and process.alive() else None
 
 
 def command_of(process: Process) -> list[str]:
     """Return the words of its command line; [] if it has ended."""
-    return _read(process.pid, "cmdline").decode(errors="replace").split("\0")[:-1]
+    return proc_file(process.pid, "cmdline").decode(errors="replace").split("\0")[:-1]
 
 
-def _read(pid: int, name: str) -> bytes:
-    try:
-        return Path(f"/proc/{pid}/{name}").read_bytes()
-    except OSError:
-        return b""
+def _belongs(run: str, pid: int) -> bool:
+    # An agent may start commands with an empty environment.
+    return run.encode() in proc_file(pid, "environ") or run.encode() in proc_file(pid, "cmdline")

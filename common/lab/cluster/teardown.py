@@ -8,9 +8,11 @@ from itertools import groupby
 from common.executors.containment.remains import end_noted_groups
 from common.lab.errors import NotUp, UnusableHome, WouldNotStop
 from common.lab.home import MARK, Home, Member
-from common.lab.processes import GO_ON, KILL, Process, end, marked
+from common.lab.processes import GO_ON, KILL, STOP_NOW, Process, end, marked
 
 ROUNDS = 20
+SAVING = ("kafka", "zookeeper")
+"""Servers that take up to seconds to save their data when they stop. They are killed if it is deleted anyway."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +32,7 @@ def take_down(home: Home, *, keep_data: bool = False) -> TakenDown:
     """
     up = home.run.is_dir()
     with contextlib.suppress(NotUp), home.locked() if up else contextlib.nullcontext():
-        members = _end_members(home)
+        members = _end_members(home, keep_data=keep_data)
         strays = _end_strays(home)
         for boot in home.data.glob("*/work/*/*"):
             end_noted_groups(boot)
@@ -39,16 +41,16 @@ def take_down(home: Home, *, keep_data: bool = False) -> TakenDown:
     return TakenDown([], 0)
 
 
-def _end_members(home: Home) -> list[str]:
+def _end_members(home: Home, *, keep_data: bool) -> list[str]:
     """Stop the live members, those of one role together. Returns their names in the order of stopping."""
     alive = [member for member in reversed(_members(home)) if member.pid and member.process.alive()]
     bodies = {member.name: member.body for member in alive}
     for body in bodies.values():
         # A fence can't stop a frozen process.
         body.send(signal.SIGCONT)
-    for _, equals in groupby(alive, key=lambda member: member.role):
+    for role, equals in groupby(alive, key=lambda member: member.role):
         peers = list(equals)
-        end([member.process for member in peers])
+        end([member.process for member in peers], KILL if role in SAVING and not keep_data else STOP_NOW)
         # If a fence had to be killed, its agent ends the tasks and then itself.
         end([bodies[member.name] for member in peers], GO_ON)
     return [member.name for member in alive]
