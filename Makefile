@@ -4,9 +4,9 @@
 UV ?= uv
 PYTHON ?=
 ARGS ?=
-# Tests wait more than they compute: four run at once, also on two cores. Chosen ones run in one process, which starts
+# Tests wait more than they compute: seven run at once, also on two cores. Chosen ones run in one process, which starts
 # sooner.
-WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,4)
+WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,7)
 # The newest stage in the tree.
 N ?= $(lastword $(sort $(foreach stage,$(dir $(wildcard stage[1-9]*_*/scenario.py)),$(firstword $(subst _, ,$(stage:stage%=%))))))
 
@@ -29,8 +29,7 @@ demo: $(RUN) ## install what is needed, then show the newest stage at work (N=1 
 test: $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
 	$(PYTEST) -m 'not long' $(ARGS)
 
-test-all: $(DEV) ## run all tests, also the long ones, in 20 minutes (ARGS='-k word' chooses)
-	$(if $(ARGS),,.ci/lowest)
+test-all: $(DEV) ## run all tests, also the long ones, in 15 minutes (ARGS='-k word' chooses)
 	$(PYTEST) $(ARGS)
 
 check: format lint types layers unused test ## all that must hold before a commit

@@ -4,6 +4,7 @@ If a server is missing, its tests are skipped. If CI or DTS_REQUIRE_SERVERS is s
 """
 
 import functools
+import gc
 import os
 import signal
 from collections import defaultdict
@@ -221,6 +222,17 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         units[unit].append(item)
     ordered = sorted(units.values(), key=lambda unit: -sum(map(_weight, unit)))
     items[:] = [item for unit in ordered for item in unit]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Modules and tests stay until the end, so keep the garbage collector from searching them again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def _weight(item: pytest.Item) -> float:

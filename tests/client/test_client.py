@@ -69,7 +69,7 @@ def serve() -> Iterator[Any]:
                 def log_message(self, *_: Any) -> None: ...
 
             server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-            thread = threading.Thread(target=server.serve_forever, daemon=True)
+            thread = threading.Thread(target=server.serve_forever, args=[0.02], daemon=True)
             thread.start()
             at_the_end.callback(thread.join, 5)
             at_the_end.callback(server.server_close)
