@@ -7,6 +7,7 @@ Each check has another seed. Checks that run at once have servers of their own.
 
 import argparse
 import importlib
+import re
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -74,12 +75,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
     only = parser.add_mutually_exclusive_group()
     only.add_argument("--right", action="store_true", help="only check our solutions")
     only.add_argument("--wrong", action="store_true", help="only check the wrong programs")
+    only.add_argument("--named", metavar="REGEX", default="", help="only check programs like '2.5 our|stderr'")
     parser.add_argument("--seed", type=int, default=1, metavar="N", help="the seed of the first check (1)")
     chosen = parser.parse_args(arguments)
     wanted = {*chosen.steps}
     steps = [one for one in lessons() if one.step.roles and (not wanted or {str(one), str(one.stage)} & wanted)]
     seeds = range(chosen.seed, chosen.seed + chosen.runs)
     plays = [play for one in steps for play in plays_of(one) if not (chosen.right if play.claim else chosen.wrong)]
+    plays = [play for play in plays if re.search(chosen.named, f"{play.number} {play.name}")]
+    if not plays:
+        parser.error("no program matches")
     right: list[tuple[Play, float]] = []
     with ProcessPoolExecutor(chosen.at_once) as pool:
         for stage in sorted({play.number[0] for play in plays}):
