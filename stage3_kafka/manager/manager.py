@@ -43,6 +43,7 @@ class Manager(Service):
         self._gated = gated
         self._unapplied: Sequence[Message[StatusUpdate]] = ()
         self._ack_at = 0.0
+        self._unacknowledged = False
 
     def step(self) -> float:
         self._unapplied = self._unapplied or self._queue.take(MESSAGES, TAKE_WITHIN)
@@ -50,12 +51,14 @@ class Manager(Service):
         if self._unapplied:
             failpoint("updates-received")
             self._apply_all(self._unapplied)
-            self._unapplied = ()
+            self._unapplied, self._unacknowledged = (), True
             failpoint("updates-stored")
         if quiet or self._clock.monotonic() >= self._ack_at:
             # Even without messages, because invalid ones were moved to the dead letters.
             self._queue.ack()
-            failpoint("updates-acknowledged")
+            if self._unacknowledged:
+                self._unacknowledged = False
+                failpoint("updates-acknowledged")
             self._ack_at = self._clock.monotonic() + ACK_EVERY
         return 0
 

@@ -75,6 +75,16 @@ def test_a_manager_stores_a_start_and_an_end(office: Office) -> None:
     assert_consistent(office.field.redis, office.field.keys)
 
 
+def test_only_updates_lead_to_its_crash_points(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
+    reached: list[str] = []
+    monkeypatch.setattr("stage3_kafka.manager.manager.failpoint", reached.append)
+    office.manager.step()
+    assert reached == []
+    office.hear(end(own(*office.field.given())))
+    office.manager.step()
+    assert reached == ["updates-received", "updates-stored", "updates-acknowledged"]
+
+
 def test_an_end_includes_the_time_of_its_start(office: Office) -> None:
     (task_id,) = office.field.given()
     office.hear(end(own(task_id), seconds=2.0))
