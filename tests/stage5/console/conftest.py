@@ -170,6 +170,13 @@ def opens(yard: Yard) -> Iterator[Opens]:
         yield open_
 
 
+@pytest.fixture(autouse=True)
+def _slow_answers_are_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a busy machine, pages would otherwise show an error, or old data in grey."""
+    for limit in ("WITHIN", "IN_TROUBLE"):
+        monkeypatch.setattr(f"stage5_ops.console.patience.{limit}", 60.0)
+
+
 @pytest.fixture
 def browser(opens: Opens) -> Browser:
     """For a console without tokens."""

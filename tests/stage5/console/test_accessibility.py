@@ -92,11 +92,7 @@ def busy(yard: Yard) -> Yard:
 
 
 @pytest.mark.usefixtures("busy")
-def test_no_page_has_a_barrier_in_either_language(
-    chrome: Chrome, opens: Opens, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # On a busy machine, pages would otherwise show an error, or old data in grey.
-    monkeypatch.setattr("stage5_ops.console.patience.WITHIN", 60.0)
+def test_no_page_has_a_barrier_in_either_language(chrome: Chrome, opens: Opens) -> None:
     page, found = Page(chrome, opens()), list[str]()
     # Colours, and the order and the marks of actions, are the same in Chinese.
     everything = page.run("return navigator.language") != "zh-CN"

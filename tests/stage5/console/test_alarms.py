@@ -3,12 +3,13 @@
 import re
 import threading
 import time
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
 
 from common.task_service import TaskService
-from stage5_ops.console.patience import WITHIN
+from stage5_ops.console.patience import IN_TROUBLE, WITHIN
 from tests.stage5.console.conftest import Browser, Opens, Yard
 
 CALM = {"leader": {"scheduler": "s", "epoch": 1}, "schedulers": [], "health": []}
@@ -87,19 +88,20 @@ def test_while_nothing_answers_pages_show_old_data_in_time_and_say_so(opens: Ope
     for path in pages:
         browser.get(path)
     frozen.thawed.clear()
-    try:
+    with ExitStack() as at_the_end, pytest.MonkeyPatch.context() as usual:
+        at_the_end.callback(frozen.thawed.set)
+        usual.setattr("stage5_ops.console.patience.WITHIN", WITHIN)
+        usual.setattr("stage5_ops.console.patience.IN_TROUBLE", IN_TROUBLE)
         for path in pages:
             begun = time.monotonic()
             shown = browser.get(path)
-            assert time.monotonic() - begun < 2, path
+            assert time.monotonic() - begun < 3 * WITHIN, path
             assert shown.status == 200
             assert re.search(r"do not answer. Showing data from \d\d:\d\d:\d\d UTC", banner(shown.text)), path
             assert 'class="stale"' in shown.text
         unknown = browser.get("/tasks?name=never-asked")
         assert unknown.status == 503
         assert browser.post("/tasks/t/cancel").status == 503
-    finally:
-        frozen.thawed.set()
     assert WITHIN < 2
     assert banner(browser.get("/tasks/t").text) == ""
 

@@ -27,11 +27,6 @@ def chrome() -> Iterator[Chrome]:
         give_up(error)
 
 
-@pytest.fixture(autouse=True)
-def _slow_answers_are_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.console.patience.WITHIN", 20.0)
-
-
 @pytest.fixture
 def page(chrome: Chrome, opens: Opens) -> Iterator[Page]:
     """A browser with a console without tokens."""

@@ -42,9 +42,7 @@ def test_the_manual_shows_all_pictures_and_names_all_pages() -> None:
 
 @pytest.fixture(scope="module")
 def console() -> Iterator[str]:
-    with pytest.MonkeyPatch.context() as patch, played() as (url, _):
-        # On a busy machine, pages would otherwise show old data in grey.
-        patch.setattr("stage5_ops.console.patience.WITHIN", 60.0)
+    with played() as (url, _):
         yield url
 
 
