@@ -11,6 +11,7 @@ from typing import Any
 
 import flask
 from flask import Flask, Response, g, request
+from werkzeug.routing import Rule
 
 from common.clock import Clock
 from common.domain.ids import Ids
@@ -70,9 +71,22 @@ REQUEST_HEADERS = "Authorization, Content-Type, If-None-Match, Last-Event-ID, Pr
 RESPONSE_HEADERS = "Allow, ETag, Location, Preference-Applied, Retry-After, X-Request-Id"
 
 
+class _Rule(Rule):
+    """Compiles the code for `url_for` only if that is called. It would take most of the time to create an API."""
+
+    def _compile_builder(self, append_unknown: bool = True) -> Callable[..., tuple[str, str]]:
+        builder = cache(partial(super()._compile_builder, append_unknown))
+
+        def build(rule: Rule, /, *args: Any, **values: Any) -> tuple[str, str]:
+            return builder()(rule, *args, **values)
+
+        return build
+
+
 class Api(Flask):
     """The application."""
 
+    url_rule_class = _Rule
     context: Context
     access: Access
     refusals: Refusals

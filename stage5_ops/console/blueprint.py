@@ -4,6 +4,7 @@ import logging
 from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import replace
+from functools import cache
 from math import ceil
 from threading import BoundedSemaphore
 from typing import cast
@@ -129,7 +130,9 @@ def _reload_page(console: Console) -> Response:
     return Response(text, content_type="text/html; charset=utf-8")
 
 
+@cache
 def _pages() -> Environment:
+    """Return the templates. All consoles of a process share them, because compiling them takes long."""
     pages = Environment(
         loader=PackageLoader("stage5_ops.console"),
         autoescape=select_autoescape(default=True),
