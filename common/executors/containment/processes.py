@@ -117,11 +117,11 @@ def with_descendants(roots: Iterable[int], table: Mapping[int, Seen]) -> list[in
 def carries(pid: int, mark: Mapping[str, str]) -> bool:
     """Return whether a process was started with these variables. False if its environment can't be read."""
     try:
-        with open(f"/proc/{pid}/environ", "rb") as file:  # noqa: PTH123
-            environment = file.read().split(b"\0")
+        with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:  # noqa: PTH123
+            environment = b"\0%b\0" % file.readall()
     except OSError:
         return False
-    return all(os.fsencode(f"{name}={value}") in environment for name, value in mark.items())
+    return all(os.fsencode(f"\0{name}={value}\0") in environment for name, value in mark.items())
 
 
 def send(pids: Iterable[int], number: int) -> None:
