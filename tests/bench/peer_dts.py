@@ -8,7 +8,7 @@ A variant is a<agents>s<slots>, like a2s128. A `q` at the end means that agents 
 selects a later stage, as in t3a2s128q; then a scheduler and, from stage 3 on, a task-manager run, too. ZooKeeper and
 Kafka are used if DTS_ZOOKEEPER and DTS_KAFKA are set (`eval "$(dts infra env)"`). Everything else is unchanged: the
 store's own submit, and the executor of SHELL. Each task writes the harness's record of its execution. A no-op stands
-for a Python function.
+for a Python function. It runs in the agent; with an `f` at the end of the variant, in a process of its own.
 """
 
 import json
@@ -37,20 +37,19 @@ from common.transports.redis.client import connect
 
 PLAN = {
     "noop": [
-        ["a1s4", ["noop", "--n", "10000"]],
-        ["a2s4", ["noop", "--n", "10000"]],
-        ["a2s128q", ["noop", "--n", "50000"]],
-        ["t2a2s128q", ["noop", "--n", "30000"]],
-        ["t3a2s128q", ["noop", "--n", "30000"]],
-        ["t4a2s128q", ["noop", "--n", "30000"]],
+        ["a2s128q", ["noop", "--n", "50000", "--bulk"]],
+        ["t3a1s512q", ["noop", "--n", "30000", "--bulk"]],
+        ["t4a1s512q", ["noop", "--n", "30000", "--bulk"]],
+        ["a2s4qf", ["noop", "--n", "2000"]],
     ],
     "bulk": [["a2s128q", ["noop", "--n", "50000", "--bulk"]]],
     "stream": [["a2s128q", ["stream", "--n", "20000", "--bulk"]]],
     "aof": [["a2s128q", ["noop", "--n", "50000"]]],
-    "argv": [["a1s4", ["argv", "--n", "2000"]], ["a2s4q", ["argv", "--n", "2000"]]],
+    "argv": [["a1s4", ["argv", "--n", "2000"]], ["a2s8q", ["argv", "--n", "2000"]]],
     "shell": [["a1s4", ["shell", "--n", "2000"]], ["a2s4q", ["shell", "--n", "2000"]]],
     "latency": [
         ["a1s4", ["latency", "--n", "1000", "--own", "200"]],
+        ["a1s4q", ["latency", "--n", "1000", "--own", "200"]],
         ["t2a2s4", ["latency", "--n", "1000", "--own", "200"]],
         ["t3a2s4", ["latency", "--n", "1000", "--own", "200"]],
         ["t4a2s4", ["latency", "--n", "1000", "--own", "200"]],
@@ -60,16 +59,18 @@ PLAN = {
 }
 COMMANDS: dict[str, str | list[str]] = {"argv": ["/bin/true"], "shell": "/bin/true"}
 
-_variant = re.fullmatch(r"(?:t(\d))?a(\d+)s(\d+)(q?)", bodies.VARIANT)
+_variant = re.fullmatch(r"(?:t(\d))?a(\d+)s(\d+)(q?)(f?)", bodies.VARIANT)
 AGENTS, SLOTS, QUIET = (int(_variant[2]), int(_variant[3]), bool(_variant[4])) if _variant else (1, 4, False)
 STAGE = int(_variant[1] or 1) if _variant else 1
+FORKS = bool(_variant and _variant[5])
 PACKAGES = {1: "stage1_mvp", 2: "stage2_zk", 3: "stage3_kafka", 4: "stage4_api"}
 # The harness imports this module before it starts the agents, so that they inherit these variables.
 os.environ |= {
     "DTS_REDIS_URL": bodies.URL,
     "DTS_SLOTS": str(SLOTS),
     "DTS_HOME": str(Path(tempfile.gettempdir(), "dts-peer")),
-    "DTS_EXECUTORS": json.dumps({name: f"{__name__}:{name}" for name in ("CALL", "RECORDED")}),
+    "DTS_EXECUTORS": json.dumps({name: f"{__name__}:{name}" for name in ("INSIDE", "RECORDED")}),
+    "DTS_ENV_PASSTHROUGH": "PEER_LOG,PEER_REDIS_URL,PEER_VARIANT",
     "DTS_LOG_LEVEL": "warning" if QUIET else "info",
     "DTS_RPC_SECRET": "of one run",
 }
@@ -77,7 +78,7 @@ store = TaskStore(connect(bodies.URL))
 ids = Ids(SystemClock())
 
 
-class CALL:
+class INSIDE:
     """Calls a Python function with arguments. The return value is the task's output."""
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
@@ -126,7 +127,8 @@ def wait(task_id: str) -> int | None:
     while True:
         task = store.get(task_id)
         if task and task.status.final and task.result:
-            return int(task.result.output) if task.spec.type == "CALL" else task.result.exit_code
+            result = task.result
+            return result.exit_code if task.spec.type == "RECORDED" else int(result.returned_json or result.output)
         time.sleep(0.001)  # noqa: TID251  as all adapters of the harness do
 
 
@@ -142,4 +144,6 @@ def _role(role: str, number: int) -> list[str]:
 def _submission(kind: str, args: Sequence[Any]) -> Submission:
     if kind in COMMANDS:
         return Submission(type="RECORDED", name=str(args[0]), content=COMMANDS[kind])
-    return Submission(type="CALL", name=kind, content=json.dumps(args))
+    if FORKS:
+        return Submission(type="CALL", content=f"bodies:{kind}", args=list(args))
+    return Submission(type="INSIDE", name=kind, content=json.dumps(args))

@@ -62,7 +62,7 @@ def harness(tmp_path: Path, shared_servers: Callable[[str], ServerAt]) -> dict[s
     }
 
 
-@pytest.mark.parametrize("variant", ["a1s3q", "t2a1s3q", "t3a1s3q"])
+@pytest.mark.parametrize("variant", ["a1s3qf", "t2a1s3q", "t3a1s3q"])
 def test_every_kind_of_task_runs_is_recorded_and_returns_its_value(
     variant: str, harness: dict[str, str], tmp_path: Path
 ) -> None:
@@ -83,7 +83,7 @@ def test_every_variant_in_the_plan_is_supported(harness: dict[str, str], tmp_pat
     check = (
         "import bodies, peer_dts, re\n"
         "rows = [row for rows in peer_dts.PLAN.values() for row in rows]\n"
-        "print(bool(rows) and all(re.fullmatch(r'(t[234])?a\\d+s\\d+q?', variant) for variant, _ in rows))"
+        "print(bool(rows) and all(re.fullmatch(r'(t[234])?a\\d+s\\d+q?f?', variant) for variant, _ in rows))"
     )
     said = subprocess.run(
         [sys.executable, "-c", check],
