@@ -4,9 +4,9 @@
 UV ?= uv
 PYTHON ?=
 ARGS ?=
-# Tests wait more than they compute: seven run at once, also on two cores. Chosen ones run in one process, which starts
+# Tests wait more than they compute: six run at once, also on two cores. Chosen ones run in one process, which starts
 # sooner.
-WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,7)
+WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,6)
 # The newest stage in the tree.
 N ?= $(lastword $(sort $(foreach stage,$(dir $(wildcard stage[1-9]*_*/scenario.py)),$(firstword $(subst _, ,$(stage:stage%=%))))))
 
