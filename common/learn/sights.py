@@ -39,6 +39,11 @@ def sleeping(run: str, seconds: str, count: int) -> Sight:
     return Sight("", look, f"pgrep -af 'sleep {seconds}'")
 
 
+def trimmed(output: str) -> str:
+    """Return output without the line breaks at its end. Checks ignore them, because `$(…)` in a shell removes them."""
+    return output.rstrip("\n")
+
+
 def shown(values: dict[str, str]) -> str:
     """Return fields as text: name=value, in quotes if the value has spaces or line breaks."""
     return "  ".join(f"{name}={_value(value)}" for name, value in values.items())

@@ -12,7 +12,7 @@ from common.lab.patience import patiently
 from common.lab.until import NotYet, until
 from common.learn.crew import Crew, Wrong
 from common.learn.programs import Program
-from common.learn.sights import Sight, shown
+from common.learn.sights import Sight, shown, trimmed
 from common.learn.tasks import BEGIN, WitnessTask
 
 WITHIN = 8.0
@@ -133,7 +133,7 @@ class Trial(Crew):
         def look() -> tuple[bool, str]:
             there = self._hash(task)
             seen = {name: there[name] for name in wanted if name in there}
-            return seen == wanted, shown(seen)
+            return _comparable(seen) == _comparable(wanted), shown(seen)
 
         return Sight(shown(wanted), look, f"redis-cli HMGET {task.key} {' '.join(wanted)}")
 
@@ -183,3 +183,7 @@ class Trial(Crew):
             return seen == sorted(agents), "  ".join(seen)
 
         return Sight("  ".join(sorted(agents)), look, "zkCli.sh ls /live-agents")
+
+
+def _comparable(fields: dict[str, str]) -> dict[str, str]:
+    return {name: trimmed(value) if name == "result" else value for name, value in fields.items()}

@@ -15,6 +15,19 @@ from common.learn.stage5.broken import OPEN
 from tests.lesson.conftest import Dts, place
 from tests.lesson.screen import Screen
 
+IN_SH = """
+redis() { redis-cli -u "$DTS_REDIS_URL" --raw "$@"; }
+field() { python3 -c 'import json, sys; print(json.loads(sys.argv[1])[sys.argv[2]])' "$message" "$1"; }
+while message=$(redis BRPOP queue:tasks 0 | tail -n +2); do
+    key=task:$(field taskId)
+    redis HSET "$key" status RUNNING
+    output=$(sh -c "$(field content)" 2>&1)
+    code=$?
+    [ $code = 0 ] && status=SUCCESS || status=FAILED
+    redis HSET "$key" status $status exitCode $code result "$output"
+done
+"""
+
 
 @pytest.fixture
 def dts(tmp_path: Path, binary_of: Callable[[str], Path], monkeypatch: pytest.MonkeyPatch) -> Iterator[Dts]:
@@ -42,6 +55,15 @@ def test_the_first_program_has_a_first_success_and_a_first_mistake(dts: Dts) -> 
     assert "redis-cli LPUSH queue:tasks" in ended.stdout
     assert "expected  status=SUCCESS" in ended.stdout
     assert not dts.left_behind()
+
+
+@pytest.mark.long
+def test_an_agent_in_sh_passes_although_its_shell_trims_the_output(dts: Dts, binary_of: Callable[[str], Path]) -> None:
+    binary_of("real")
+    dts("learn", "start", "sh")
+    Path("agent.sh").write_text(IN_SH)
+    for step in ("1.1", "1.2"):
+        assert f"{step} is done" in dts("learn").stdout
 
 
 def test_starting_again_changes_no_file(dts: Dts) -> None:

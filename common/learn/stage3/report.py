@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from common.domain.attempt import Finished
 from common.domain.messages import Started, Update
-from common.learn.sights import Sight, shown
+from common.learn.sights import Sight, shown, trimmed
 from common.learn.stage2.election import READS
 from common.learn.stage3.orders import Leader, bus_of
 from common.learn.step import Place, Step
@@ -36,7 +36,7 @@ def check(trial: Trial) -> None:
 
 
 def _end(status: str, code: int, output: str) -> str:
-    return f"{status}  {shown({'exit_code': str(code), 'output': output})}"
+    return f"{status}  {shown({'exit_code': str(code), 'output': trimmed(output)})}"
 
 
 def _said(update: Update) -> str:
