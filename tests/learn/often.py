@@ -88,7 +88,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     right: list[tuple[Play, float]] = []
     with ProcessPoolExecutor(chosen.at_once) as pool:
         for stage in sorted({play.number[0] for play in plays}):
-            checks = [(play, seed) for seed in seeds for play in plays if play.number[0] == stage]
+            # In this order each process gets its share of the slow programs.
+            checks = [(play, seed) for play in plays for seed in seeds if play.number[0] == stage]
             parts = filter(None, (checks[first :: chosen.at_once] for first in range(chosen.at_once)))
             right += [one for part in pool.map(judge_all, parts) for one in part]
     for play in plays:
