@@ -112,7 +112,7 @@ class Result:
         return self.reason in HANDED_BACK
 
     def with_output(self, output: str, output_bytes: int) -> "Result":
-        """Return a copy with this output. Agents do this for each task, and `replace` takes twice as long."""
+        """Return a copy with this output. Agents do this for each task, so it avoids the loop of `replace`."""
         return Result(
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,
             self.proof, self.background_ended, self.whole, self.returned_json,

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 from common.executors.launch.compiled import loaded
 
 if TYPE_CHECKING:
-    # `dts down` uses this module, and starts twice as fast without pydantic.
+    # `dts down` uses this module, and does not need pydantic.
     from common.domain.task import Ended, Task
 
 log = logging.getLogger("dts.executors")

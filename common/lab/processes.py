@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from common.executors.containment.processes import carries
 from common.lab.until import NotYet, until
 
 FENCE, AGENT = "dts-fence", "dts-agent"
@@ -90,8 +91,7 @@ def marked(name: str, value: str) -> list[Process]:
     Children inherit the variable, so this also finds those whose parent has died. Processes of other users are
     ignored.
     """
-    needle = b"\0" + os.fsencode(f"{name}={value}") + b"\0"
-    return matching(lambda pid: pid != os.getpid() and needle in b"\0" + proc_file(pid, "environ"))
+    return matching(lambda pid: pid != os.getpid() and carries(pid, {name: value}))
 
 
 def matching(wanted: Callable[[int], bool]) -> list[Process]:
@@ -104,7 +104,7 @@ def matching(wanted: Callable[[int], bool]) -> list[Process]:
 def proc_file(pid: int, name: str) -> bytes:
     """Return a file of a process in /proc; empty if it has ended or belongs to another user."""
     try:
-        # This is called for all processes of the machine, and a Path takes longer than the read.
+        # Without a Path or a buffer, because this is called for all processes of the machine.
         with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:  # noqa: PTH123
             return file.readall()
     except OSError:

@@ -95,7 +95,7 @@ def test_while_nothing_answers_pages_show_old_data_in_time_and_say_so(opens: Ope
         for path in pages:
             begun = time.monotonic()
             shown = browser.get(path)
-            assert time.monotonic() - begun < 3 * WITHIN, path
+            assert time.monotonic() - begun < 2, path
             assert shown.status == 200
             assert re.search(r"do not answer. Showing data from \d\d:\d\d:\d\d UTC", banner(shown.text)), path
             assert 'class="stale"' in shown.text
