@@ -20,6 +20,7 @@ SHOWN = frozenset(
             "report",
             "requeue",
             "claim",
+            "exchange",
             "fire",
         ),
         *("evict", "LPUSH", "run_schedule", "put_schedule", "schedule"),

@@ -34,15 +34,17 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     resources = Resources(settings, client, name)
     agent_process = AgentProcess(resources, signals, fence_link)
     store, claiming = resources.store(), resources.store(resources.redis(blocking=True))
-    inbox = TaskInbox(claiming, name, resources.boot, held=agent_process.runs.keys, clock=resources.clock)
-    report = StoreReport(store, name)
+    report, held = StoreReport(store, name), agent_process.runs.keys
+    spooler, reporter = agent_process.reporting(report)
+    inbox = TaskInbox(claiming, name, resources.boot, held=held, clock=resources.clock, reporter=reporter)
     inherit = Inherit(agent_process.workplace, agent_process.spool, report)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive, and
     # results are reported.
     return agent_process.serve(
         agent_process.lease(),
         Control(resources.redis(), store, name, agent_process.runs, resources.clock),
-        *agent_process.reporting(report),
+        spooler,
+        reporter,
         Purge(store, name),
         Promote(store, name),
         Expire(store, name),

@@ -143,10 +143,28 @@ class Attempts(TaskWriter):
         A task whose data is invalid is FAILED at once, with the reason, because no agent could run it.
         After Unanswered the tasks may have been granted; `running` finds them.
         """
-        lease, held = self.keys.agent(agent), self.keys.held_tasks(agent)
-        keys = [self.keys.pending, lease, held, self.keys.task_prefix, self.keys.known_agents]
         bell = ("BRPOP", self.keys.bell, min(wait, LONGEST_BLOCK)) if wait else ()
-        answer = self._scripts.call("claim", agent, keys, [agent, boot, min(limit, BATCH)], bell)
+        return self._claimed(self._scripts.call("claim", agent, *self._claim(agent, boot, limit), bell), agent, boot)
+
+    def exchange(
+        self, ends: Sequence[Finished], agent: str, boot: str, limit: int
+    ) -> tuple[list[tuple[Answer, Status | None]], list[Task] | None]:
+        """Stage 1: `report`, then `claim`, in one script. Returns the answers of both. Use a blocking client."""
+        keys, args = self._for_report()
+        for more_keys, more_args in [*(self._end(end, "") for end in ends), self._claim(agent, boot, limit)]:
+            keys += more_keys
+            args += more_args
+        reported, claimed = self._scripts.call("exchange", agent, keys, args)
+        if self._witness:
+            self._witness("report", reported)
+        return _reported(reported), self._claimed(claimed, agent, boot)
+
+    def _claim(self, agent: str, boot: str, limit: int) -> tuple[list[str], list[Any]]:
+        keys = self.keys
+        own = [keys.pending, keys.agent(agent), keys.held_tasks(agent), keys.task_prefix, keys.known_agents]
+        return own, [agent, boot, min(limit, BATCH)]
+
+    def _claimed(self, answer: list[Any], agent: str, boot: str) -> list[Task] | None:
         if answer[0] == Answer.FENCED:
             return None
         hashes = list(map(_fields, answer[1:]))
@@ -247,12 +265,13 @@ class Attempts(TaskWriter):
 
         `ungated`: agents start without the start gate, so a result also means that the attempt has started.
         """
-        limits, keys = self._limits, self.keys
-        shared_keys = [keys.pending, keys.delayed, keys.bell, keys.dead, keys.cancelling]
-        shared_args = [limits.lost, int(limits.longest_backoff * 1000)]
         items = (self._end(end, milliseconds(end.seconds) if ungated else "") for end in ends)
-        answers = self._batch("report", by, shared_keys, shared_args, items)
-        return [(Answer[one[0]], Status[one[1]] if one[1] else None) for one in answers]
+        return _reported(self._batch("report", by, *self._for_report(), items))
+
+    def _for_report(self) -> tuple[list[str], list[Any]]:
+        limits, keys = self._limits, self.keys
+        shared = [keys.pending, keys.delayed, keys.bell, keys.dead, keys.cancelling]
+        return shared, [limits.lost, int(limits.longest_backoff * 1000)]
 
     def requeue(
         self, tasks: Sequence[Task], reason: str, by: str, epoch: int = 0
@@ -322,6 +341,10 @@ class Attempts(TaskWriter):
 def _unreadable(claimed: Attempt, error: CorruptTask) -> Finished:
     log.warning("given up: %s", error, extra={"task_id": claimed.task_id, "attempt": claimed.attempt})
     return unreadable(claimed, error)
+
+
+def _reported(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Status | None]]:
+    return [(Answer[one[0]], Status[one[1]] if one[1] else None) for one in answers]
 
 
 def _fields(flat: list[str]) -> dict[str, str]:

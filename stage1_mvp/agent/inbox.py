@@ -5,21 +5,23 @@ import threading
 from collections.abc import Callable, Sequence
 
 from common.clock import Clock
-from common.domain.attempt import Attempt
+from common.domain.attempt import Attempt, Finished
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.failpoints import failpoint
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
+from stage1_mvp.agent.reporter import Reporter, log_answers
 
 log = logging.getLogger("dts.inbox")
 
 LOOK_EVERY = 2.0
 """Seconds between two searches for tasks that Redis gave to this agent in an answer that never arrived."""
+HEAD_START = 0.001
+"""Seconds that this thread leaves the processor to the tasks that it has just claimed, if no others are ready.
 
-
-HEAD_START = 0.0003
-"""Seconds that this thread leaves the processor to the tasks that it has just claimed, if no others are ready."""
+A short one has sent its result by then. Otherwise the two threads would take turns, and delay that.
+"""
 
 
 class TaskInbox:
@@ -28,13 +30,23 @@ class TaskInbox:
 
     The client of `store` must be a blocking one, which never repeats a command: a repeated claim would grant tasks that
     nobody runs. `held` returns the attempts that the agent runs or has not reported yet.
+
+    While tasks wait in the queue, each end is followed by a claim. That claim also brings the results of `reporter` to
+    Redis, which saves a round trip. Only the thread that calls `take` ever claims.
     """
 
     def __init__(
-        self, store: TaskStore, agent: str, boot: str, *, held: Callable[[], set[Attempt]], clock: Clock
+        self,
+        store: TaskStore,
+        agent: str,
+        boot: str,
+        *,
+        held: Callable[[], set[Attempt]],
+        clock: Clock,
+        reporter: Reporter | None = None,
     ) -> None:
         self._store, self._agent, self._boot, self._held = store, agent, boot, held
-        self._clock = clock
+        self._clock, self._reporter = clock, reporter
         self._check_at = 0.0
         self._queue_empty = False
 
@@ -47,10 +59,26 @@ class TaskInbox:
         # A claim gives no more, and fewer tasks than were asked for mean that the queue is empty.
         limit = min(limit, BATCH)
         try:
-            granted = self._store.claim(self._agent, self._boot, limit, wait=timeout if self._queue_empty else 0)
+            granted = None
+            if self._reporter and self._reporter.claim_follows:
+                granted = self._reporter.deliver_by(lambda ends: self._exchange(ends, limit))
+            if granted is None:
+                self._let_results_wait(waiting=False)
+                wait = timeout if self._queue_empty else 0
+                granted = self._new(self._store.claim(self._agent, self._boot, limit, wait=wait), limit)
         except Exception:
             self._check_at, self._queue_empty = 0.0, False
             raise
+        self._let_results_wait(waiting=not self._queue_empty)
+        return granted
+
+    def _exchange(self, ends: Sequence[Finished], limit: int) -> list[Task]:
+        answers, granted = self._store.exchange(ends, self._agent, self._boot, limit)
+        log_answers(ends, answers)
+        return self._new(granted, limit)
+
+    def _new(self, granted: list[Task] | None, limit: int) -> list[Task]:
+        """Return those of the granted tasks that are to start."""
         self._queue_empty = len(granted or []) < limit
         if granted:
             failpoint("start-granted")
@@ -58,6 +86,13 @@ class TaskInbox:
         # After a crash, Redis may have lost the last second of writes, and grant a task that still runs here.
         held = self._held()
         return [task for task in granted or [] if Attempt.of(task) not in held]
+
+    def _let_results_wait(self, *, waiting: bool) -> None:
+        """Let results wait for the next claim, or report those that have waited."""
+        if self._reporter and self._reporter.claim_follows != waiting:
+            self._reporter.claim_follows = waiting
+            if not waiting:
+                self._reporter.deliver()
 
     def _check_store(self) -> None:
         """Requeue tasks that are RUNNING here according to the store, but that the agent does not have."""

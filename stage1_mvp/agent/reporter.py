@@ -19,6 +19,7 @@ from common.failpoints import failpoint
 from common.process.logs import about, log_by_outcome
 from common.process.service import Service
 from common.store.tasks import TaskStore
+from common.store.writing import BATCH
 from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
 from stage1_mvp.agent.safety.spool import Spool
 
@@ -48,13 +49,14 @@ class Outbox:
     """The Spooler adds results, the Reporter sends and removes them. Thread-safe."""
 
     def __init__(self) -> None:
-        self._changed = threading.Condition()
+        self._lock = threading.Lock()
+        self._changed = threading.Condition(self._lock)
         self._chunks: list[LogChunk] = []
         self._ended: dict[RunningTask, Finished] = {}
 
     def read(self, running: Iterable[RunningTask]) -> list[LogChunk]:
         """Read new output of these attempts. Returns all output that is not reported yet."""
-        with self._changed:
+        with self._lock:
             for run in running:
                 # The rest of the output is part of the result.
                 offset, text = run.output.drain() if run.result is None else (0, "")
@@ -65,15 +67,14 @@ class Outbox:
     def remove_output(self, chunks: Sequence[LogChunk]) -> None:
         """Remove output that is reported."""
         done = set(map(id, chunks))
-        with self._changed:
+        with self._lock:
             self._chunks = [chunk for chunk in self._chunks if id(chunk) not in done]
 
     def finish(self, run: RunningTask, result: Result) -> Finished:
         """Return the result with all output that is not reported yet."""
-        with self._changed:
+        with self._lock:
             offset, text = run.output.finish()
-            own = [chunk for chunk in self._chunks if chunk.task is run.task]
-            if own:
+            if self._chunks and (own := [chunk for chunk in self._chunks if chunk.task is run.task]):
                 # Some of it may be on its way now. Reporting it twice does no harm.
                 self._chunks = [chunk for chunk in self._chunks if chunk.task is not run.task]
                 offset, text = own[0].offset, "".join(chunk.text for chunk in own) + text
@@ -84,7 +85,7 @@ class Outbox:
 
     def add(self, ends: Mapping[RunningTask, Finished]) -> None:
         """Add results."""
-        with self._changed:
+        with self._lock:
             self._ended |= ends
 
     def some(self) -> bool:
@@ -93,12 +94,12 @@ class Outbox:
 
     def results(self) -> list[tuple[RunningTask, Finished]]:
         """Return all results that are not reported yet."""
-        with self._changed:
+        with self._lock:
             return list(self._ended.items())
 
     def remove_results(self, runs: Iterable[RunningTask]) -> None:
         """Remove results that are reported."""
-        with self._changed:
+        with self._lock:
             for run in runs:
                 del self._ended[run]
             if not self._ended:
@@ -106,8 +107,8 @@ class Outbox:
 
     def empty(self, seconds: float = 0.0) -> bool:
         """Return whether all results are reported. Waits up to `seconds` for that."""
-        with self._changed:
-            return self._changed.wait_for(lambda: not self._ended, seconds)
+        with self._lock:
+            return not self._ended or self._changed.wait_for(lambda: not self._ended, seconds)
 
 
 class Spooler(Service):
@@ -177,6 +178,8 @@ class Reporter(Service):
         self._turn_since = 0.0
         self._own_turn = False
         """Whether the service itself has the turn or waits for it. Others then leave their results to it."""
+        self.claim_follows = False
+        """Set it to let results wait for `deliver_by`. The next step resets it, so no result waits longer."""
 
     def deliver(self) -> None:
         """Write and report what has ended. If another thread does that already, it continues with this.
@@ -184,7 +187,7 @@ class Reporter(Service):
         So a busy agent reports many results at once.
         """
         while self._runs.some_ended() or self._outbox.some():
-            if self._own_turn or not self._turn.acquire(blocking=False):
+            if self.claim_follows or self._own_turn or not self._turn.acquire(blocking=False):
                 if self._clock.monotonic() > self._turn_since + SLOW:
                     self._spooler.write()
                 return
@@ -196,6 +199,22 @@ class Reporter(Service):
                 return
             finally:
                 self._turn.release()
+
+    def deliver_by(self, send: Callable[[Sequence[Finished]], T]) -> T | None:
+        """Write what has ended, and let `send` report it in one command. Returns what `send` returns.
+
+        Returns None if nothing has ended, if it is too much for one command, or if another thread has the turn.
+        """
+        if self._own_turn or not self._turn.acquire(blocking=False):
+            return None
+        self._turn_since = self._clock.monotonic()
+        try:
+            self._spooler.write()
+            ends = self._outbox.results()
+            fits = 0 < len(ends) <= BATCH and sum(_size(end.log) for _, end in ends) <= COMMAND_CHARACTERS
+            return self._send(ends, send) if fits else None
+        finally:
+            self._turn.release()
 
     def step(self) -> float:
         busy = self._runs.wait_held(IDLE)
@@ -209,7 +228,7 @@ class Reporter(Service):
                 self._send_logs(running)
                 self._send_ends()
         finally:
-            self._own_turn = False
+            self._own_turn = self.claim_follows = False
         self.deliver()
         return LIVE_EVERY if busy else 0
 
@@ -230,12 +249,16 @@ class Reporter(Service):
 
     def _send_ends(self) -> None:
         for portion in _portions(self._outbox.results(), lambda end: len(end[1].log.text)):
-            failpoint("end-spooled")
-            self._report.finished([finished for _, finished in portion])
-            failpoint("end-reported")
-            runs = [run for run, _ in portion]
-            self._outbox.remove_results(runs)
-            self._runs.drop(runs)
+            self._send(portion, self._report.finished)
+
+    def _send(self, ends: Sequence[tuple[RunningTask, Finished]], send: Callable[[Sequence[Finished]], T]) -> T:
+        failpoint("end-spooled")
+        answer = send([finished for _, finished in ends])
+        failpoint("end-reported")
+        runs = [run for run, _ in ends]
+        self._outbox.remove_results(runs)
+        self._runs.drop(runs)
+        return answer
 
     def _report_started(self, runs: Sequence[RunningTask]) -> None:
         if runs:
@@ -279,12 +302,17 @@ class StoreReport:
         if long:
             self.logs(long)
             ends = [end.without_log() if _size(end.log) > COMMAND_CHARACTERS else end for end in ends]
-        answers = self._store.report(ends, self._agent)
+        log_answers(ends, self._store.report(ends, self._agent))
+
+
+def log_answers(ends: Sequence[Finished], answers: Sequence[tuple[Answer, Status | None]]) -> None:
+    """Log how the store has answered these results."""
+    if log.isEnabledFor(logging.INFO):
         log_by_outcome(log, "reported", stored(ends, answers))
-        for end, (answer, status) in zip(ends, answers, strict=True):
-            if answer not in (Answer.OK, Answer.SAME):
-                # Another attempt has begun, or the task was cancelled. This result does not count.
-                log.warning("report refused: %s, the task is %s", answer, status, extra=about([_of(end)]))
+    for end, (answer, status) in zip(ends, answers, strict=True):
+        if answer not in (Answer.OK, Answer.SAME):
+            # Another attempt has begun, or the task was cancelled. This result does not count.
+            log.warning("report refused: %s, the task is %s", answer, status, extra=about([_of(end)]))
 
 
 def stored(ends: Iterable[Finished], answers: Iterable[tuple[Answer, Status | None]]) -> list[tuple[str, str, int]]:

@@ -87,7 +87,7 @@ def test_tables_are_written_as_json_like_in_redis(redis: Redis, simulated: Serve
     assert json.loads(ours) == json.loads(str(real))
 
 
-@pytest.mark.parametrize("name", ["submit", "assign", "start", "report", "requeue", "claim", "fire"])
+@pytest.mark.parametrize("name", ["submit", "assign", "start", "report", "requeue", "claim", "exchange", "fire"])
 def test_a_trace_names_the_scripts_that_change_tasks(name: str) -> None:
     assert name_of(source(name)) == name
 

@@ -61,9 +61,12 @@ def survives(point: str, action: str, server: ServerAt, person: Desk, agents: St
     person.settled()
     journal.check()
     assert breaches(person, journal, ids, max_lost=MAX_LOST) == []
-    for task in tasks:
-        if action == "lose" and point in KNOWN_ON_DISK:
-            assert "requeue" not in person.verbs(task.task_id)
+    if action == "lose" and point in KNOWN_ON_DISK:
+        # Only tasks that were granted in the same answer are taken back, and none of them has run.
+        ran = {(line.task_id, line.attempt) for line in journal.lines()}
+        for task in tasks:
+            taken_back = [one["attempt"] for one in person.store.history(task.task_id) if one["verb"] == "requeue"]
+            assert not ran & {(task.task_id, attempt) for attempt in taken_back}
     for task_id, attempt, status in ended:
         assert run_again(person.store.history(task_id), attempt) == []
         starts = [line.attempt for line in journal.lines() if line.task_id == task_id and line.what == "start"]

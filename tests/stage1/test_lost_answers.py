@@ -198,10 +198,10 @@ def test_if_results_can_not_be_stored_the_agent_stops_taking_tasks(
     def client(**options: object) -> object:
         client = redis_at.client(**options)
         execute: Callable[..., object] = client.execute_command
-        is_report = calls("report")
+        is_report, is_exchange = calls("report"), calls("exchange")
 
         def refusing(*command: object, **how: object) -> object:
-            if broken and is_report(command):
+            if broken and (is_report(command) or is_exchange(command)):
                 raise ResponseError("ERR no such luck")
             return execute(*command, **how)
 

@@ -26,10 +26,13 @@ SHARED = {
     "promote": ["judging"],
 }
 """What scripts share with others, in addition to the prelude and ties."""
+CALLED = {"exchange": ["report", "claim"]}
+"""Whole scripts that others call as functions."""
 
 _FINAL = ",".join(sorted(FINAL))
 
 _DEFINED = re.compile(r"^local (?:function )?(\w+(?:, \w+)*)", re.MULTILINE)
+_HEADER = re.compile(r"\A(--.*\n)+")
 _COMMENT = re.compile(r"--.*")
 
 
@@ -42,6 +45,10 @@ def source(name: str) -> str:
     folder = files(__name__)
     shared, text = ["prelude", "ties", *SHARED.get(name, ())], folder.joinpath(f"{name}.lua").read_text()
     parts = [part for file in shared for part in folder.joinpath(f"{file}.lua").read_text().strip().split("\n\n")]
+    for called in CALLED.get(name, ()):
+        # Without its header, so that the script has only one.
+        body = _HEADER.sub("", folder.joinpath(f"{called}.lua").read_text())
+        text = f"local function {called}(KEYS, ARGV)\n{body}end\n\n{text}"
     kept, used = [text], _words(text)
     # From the last part to the first, because a part can only use those before it.
     for part in reversed(parts):
