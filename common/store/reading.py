@@ -22,6 +22,7 @@ from common.store.finding import Finder, meets
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
+from common.transports.redis.hashes import read_hashes
 
 log = logging.getLogger(__name__)
 
@@ -59,6 +60,14 @@ class TaskReader:
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
         """Return the tasks in the given order, in one round trip."""
         return [_task(fields) for fields in self._hashes(task_ids)]
+
+    def with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
+        """Return those of these tasks that somebody has cancelled. Other fields are not read, and may be invalid."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for task_id in task_ids:
+                pipe.hget(self.keys.task(task_id), "cancelRequested")
+            found = pipe.execute(raise_on_error=False)
+        return [task_id for task_id, asked in zip(task_ids, found, strict=True) if asked == "1"]
 
     def each(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
         """Like `get_many`, but return a CorruptTask in place of each task with invalid data."""
@@ -327,10 +336,7 @@ class TaskReader:
         ]
 
     def _hashes(self, task_ids: Sequence[str]) -> list[Hash]:
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for task_id in task_ids:
-                pipe.hgetall(self.keys.task(task_id))
-            return pipe.execute(raise_on_error=False)
+        return read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
 
 
 def _progress(task_id: str, status: str | None, updated: str | None, attempt: str | None) -> Progress | None:

@@ -44,6 +44,5 @@ class Control(Service):
     def _end(self, task_ids: list[str]) -> None:
         if not task_ids:
             return
-        for task in self._store.get_many(task_ids):
-            if task and task.cancel_requested:
-                self._runs.cancel(task.task_id)
+        for task_id in self._store.with_cancel_request(task_ids):
+            self._runs.cancel(task_id)

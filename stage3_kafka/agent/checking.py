@@ -9,6 +9,7 @@ from common.domain.status import Answer, Status
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from common.transports.redis.hashes import read_hashes
 
 READY = (Status.SCHEDULED, Status.DISPATCHED)
 
@@ -34,10 +35,11 @@ class StoreCheck:
         ]
 
     def _read(self, attempts: Sequence[Attempt]) -> list[tuple[Answer, dict[str, str]]]:
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for one in attempts:
-                pipe.hgetall(self._keys.task(one.task_id))
-            found = pipe.execute()
+        found = read_hashes(self._redis, [self._keys.task(one.task_id) for one in attempts])
+        with redis_errors():
+            for fields in found:
+                if isinstance(fields, Exception):
+                    raise fields
         return [(_answer(one, fields), fields) for one, fields in zip(attempts, found, strict=True)]
 
 

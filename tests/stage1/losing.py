@@ -52,6 +52,8 @@ class Losing:
 
         client.execute_command = lossy  # type: ignore[method-assign]
         client.pipeline = lossy_pipeline  # type: ignore[assignment, method-assign]
+        if execute_all := getattr(client, "execute_all", None):
+            client.execute_all = lambda commands: self._lossy(commands[0], lambda: execute_all(commands))
         return client
 
     def _lossy(self, command: Command, execute: Callable[[], Any]) -> Any:

@@ -4,6 +4,7 @@ import gc
 import math
 import socket
 import threading
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -35,9 +36,15 @@ def begun(settings: Settings, client: Callable[..., object]) -> AgentProcess:
     return boot
 
 
-def descriptors() -> int:
+def open_files(desk: Desk) -> Counter[Path]:
+    """Count open files by name, without the connections of `desk`. The name of a socket is not used again."""
+    desk.redis.connection_pool.disconnect()
     gc.collect()
-    return sum(1 for _ in Path("/proc/self/fd").iterdir())
+    found = Counter[Path]()
+    for link in Path("/proc/self/fd").iterdir():
+        with suppress(FileNotFoundError):
+            found[link.readlink()] += 1
+    return found
 
 
 def service_threads() -> int:
@@ -50,7 +57,7 @@ def test_fifty_boots_leave_nothing_behind(server: ServerAt, person: Desk, tmp_pa
     settings = settings_of(tmp_path)
     # The first boot creates what the whole process reuses.
     begun(settings, server.client).end()
-    threads, files = threading.active_count(), descriptors()
+    threads, files = threading.active_count(), open_files(person)
 
     for _ in range(ROUNDS):
         boots = [begun(settings_of(tmp_path, agent=f"agent-{number}"), server.client) for number in range(AT_ONCE)]
@@ -63,7 +70,7 @@ def test_fifty_boots_leave_nothing_behind(server: ServerAt, person: Desk, tmp_pa
         del boots, ending, thread
 
     until(lambda: threading.active_count() <= threads)
-    assert descriptors() <= files + 1
+    assert not open_files(person) - files
     assert list((tmp_path / "work").glob("*/*")) == []
     assert [str(key) for key in person.redis.scan_iter("agent:*")] == []
     person.settled()
@@ -74,17 +81,21 @@ def test_an_agent_that_loses_its_lease_repeatedly_keeps_nothing_of_its_earlier_b
 ) -> None:
     agent = living(lease=0.6)
     desk.works()
-    threads, files = service_threads(), descriptors()
+    threads, files = service_threads(), [open_files(desk)]
     boot = agent.ready(desk)
     for _ in range(2):
         former = boot
         desk.redis.delete(desk.keys.agent("agent-1"))
         boot = until(lambda former=former: _another(agent.ready(desk), former))  # type: ignore[misc]
         desk.works()
+        files.append(open_files(desk))
     # On a busy machine, it may lose its lease again at any time.
     until(lambda: [path.name for path in (tmp_path / "home" / "work" / "agent-1").iterdir()] == [agent.ready(desk)])
     until(lambda: service_threads() <= threads)
-    until(lambda: descriptors() <= files + 1)
+    # Not by their number: a boot has as many connections as its threads have needed at once.
+    of_the_second_boot = files[1] - files[0]
+    assert of_the_second_boot
+    until(lambda: not of_the_second_boot & open_files(desk))
 
 
 def _another(boot: str, former: str) -> str:

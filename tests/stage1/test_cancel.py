@@ -46,6 +46,16 @@ def test_a_waiting_task_is_cancelled_at_once_and_never_starts(desk: Desk) -> Non
     assert desk.verbs(waiting) == ["submit", "cancel"]
 
 
+def test_a_running_task_with_an_invalid_field_can_be_cancelled(desk: Desk) -> None:
+    task_id = desk.push("echo $$; exec sleep 60")
+    pid = pid_in(desk, task_id)
+    desk.redis.hset(desk.keys.task(task_id), "timeout", "an hour")
+    assert desk.cancel(task_id) is Answer.REQUESTED
+    until(lambda: gone(pid))
+    desk.redis.hset(desk.keys.task(task_id), "timeout", 3600)
+    assert desk.ended(task_id).status is Status.CANCELLED
+
+
 def test_a_running_task_is_ended_soon(desk: Desk) -> None:
     task_id = desk.push("echo $$; exec sleep 60")
     pid = pid_in(desk, task_id)

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar, cast
 from urllib.parse import urlsplit
 
-from redis import Redis
+from redis import DriverInfo, Redis, __version__
 from redis.backoff import ExponentialBackoff
 from redis.retry import Retry
 
@@ -31,6 +31,8 @@ CLIENT_OPTIONS: dict[str, Any] = {
     "legacy_responses": False,
 }
 """Options that the store needs on every client, including fake ones."""
+_DRIVER = DriverInfo(lib_version=__version__)
+"""Without it, redis-py searches the installed packages for its own version, for each connection."""
 PORT_WRONG = "its port is not a number up to 65535. In a password write / as %2F, # as %23, ? as %3F and @ as %40"
 
 
@@ -46,6 +48,7 @@ def connect(url: str, *, blocking: bool = False, repeats: int = 2, answer_within
     retry = _HonestRetry(ExponentialBackoff(cap=0.2, base=0.02), 0 if blocking else repeats)
     timeout = answer_within + (LONGEST_BLOCK if blocking else 0)
     options = {"retry": retry, "socket_timeout": timeout, "socket_connect_timeout": answer_within, **CLIENT_OPTIONS}
+    options["driver_info"] = _DRIVER
     try:
         plain, copies = copies_in(url)
         client = _client(plain, options)

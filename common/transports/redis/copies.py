@@ -48,6 +48,10 @@ class Client(Redis):
             super().execute_command(*after)  # type: ignore[no-untyped-call]
         return super().execute_command(*args, **options)  # type: ignore[no-untyped-call]
 
+    def execute_all(self, commands: Sequence[Sequence[Any]]) -> list[Any]:
+        """Run commands in one round trip, like a pipeline that converts no answers. See Direct.run_all."""
+        return self._direct.run_all(commands)
+
 
 def copies_in(url: str) -> tuple[str, int]:
     """Return the URL without this option, and the number of replicas. Raises ValueError."""

@@ -1,4 +1,4 @@
-"""Runs single commands with less than half of redis-py's processor time."""
+"""Runs commands with less than half of redis-py's processor time."""
 
 import os
 from collections import deque
@@ -30,19 +30,36 @@ class Direct:
         With `after`, a blocking command, both are sent at once. So the server runs `words` as soon as `after` is done,
         whatever its answer was. `meanwhile` is called while the server works, and again if the command is repeated.
         """
-        packed = [(pack_command(tuple(after)) if after else b"") + pack_command(tuple(words))]
+        answers = self.run_all([after, words] if after else [words], meanwhile)
+        for answer in reversed(answers):
+            if isinstance(answer, exceptions.ResponseError):
+                raise answer
+        return answers[-1]
+
+    def run_all(self, commands: Sequence[Sequence[Any]], meanwhile: Callable[[], object] | None = None) -> list[Any]:
+        """Send commands at once, and return their answers. That of a refused one is its ResponseError."""
+        packed = [b"".join(map(pack_command, map(tuple, commands)))]
         connection = self._take()
 
-        def exchange() -> Any:
+        def exchange() -> list[Any]:
             connection.send_packed_command(packed)
-            if meanwhile:
-                _call(meanwhile, connection)
-            if after:
-                _read_past(connection)
-            return connection.read_response()
+            answers: list[Any] = []
+            try:
+                if meanwhile:
+                    meanwhile()
+                for _ in commands:
+                    try:
+                        answers.append(connection.read_response())
+                    except exceptions.ResponseError as error:
+                        answers.append(error)
+            except BaseException:
+                # Nobody reads the answers that are on their way, so the connection can't be used again.
+                connection.disconnect()
+                raise
+            return answers
 
         try:
-            return connection.retry.call_with_retry(exchange, lambda _: connection.disconnect())
+            return list(connection.retry.call_with_retry(exchange, lambda _: connection.disconnect()))
         finally:
             if self._keeps and not connection.should_reconnect():
                 self._idle.append(connection)
@@ -65,24 +82,6 @@ class Direct:
             self._pool.release(connection)
             return self._pool.get_connection()
         return connection
-
-
-def _call(meanwhile: Callable[[], object], connection: Any) -> None:
-    """Call it. If it raises, nobody reads the answer that is on its way, so the connection can't be used again."""
-    try:
-        meanwhile()
-    except BaseException:
-        connection.disconnect()
-        raise
-
-
-def _read_past(connection: Any) -> None:
-    """Read an answer that is not needed. If it is an error, the next answer is read, too, before that is raised."""
-    try:
-        connection.read_response()
-    except exceptions.ResponseError:
-        connection.read_response()
-        raise
 
 
 def run_alone(pool: ConnectionPool, words: Sequence[Any]) -> Any:

@@ -1,0 +1,25 @@
+"""Reads many hashes in one round trip."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from redis import Redis
+
+from common.domain.output import as_bytes
+from common.transports.redis.copies import Client
+from common.transports.redis.refusals import redis_errors
+
+
+def read_hashes(redis: Redis, keys: Sequence[str]) -> list[Any]:
+    """Return the fields of each hash, or the ResponseError with which Redis refuses it. Raises Unavailable."""
+    if not keys:
+        return []
+    with redis_errors():
+        if isinstance(redis, Client):
+            found = redis.execute_all([(b"HGETALL", as_bytes(key)) for key in keys])
+            # A URL can ask for the older protocol, in which a hash is a list.
+            return [dict(zip(one[::2], one[1::2], strict=True)) if type(one) is list else one for one in found]
+        with redis.pipeline(transaction=False) as pipe:
+            for key in keys:
+                pipe.hgetall(key)
+            return pipe.execute(raise_on_error=False)
