@@ -5,6 +5,7 @@ import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
+from functools import cache
 from itertools import chain
 from operator import itemgetter
 from typing import Annotated, Any, Literal, Self, TypeVar
@@ -229,7 +230,7 @@ class TaskSpec(BaseModel):
         values = fields or values
         spec = cls.__new__(cls)
         _set(spec, "__dict__", values)
-        _set(spec, "__pydantic_fields_set__", set(values))
+        _set(spec, "__pydantic_fields_set__", _all_fields(cls))
         _set(spec, "__pydantic_extra__", None)
         _set(spec, "__pydantic_private__", None)
         return spec
@@ -339,6 +340,12 @@ class Task:
     """How the tasks ended that it needs. Only agents get this, with the permission to start."""
     waiting: str = ""
     """Why it waits, as last stored by the leading scheduler; empty if it does not wait or the reason is unknown."""
+
+
+@cache
+def _all_fields(model: type[BaseModel]) -> set[str]:
+    """Return one set for all instances. They are frozen, and copies get their own."""
+    return set(model.model_fields)
 
 
 def _call_json(spec: TaskSpec) -> str:

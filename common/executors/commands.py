@@ -10,7 +10,7 @@ from types import MappingProxyType
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
 from common.domain.task import Task
-from common.executors.containment.enclosure import TaskLimits
+from common.executors.containment.enclosure import NO_LIMITS, TaskLimits
 from common.executors.context import ExecutorContext
 from common.executors.directory import Directories, remove_directory
 from common.executors.failures import machine_failure
@@ -150,6 +150,7 @@ class Commands:
             remove_directory(file.parent)
 
     def _command(self, task: Task, argv: Sequence[str], directory: str) -> Command:
+        memory, processes = task.spec.memory, task.spec.processes
         return Command(
             argv=argv,
             cwd=task.spec.cwd or directory,
@@ -158,7 +159,7 @@ class Commands:
             timeout=task.spec.timeout,
             grace=self._context.grace,
             linger=self._context.linger,
-            limits=TaskLimits(task.spec.memory, task.spec.processes),
+            limits=TaskLimits(memory, processes) if memory or processes else NO_LIMITS,
         )
 
 

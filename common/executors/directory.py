@@ -199,6 +199,8 @@ class Shortcut:
         # Texts, because each attempt uses them, and paths take much longer.
         self._directory = str(directory)
         self._link = str(_folder() / (PREFIX + blake2b(os.fsencode(directory), digest_size=4).hexdigest()))
+        self._checked: tuple[int, int, int] | None = None
+        """Owner, inode and time of the link that was last found right. Nobody can change a link, only replace it."""
 
     def to(self, path: str | Path) -> str:
         """Return the path of a file in the directory. If it is too long, it goes through the link."""
@@ -215,9 +217,12 @@ class Shortcut:
 
     def _stands(self) -> bool:
         try:
-            # Another user's link could be changed at any time.
-            own = os.lstat(self._link).st_uid == os.geteuid()
-            return own and os.readlink(self._link) == self._directory  # noqa: PTH115
+            seen = os.lstat(self._link)
+            link = (seen.st_uid, seen.st_ino, seen.st_ctime_ns)
+            # Another user's link could be replaced at any time.
+            if link != self._checked and seen.st_uid == os.geteuid() and os.readlink(self._link) == self._directory:  # noqa: PTH115
+                self._checked = link
+            return link == self._checked
         except OSError:
             return False
 

@@ -9,6 +9,7 @@ import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cache
 from typing import Protocol
 
 from common.contracts import Cancellation, Output
@@ -184,9 +185,14 @@ def _already_ended(launched: Launched, enclosure: Enclosure, output: Output) -> 
     finally:
         if launched.output >= 0:
             os.close(launched.output)
-        proof = Proof(enclosure.means, enclosure.release(code))
-    # Most programs end like this, and a copy of a result takes longer than the result.
-    return replace(ended(code, overrun), proof=proof) if code != 0 else Result(Status.SUCCESS, None, 0, proof=proof)
+        succeeded = _succeeded(enclosure.means, certain=enclosure.release(code))
+    return succeeded if code == 0 else replace(ended(code, overrun), proof=succeeded.proof)
+
+
+@cache
+def _succeeded(means: str, *, certain: bool) -> Result:
+    """Return the result that most programs have."""
+    return Result(Status.SUCCESS, None, 0, proof=Proof(means, certain))
 
 
 def _started(command: Command, enclosure: Enclosure, start: Start) -> tuple[int, Process]:

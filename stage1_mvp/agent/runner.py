@@ -85,16 +85,19 @@ class TaskRunner(Service):
 
     def _run(self, run: RunningTask) -> None:
         failpoint("task-started")
-        log.info("started", extra={"task_id": run.task.task_id, "attempt": run.task.attempt})
+        if log.isEnabledFor(logging.INFO):
+            log.info("started", extra={"task_id": run.task.task_id, "attempt": run.task.attempt})
         self._end(run, execute(run.task, self._executors, run.cancelled, run.output))
 
     def _no_thread(self, run: RunningTask, error: RuntimeError) -> None:
         self._end(run, failure(Reason.AGENT_ERROR, f"the agent's machine can't run it now: {error}"))
 
     def _end(self, run: RunningTask, result: Result) -> None:
-        # Without the error, because that may contain data of the task.
-        reason = f" ({result.reason})" if result.reason else ""
-        log.info("ended %s%s", result.status, reason, extra={"task_id": run.task.task_id, "attempt": run.task.attempt})
+        if log.isEnabledFor(logging.INFO):
+            # Without the error, because that may contain data of the task.
+            reason = f" ({result.reason})" if result.reason else ""
+            about = {"task_id": run.task.task_id, "attempt": run.task.attempt}
+            log.info("ended %s%s", result.status, reason, extra=about)
         self._runs.ended(run, result)
 
 
@@ -109,16 +112,18 @@ class ThreadPool:
         self, work: Callable[[RunningTask], None], refused: Callable[[RunningTask, RuntimeError], None]
     ) -> None:
         self._work, self._refused = work, refused
-        self._changed = threading.Condition()
+        self._lock = threading.Lock()
         self._ready: deque[RunningTask] = deque()
         self._idle = 0
+        self._asleep: list[threading.Lock] = []
+        """The locks for which idle threads wait. The last one is woken first: its memory is still in the caches."""
         self._waking = False
         """Whether a thread was notified and has not woken up yet."""
         self._closed = False
 
     def run(self, runs: Sequence[RunningTask]) -> None:
         """Start these runs, each in its own thread. Does not block."""
-        with self._changed:
+        with self._lock:
             reused = self._idle - len(self._ready)
             self._ready.extend(runs[:reused])
             self._wake()
@@ -130,21 +135,27 @@ class ThreadPool:
 
     def close(self) -> None:
         """End the threads. Those that are busy finish their run first."""
-        with self._changed:
+        with self._lock:
             self._closed = True
-            self._changed.notify_all()
+            while self._asleep:
+                self._asleep.pop().release()
 
     def _repeat(self, run: RunningTask | None) -> None:
+        alarm = threading.Lock()
+        alarm.acquire()
         while run:
             self._work(run)
-            run = self._next()
+            run = self._next(alarm)
 
-    def _next(self) -> RunningTask | None:
+    def _next(self, alarm: "threading.Lock") -> RunningTask | None:
         """Wait for another run. Returns None if the pool is closed."""
-        with self._changed:
+        with self._lock:
             self._idle += 1
             while not (self._ready or self._closed):
-                self._changed.wait()
+                self._asleep.append(alarm)
+                self._lock.release()
+                alarm.acquire()
+                self._lock.acquire()
                 self._waking = False
             self._idle -= 1
             run = self._ready.popleft() if self._ready else None
@@ -157,9 +168,9 @@ class ThreadPool:
         A thread that has finished a short run takes another one, too. So short runs need few threads, and to wake one
         for each would cost more than the run.
         """
-        if self._ready and not self._waking:
+        if self._ready and self._asleep and not self._waking:
             self._waking = True
-            self._changed.notify()
+            self._asleep.pop().release()
 
 
 def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellation, output: Output) -> Result:

@@ -185,6 +185,8 @@ class RunningTasks:
         """
         with self._lock:
             self._slots = slots
+            if (free := self._free()) > slots // 4:
+                return free
             self._wait_until_free(1, seconds)
             # Taking one task costs as much as taking many. So if most slots are busy, wait a moment for more of them.
             self._wait_until_free(slots // 4, GATHER_WITHIN)

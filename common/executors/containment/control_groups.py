@@ -114,7 +114,7 @@ class ControlGroups:
         self._finding.start()
 
     def enclose(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ControlGroup":
-        wanted = self.limitings if limits == NO_LIMITS else self._keeper.tightened(self.limitings, limits)
+        wanted = self.limitings if not limits else self._keeper.tightened(self.limitings, limits)
         with self._lock:
             slot = self._slot(wanted)
             self._at_work += 1
@@ -150,8 +150,10 @@ class ControlGroups:
         launcher = self.launcher
         if not (launcher and slot.complete):
             return None
-        with self._starting:
-            self._orphans()
+        # First without the lock, for which all slots would queue up.
+        if os.pread(self._listed, _LONGEST_USUAL, 0) != self._usual:
+            with self._starting:
+                self._orphans()
         try:
             return launcher.launch(program, slot.group, slot.events, cancelled)
         except (OSError, ValueError) as error:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 SHOW_PROCESSES = "mount /proc without hidepid, or with gid= of one of the agent's groups, or give it control groups"
 """What to do if /proc hides processes."""
+_CHUNK = 16_384
 _LOOK_EVERY = 0.001
 """Seconds between two checks of killed processes."""
 
@@ -25,14 +26,26 @@ class Seen:
     session: int
 
 
+def proc_file(pid: int, name: str) -> bytes:
+    """Return a process' stat, environ or cmdline; empty if it has ended or belongs to another user."""
+    try:
+        # With few system calls, because this is called for all processes of the machine.
+        file = os.open(f"/proc/{pid}/{name}", os.O_RDONLY)
+        try:
+            data = part = os.read(file, _CHUNK)
+            while len(part) == _CHUNK:
+                data += (part := os.read(file, _CHUNK))
+            return data
+        finally:
+            os.close(file)
+    except OSError:
+        return b""
+
+
 def look(pid: int) -> Seen | None:
     """Return the process with this pid, or None if it has ended."""
-    try:
-        with open(f"/proc/{pid}/stat", "rb") as stat:  # noqa: PTH123
-            # The program's name, in parentheses, can have any characters. Only numbers follow it.
-            fields = stat.read().rpartition(b")")[2].split()
-    except OSError:
-        return None
+    # The program's name, in parentheses, can have any characters. Only numbers follow it.
+    fields = proc_file(pid, "stat").rpartition(b")")[2].split(maxsplit=18)
     # A process stays alive after its first thread has ended, if it has others.
     if not fields or (fields[0] in b"ZX" and int(fields[17]) <= 1):
         return None
@@ -69,11 +82,7 @@ def hidden(pid: int) -> bool:
         return False
     except PermissionError:
         pass
-    try:
-        with open(f"/proc/{pid}/stat", "rb") as stat:  # noqa: PTH123
-            return not stat.read(1)
-    except OSError:
-        return True
+    return not proc_file(pid, "stat")
 
 
 def below(pid: int) -> list[int]:
@@ -116,11 +125,9 @@ def with_descendants(roots: Iterable[int], table: Mapping[int, Seen]) -> list[in
 
 def carries(pid: int, mark: Mapping[str, str]) -> bool:
     """Return whether a process was started with these variables. False if its environment can't be read."""
-    try:
-        with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:  # noqa: PTH123
-            environment = b"\0%b\0" % file.readall()
-    except OSError:
+    if not (found := proc_file(pid, "environ")):
         return False
+    environment = b"\0%b\0" % found
     return all(os.fsencode(f"\0{name}={value}\0") in environment for name, value in mark.items())
 
 
