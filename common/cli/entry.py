@@ -1,5 +1,6 @@
 """The console script `dts`. It handles Ctrl-C during start-up and exit, without a stack trace."""
 
+import gc
 import signal
 
 
@@ -15,3 +16,5 @@ def main() -> None:
     finally:
         # The command is done. Ctrl-C would only interrupt the interpreter's own shutdown.
         signal.signal(signal.SIGINT, signal.SIG_IGN)
+        # Otherwise Python would free all modules object by object before it exits.
+        gc.freeze()

@@ -85,6 +85,8 @@ class State:
     members: list[Member] = field(default_factory=list)
     secrets: list[str] = field(default_factory=list)
     """The names of settings in `environment` that only clients may know."""
+    borrowed: dict[str, str] = field(default_factory=dict)
+    """See StageSpec."""
 
     def named(self, name: str) -> Member:
         """Return one member. Raises NoSuchMember."""

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from common.executors.containment.processes import carries
+from common.executors.containment.processes import carries, proc_file
 from common.lab.until import NotYet, until
 
 FENCE, AGENT = "dts-fence", "dts-agent"
@@ -101,16 +101,6 @@ def matching(wanted: Callable[[int], bool]) -> list[Process]:
     return [process for pid in pids if wanted(pid) and (process := find(pid)) and wanted(pid)]
 
 
-def proc_file(pid: int, name: str) -> bytes:
-    """Return a file of a process in /proc; empty if it has ended or belongs to another user."""
-    try:
-        # Without a Path or a buffer, because this is called for all processes of the machine.
-        with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:  # noqa: PTH123
-            return file.readall()
-    except OSError:
-        return b""
-
-
 STOP_NOW = ((signal.SIGTERM, 1.0), (signal.SIGTERM, 7.0), (signal.SIGKILL, 5.0))
 """Signals, with the seconds to wait after each. An agent finishes its tasks after the first SIGTERM, and ends them
 after the second. If a task ignores SIGTERM, that takes DTS_GRACE (5 s by default).
@@ -160,14 +150,7 @@ def _is_ours(pid: int) -> bool:
 
 def _stat(pid: int) -> tuple[str, int]:
     """Return the process's state letter and start time; the letter is '' if there is no such process."""
-    try:
-        # This is called so often that Path.read_text, which takes four times as long, would matter.
-        handle = os.open(f"/proc/{pid}/stat", os.O_RDONLY)
-        try:
-            text = os.read(handle, 4096)
-        finally:
-            os.close(handle)
-    except OSError:
+    if not (text := proc_file(pid, "stat")):
         return (HIDDEN, UNSEEN) if _is_ours(pid) else ("", 0)
     # The name in parentheses may itself contain spaces and parentheses, so split after the last one.
     fields = text.rpartition(b")")[2].split()

@@ -1,7 +1,7 @@
 """Describes the processes of each stage on one machine. Stages are found by entry points in `dts.stages`."""
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from importlib.metadata import entry_points
 from typing import TYPE_CHECKING, Any
 
@@ -71,6 +71,8 @@ class StageSpec:
     """Creates one boot of a role in this process. The callable creates Redis clients, with the options of `connect`."""
     secrets: Sequence[str] = ()
     """The names of secret settings. If one is not set, the lab creates a random value."""
+    borrowed: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """The settings by which members find servers that run already, like DTS_KAFKA."""
 
     @property
     def package(self) -> str:

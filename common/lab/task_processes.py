@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from common.executors.containment.processes import proc_file
 from common.lab.lesson.picture import TaskProcess
 
 
@@ -13,11 +14,9 @@ def task_processes(home: Path) -> list[TaskProcess]:
 
 
 def _found(below: str) -> Iterator[TaskProcess]:
-    for entry in Path("/proc").iterdir():
-        if not entry.name.isdigit():
-            continue
+    for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):  # noqa: PTH208
         try:
-            environment = (entry / "environ").read_bytes()
+            environment = proc_file(pid, "environ")
             if b"\0TASK_ID=" not in b"\0" + environment:
                 continue
             values = dict(part.partition(b"=")[::2] for part in environment.split(b"\0"))
@@ -25,7 +24,7 @@ def _found(below: str) -> Iterator[TaskProcess]:
             if not os.path.realpath(os.fsdecode(values[b"TMPDIR"])).startswith(below):
                 continue
             task_id, attempt = values[b"TASK_ID"].decode(), int(values[b"TASK_ATTEMPT"])
-            yield TaskProcess(task_id, attempt, int(entry.name), (entry / "comm").read_text().strip())
+            yield TaskProcess(task_id, attempt, pid, Path(f"/proc/{pid}/comm").read_text().strip())
         except (OSError, KeyError, ValueError):
             # The process has ended, belongs to another user, or is not a task.
             continue

@@ -11,6 +11,8 @@ OFTEN, SELDOM = 0.01, 0.05
 """The shortest and the longest pause between two calls, in seconds, unless the caller chooses one."""
 PART = 0.05
 """Which part of the time waited so far a pause takes."""
+SPARING, LONGEST = 20.0, 0.5
+"""A pause takes so many times the processor time of the call before it, up to so many seconds, if that is longer."""
 
 
 class NotYet(AssertionError):
@@ -29,7 +31,8 @@ def until(
 
     Args:
         within: the time limit in seconds. The predicate is called at least once, and a last time at the end.
-        every: the time between two calls, in seconds. By default it grows from 0.01 to 0.05 during the first second.
+        every: the time between two calls, in seconds. By default it grows from 0.01 to 0.05 during the first second,
+            and is longer after a call that needed much processor time.
         what: a description of the condition for the error message, which begins with "waited … for".
 
     Raises:
@@ -38,7 +41,7 @@ def until(
     begun = time.monotonic()
     deadline = begun + within
     while True:
-        late = time.monotonic() >= deadline
+        late, worked = time.monotonic() >= deadline, time.thread_time()
         failed: AssertionError | None = None
         try:
             seen: T = predicate()
@@ -52,5 +55,10 @@ def until(
             expected = what or getattr(predicate, "__name__", repr(predicate))
             raise NotYet(f"waited {within:g} s for {expected}; seen last: {last}") from failed
         now = time.monotonic()
-        pause = min(SELDOM, max(OFTEN, PART * (now - begun))) if every is None else every
+        pause = _pause(now - begun, time.thread_time() - worked) if every is None else every
         time.sleep(min(pause, max(0.0, deadline - now)))
+
+
+def _pause(waited: float, worked: float) -> float:
+    """Return how long to leave the processor to the programs that are waited for. All times are seconds."""
+    return max(OFTEN, min(SELDOM, PART * waited), min(LONGEST, SPARING * worked, waited))

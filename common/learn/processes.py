@@ -6,7 +6,8 @@ environment or the command line of all its processes.
 
 from collections.abc import Iterator
 
-from common.lab.processes import Process, find, matching, proc_file
+from common.executors.containment.processes import proc_file
+from common.lab.processes import Process, find, matching
 
 RUN = "DTS_LEARN_RUN"
 """The variable that contains the id of the check."""

@@ -1,5 +1,6 @@
 """`until` returns the value of the condition, or raises an error with the last one."""
 
+from itertools import count
 from types import SimpleNamespace
 
 import pytest
@@ -53,8 +54,17 @@ def test_other_errors_are_raised_at_once() -> None:
 
 def test_pauses_grow_with_the_time_waited(monkeypatch: pytest.MonkeyPatch) -> None:
     pauses: list[float] = []
-    clock = SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append)
+    clock = SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append, thread_time=lambda: 0.0)
     monkeypatch.setattr("common.lab.until.time", clock)
     until(lambda: sum(pauses) > 2)
     assert pauses[0] == min(pauses) == 0.01
     assert pauses[-1] == max(pauses) == 0.05
+
+
+@pytest.mark.parametrize(("cost", "pause"), [(0.01, 0.2), (1.0, 0.5)])
+def test_costly_calls_are_followed_by_longer_pauses(monkeypatch: pytest.MonkeyPatch, cost: float, pause: float) -> None:
+    pauses: list[float] = []
+    clock = SimpleNamespace(monotonic=lambda: sum(pauses), sleep=pauses.append, thread_time=count(0, cost).__next__)
+    monkeypatch.setattr("common.lab.until.time", clock)
+    until(lambda: sum(pauses) > 2)
+    assert (pauses[0], pauses[-1]) == (0.01, pytest.approx(pause))

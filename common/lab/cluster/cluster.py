@@ -233,7 +233,8 @@ class Cluster:
         members = [Member(spec.name, spec.role, list(spec.argv), through=spec.through) for spec in wanted]
         settings = {name: secrets.token_hex(32) for name in stage.secrets} | settings
         title, cwd = stage.title, str(Path.cwd())
-        self._home.claim(State(stage.number, title, Profile(profile), cwd, settings, members, [*stage.secrets]))
+        hidden, borrowed = [*stage.secrets], {**stage.borrowed}
+        self._home.claim(State(stage.number, title, Profile(profile), cwd, settings, members, hidden, borrowed))
 
     def _guarded(self) -> Guard:
         # Call this only after the claim: the guard would stop a cluster that ran here before.

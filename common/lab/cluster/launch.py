@@ -46,6 +46,7 @@ def preloaded(state: State) -> list[str]:
     """Return the modules to load before the roles are forked."""
     packages = [member.argv[2] for member in state.members if is_role(member)]
     there = {member.role for member in state.members}
+    there |= {role for role, server in SERVERS.items() if server.setting in state.borrowed}
     registries = "zookeeper.registry" if "zookeeper" in there else "redis_lease"
     buses = ["kafka.bus" if "kafka" in there else "redis.bus"] if "manager" in there else []
     roots = [f"{package}.__main__" for package in dict.fromkeys(packages)]
@@ -76,7 +77,7 @@ def addresses(state: State, through: str = "") -> dict[str, str]:
     }
     apis = [member for member in state.members if member.role in DOORS and member.port]
     secret = {name: state.environment[name] for name in state.secrets}
-    return {**known, **({"DTS_API_URL": url_of(apis[0])} if apis else {}), **secret}
+    return {**state.borrowed, **known, **({"DTS_API_URL": url_of(apis[0])} if apis else {}), **secret}
 
 
 def url_of(api: Member) -> str:

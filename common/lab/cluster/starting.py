@@ -159,8 +159,8 @@ class Starter:
             return launch.ready(self._home, state, member)
 
         began = time.monotonic()
-        # Checking a role takes some milliseconds of processor time that the starting members need.
-        if not patiently(ready, launch.ready_within(state, member), every=0.02 if launch.is_server(member) else 0.08):
+        # A check takes processor time that the starting members need. Only Redis is ready within milliseconds.
+        if not patiently(ready, launch.ready_within(state, member), every=0.02 if member.role == "redis" else 0.1):
             raise self._failed(f"{name} runs, but is not ready after {round(time.monotonic() - began, 1):g} s", name)
 
     def _failed(self, what: str, name: str) -> StartFailed:

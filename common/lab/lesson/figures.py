@@ -25,20 +25,23 @@ class Figure:
     value: float
 
 
-def scrape(registry: Registry | None) -> Sequence[Figure]:
-    """Return the current metrics of all processes. Those that do not answer are left out."""
+def scrape(registry: Registry | None, name: str = "") -> Sequence[Figure]:
+    """Return the current metrics of all processes that answer, or only those that begin with `name`."""
     try:
         addresses = addresses_in(registry.members(METRICS)) if registry else []
     except Unavailable:
         return []
-    return [figure for address in addresses for figure in _told(address)]
+    return [figure for address in addresses for figure in _told(address, name)]
 
 
-def _told(address: str) -> list[Figure]:
+def _told(address: str, name: str) -> list[Figure]:
     try:
         with urlopen(f"http://{address}/metrics", timeout=WITHIN) as answer:
             text = answer.read().decode()
     except (URLError, OSError):
         return []
+    if name:
+        # To parse all lines takes much longer than to get them.
+        text = "\n".join(line for line in text.split("\n") if line.startswith(name))
     families = text_string_to_metric_families(text)
     return [Figure(one.name, one.labels, one.value) for family in families for one in family.samples]

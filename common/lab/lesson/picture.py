@@ -142,8 +142,8 @@ class Picture:
     """The newest heartbeats by agent id."""
     refused: Mapping[str, int] = field(default_factory=dict)
     """How many updates of agents were refused, by answer."""
-    figures: Callable[[], Sequence[Figure]] = tuple
-    """Reads the metrics of all processes when it is called."""
+    figures: Callable[..., Sequence[Figure]] = lambda *_: ()
+    """Reads the metrics of all processes when it is called; with a name, only that one."""
 
     @property
     def processes(self) -> Sequence[TaskProcess]:

@@ -17,8 +17,6 @@ from common.lab.lesson.scenario import Beat, Claim, Do, Gap, Hurt, Step
 from common.lab.lesson.worlds import World
 from common.lab.until import NotYet, until
 
-EVERY = 0.1
-"""Seconds between two checks of a claim. Each takes processor time that the system needs too."""
 DISTURBED = 5.0
 """The time limit for a claim after somebody changed the system by hand, in seconds."""
 
@@ -164,7 +162,7 @@ class Player:
             return bool(probe.seen(picture) == probe.expect)
 
         try:
-            return until(holds, min(within, self._patience), every=EVERY), picture
+            return until(holds, min(within, self._patience)), picture
         except NotYet:
             return False, picture
 

@@ -23,7 +23,9 @@ def figure(name: str, value: float, *, over: Over = sum, at_least: bool = False,
 
     def see(picture: Picture) -> float:
         found = [
-            one.value for one in picture.figures() if one.name == name and labels.items() <= dict(one.labels).items()
+            one.value
+            for one in picture.figures(name)
+            if one.name == name and labels.items() <= dict(one.labels).items()
         ]
         seen = over(found) if found else 0.0
         return min(seen, value) if at_least else seen
