@@ -179,13 +179,15 @@ def started(only: Sequence[str], zookeepers: int = 1) -> Iterator[Cluster]:
 
 
 @pytest.fixture(scope="module")
-def standing(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandingStages]:
+def standing(server_place: PlaceOf, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StandingStages]:
     """Gives a stage whose servers stay for all tests of a file: `standing("3", "real", settings)`."""
     with ExitStack() as at_the_end:
 
         def start(number: str, profile: str, settings: Mapping[str, str]) -> StandingStage:
             try:
-                there = StandingStage(tmp_path_factory.mktemp(f"stage-{number}"), number, profile, settings)
+                there = StandingStage(
+                    server_place, tmp_path_factory.mktemp(f"stage-{number}"), number, profile, settings
+                )
             except MissingServer as error:
                 give_up(error)
             at_the_end.callback(there.close)

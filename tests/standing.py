@@ -1,6 +1,6 @@
 """A stage whose servers stay for all tests of a file, while its roles start again for each of them."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -10,15 +10,21 @@ from common.lab.home import Member
 from common.lab.processes import KILL, end
 from common.lab.stages import Sizes, stage
 from common.transports.redis.client import connect
+from tests.borrowing import on_shared_servers
 
 
 class StandingStage:
     """To start servers and load the code of the roles takes most of the time of a short test."""
 
-    def __init__(self, home: Path, number: str, profile: str, settings: Mapping[str, str]) -> None:
+    def __init__(
+        self, place_of: Callable[[str], str], home: Path, number: str, profile: str, settings: Mapping[str, str]
+    ) -> None:
         self._plan = home.with_suffix(".plan")
         settings = {**settings, "DTS_FAILPOINT": f"@{self._plan}"}
-        self._lasts = Cluster.owned(home, stage(number), profile, sizes=Sizes(agents=2), env=settings)
+        if profile == "real":
+            self._lasts = on_shared_servers(place_of, home, number, Sizes(agents=2), settings)
+        else:
+            self._lasts = Cluster.owned(home, stage(number), profile, sizes=Sizes(agents=2), env=settings)
         self._cluster = self._lasts.__enter__()
         self._end_roles()
 

@@ -28,7 +28,7 @@ def all_succeeded(store: TaskStore, task_ids: Sequence[str], within: float) -> l
         return True
 
     assert task_ids
-    until(none_left, within, every=0.05, what="all tasks to succeed")
+    until(none_left, within, what="all tasks to succeed")
     tasks = [task for task in store.get_many(task_ids) if task and task.status is Status.SUCCESS]
     assert len(tasks) == len(task_ids), "none changes afterwards"
     return tasks

@@ -21,6 +21,7 @@ from common.lab.home import MARK
 from common.lab.processes import fenced_child, find, marked
 from common.lab.until import until
 from common.transports.redis.client import connect
+from tests.forks import DTS
 from tests.lab.members import nothing_left_of
 from tests.stage1.desk import Desk
 
@@ -30,16 +31,7 @@ COMMAND = [sys.executable, "-c", "from dts_start import command; command()"]
 
 
 def run_dts(home: Path, *args: str, **env: str) -> Done:
-    settings = {**os.environ, "DTS_HOME": str(home), **env}
-    return subprocess.run(
-        [*COMMAND, *args],
-        env=settings,
-        capture_output=True,
-        text=True,
-        timeout=50,
-        check=False,
-        stdin=subprocess.DEVNULL,
-    )
+    return DTS.run(args, {**os.environ, "DTS_HOME": str(home), **env}, timeout=50)
 
 
 @pytest.fixture

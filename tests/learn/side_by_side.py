@@ -58,6 +58,8 @@ class Check:
         if self.old:
             assert any(self.old in program for program in programs.values()), "nothing to replace"
             programs = {role: program.replace(self.old, self.new) for role, program in programs.items()}
+        # They load their libraries with less work, like the processes of dts.
+        programs = {role: f"import dts_start.first; {program}" for role, program in programs.items()}
         return check(one, servers, write_programs(programs, folder), folder, seed=self.seed, brief=self.brief)
 
 

@@ -12,8 +12,10 @@ from pathlib import Path
 import psutil
 import pytest
 
+from common.executors.containment.processes import proc_file
 from common.lab.home import MARK, Home
 from common.lab.processes import KILL, end, find, marked
+from tests import forks
 
 DTS = str(Path(sys.executable).parent / "dts")
 
@@ -27,9 +29,7 @@ class Dts:
     more: dict[str, str] = field(default_factory=dict)
 
     def __call__(self, *args: str, **env: str) -> "subprocess.CompletedProcess[str]":
-        return subprocess.run(
-            [DTS, *args], env=self.environment(**env), capture_output=True, text=True, timeout=85, check=False
-        )
+        return forks.DTS.run(args, self.environment(**env), timeout=85)
 
     def start(self, *args: str, **env: str) -> "subprocess.Popen[str]":
         """Start a command without waiting for it."""
@@ -48,7 +48,7 @@ class Dts:
     def processes(self) -> list[psutil.Process]:
         """Return all processes that use this folder: commands, servers, agents and tasks."""
         needle = os.fsencode(self.tmp.parent) + b"/"
-        return [psutil.Process(pid) for pid in psutil.pids() if needle in _environment(pid)]
+        return [psutil.Process(pid) for pid in psutil.pids() if needle in proc_file(pid, "environ")]
 
     def ports(self) -> list[int]:
         """Return the ports on which its processes listen."""
@@ -96,13 +96,6 @@ def place(parent: Path) -> Iterator[Dts]:
         yield dts
     finally:
         end(filter(None, (find(process.pid) for process in dts.processes())), KILL)
-
-
-def _environment(pid: int) -> bytes:
-    try:
-        return Path(f"/proc/{pid}/environ").read_bytes()
-    except OSError:
-        return b""
 
 
 @contextmanager

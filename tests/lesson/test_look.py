@@ -138,7 +138,6 @@ def _print_hostile(redis: Redis) -> None:
 
 
 def _all(redis: Redis) -> dict[str, object]:
-    kinds = {str(key): redis.type(str(key)) for key in redis.scan_iter()}
     # All keys with their values, without those that the agent writes when it renews its lease.
     renewed = {"agent:agent-1", "agents:seen"}
-    return {key: redis.object("encoding", key) if key in renewed else redis.dump(key) for key in kinds}
+    return {key: redis.dump(key) for key in map(str, redis.scan_iter()) if key not in renewed}

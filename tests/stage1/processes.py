@@ -13,10 +13,9 @@ from common.executors.containment.remains import end_noted_groups
 from common.lab.processes import Process, fenced_child, find
 from common.lab.task_processes import task_processes
 from common.lab.until import until
+from tests.forks import AGENT, ROOT, Fork
 from tests.servers import kill_when_we_die
 from tests.stage1.desk import WITHIN
-
-ROOT = Path(__file__).parents[2]
 
 
 class AgentProcess:
@@ -26,22 +25,33 @@ class AgentProcess:
     """
 
     def __init__(
-        self, url: str, home: Path, number: int, *, fenced: bool = True, modules: str = "", **settings: object
+        self,
+        url: str,
+        home: Path,
+        number: int,
+        *,
+        fenced: bool = True,
+        modules: str = "",
+        new_python: bool = False,
+        **settings: object,
     ) -> None:
-        """`modules` is a directory whose Python modules replace installed ones."""
+        """`modules` is a directory whose Python modules replace installed ones.
+
+        With them, a crash point or `new_python`, it starts by its command line. Otherwise it is forked.
+        """
         usual = {"agent": "agent-1", "slots": 4, "lease": 6, "drain": 10, "grace": 0.3, "redis_url": url, "home": home}
         given = {f"DTS_{name.upper()}": str(value) for name, value in (usual | settings).items()}
         self.home = home
         self._log = home / f"agent.{number}.log"
-        command = [sys.executable, "-m", "stage1_mvp", "agent", "--fence" if fenced else "--no-fence"]
+        args = ["agent", "--fence" if fenced else "--no-fence"]
+        env = {"PATH": os.environ["PATH"], "PYTHONPATH": modules, **given}
+        self.process: subprocess.Popen[bytes] | Fork
         with self._log.open("wb") as log:
-            self.process = subprocess.Popen(
-                command,
-                env={"PATH": os.environ["PATH"], "PYTHONPATH": modules, **given},
-                cwd=ROOT,
-                stdout=log,
-                stderr=log,
-            )
+            if new_python or modules or "failpoint" in settings:
+                command = [sys.executable, "-m", "stage1_mvp", *args]
+                self.process = subprocess.Popen(command, env=env, cwd=ROOT, stdout=log, stderr=log)
+            else:
+                self.process = AGENT.start(args, env, ROOT, log.fileno(), log.fileno())
         self._guard = kill_when_we_die(self.process.pid)
 
     @property

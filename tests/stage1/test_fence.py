@@ -153,7 +153,7 @@ def test_under_nohup_closing_the_terminal_changes_nothing(server: ServerAt, pers
     # nohup ignores this signal, and some supervisors ignore SIGCHLD. Both are inherited.
     usual = {number: signal.signal(number, signal.SIG_IGN) for number in (signal.SIGHUP, signal.SIGCHLD)}
     try:
-        agent = agents(server.url, lease=LEASE)
+        agent = agents(server.url, lease=LEASE, new_python=True)
     finally:
         for number, handler in usual.items():
             signal.signal(number, handler)
@@ -213,7 +213,7 @@ def test_an_idle_agent_waits_for_redis_without_a_restart(own_redis: OwnRedis, ag
 
 def test_an_agent_and_its_fence_share_memory(server: ServerAt, agents: StartAgent) -> None:
     assert os.geteuid() == 0, "the memory of an agent can be seen by root alone"
-    agent = agents(server.url, lease=LEASE).ready()
+    agent = agents(server.url, lease=LEASE, new_python=True).ready()
     fence = psutil.Process(agent.process.pid).memory_full_info()
     assert fence.uss < fence.rss / 3
     assert _own_memory(agent.process.pid) + _own_memory(agent.body.pid) < 48 * 1024

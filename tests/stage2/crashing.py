@@ -15,6 +15,7 @@ from common.lab.cluster.cluster import Cluster
 from common.lab.task_processes import task_processes
 from common.lab.until import until
 from common.transports.redis.client import connect
+from tests.borrowing import keys_of
 from tests.conftest import StandingStages
 from tests.stage1.desk import Desk
 from tests.stage1.journal import Journal
@@ -59,7 +60,7 @@ def survives(point: str, action: str, home: Path, there: StandingStages, stage: 
         there(*stage, SETTINGS).played(f"{point}:{action}:{reached}") as cluster,
         closing(connect(cluster.redis_url)) as redis,
     ):
-        person = Desk(redis)
+        person = Desk(redis, keys_of(cluster))
         ids = person.push_many([f"echo hello; {journal.task(0.2)}"] * 8)
         pid = int(until(lambda: reached.exists() and reached.read_text(), WITHIN, what=f"{point} to be reached"))
         if action == "freeze":

@@ -14,6 +14,7 @@ from common.lab.stages import stage
 from common.lab.until import until
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
+from tests.borrowing import keys_of
 from tests.succeeded import all_succeeded
 
 SETTINGS = {"DTS_LEASE": "2", "DTS_SESSION": "2", "DTS_SLOTS": "2"}
@@ -26,7 +27,7 @@ class Client:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.redis = connect(cluster.redis_url)
-        self.store = TaskStore(self.redis)
+        self.store = TaskStore(self.redis, keys_of(cluster))
         self._ids = Ids(SystemClock())
 
     def submit(self, *contents: str) -> list[str]:

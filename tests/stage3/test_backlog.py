@@ -12,13 +12,13 @@ import pytest
 from common.clock import SystemClock
 from common.contracts import Bus
 from common.domain.status import Status
-from common.lab.cluster.cluster import Cluster
-from common.lab.stages import Sizes, stage
+from common.lab.stages import Sizes
 from common.lab.until import until
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from common.store.leases import Leases
-from common.transports.kafka.bus import KafkaBus, status_topic
+from common.transports.kafka.bus import STATUS, KafkaBus
 from common.transports.kafka.client import KafkaLink
+from tests.borrowing import on_shared_servers
 from tests.stage1.journal import Journal
 from tests.stage2.test_whole import Client
 from tests.stage3.backlog import AGENTS, BOOT, TYPE, Backlog, make_backlog
@@ -37,10 +37,10 @@ GROWTH = 128 * 1_048_576
 
 
 @pytest.fixture
-def client(binary_of: Callable[[str], Path], tmp_path: Path) -> Iterator[Client]:
+def client(binary_of: Callable[[str], Path], server_place: Callable[[str], str], tmp_path: Path) -> Iterator[Client]:
     binary_of("real")
     sizes = Sizes(agents=2, schedulers=1, managers=1)
-    with Cluster.owned(tmp_path / "home", stage("3"), "real", sizes=sizes, env=SETTINGS) as cluster:
+    with on_shared_servers(server_place, tmp_path / "home", "3", sizes, SETTINGS) as cluster:
         client = Client(cluster)
         yield client
         client.redis.close()
@@ -48,7 +48,8 @@ def client(binary_of: Callable[[str], Path], tmp_path: Path) -> Iterator[Client]
 
 @pytest.fixture
 def bus(client: Client) -> Iterator[KafkaBus]:
-    with closing(KafkaBus(KafkaLink(client.cluster.environment["DTS_KAFKA"], "test"), "", 10.0)) as bus:
+    link = KafkaLink(client.cluster.environment["DTS_KAFKA"], "test")
+    with closing(KafkaBus(link, client.store.keys.namespace, 10.0)) as bus:
         yield bus
 
 
@@ -77,7 +78,7 @@ def test_thousands_of_waiting_updates_are_applied_once(client: Client, bus: Kafk
                 return store.counts()[Status.SUCCESS] == len(made.tasks) + len(newer)
 
             until(drained, DRAINED_WITHIN, every=0.1, what="the backlog to be applied")
-            until(lambda: waiting(bus) == 0, WITHIN, every=0.1, what="all updates to be applied")
+            until(lambda: waiting(bus) == 0, WITHIN, what="all updates to be applied")
     assert most - small < GROWTH
     assert store.refused() == {}, "none came twice, and none was taken from its agent meanwhile"
     for at in range(0, len(made.tasks), 1000):
@@ -122,4 +123,4 @@ def beating(bus: Bus, made: Backlog) -> Iterator[None]:
 
 def waiting(bus: Bus) -> int:
     """Return how many messages wait for a manager."""
-    return sum(one.waiting for one in bus.traffic() if one.name == status_topic("").name)
+    return sum(one.waiting for one in bus.traffic() if one.name.endswith(STATUS))

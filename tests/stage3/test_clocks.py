@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from common.lab.cluster.cluster import Cluster
-from common.lab.stages import Sizes, stage
+from common.lab.stages import Sizes
 from common.lab.until import until
+from tests.borrowing import on_shared_servers
 from tests.stage1.journal import Journal
 from tests.stage2.test_whole import Client
 from tests.stage3.test_trouble import SETTINGS, load, sound
@@ -41,9 +41,9 @@ class Clocks:
 
 
 @contextmanager
-def stage_3(home: Path, clocks: Path) -> Iterator[Client]:
+def stage_3(place_of: Callable[[str], str], home: Path, clocks: Path) -> Iterator[Client]:
     env = {**SETTINGS, "PYTHONPATH": str(clocks)}
-    with Cluster.owned(home, stage("3"), "real", sizes=Sizes(agents=2), env=env) as cluster:
+    with on_shared_servers(place_of, home, "3", Sizes(agents=2), env) as cluster:
         client = Client(cluster)
         yield client
         client.redis.close()
@@ -57,13 +57,13 @@ def ends(client: Client) -> list[float]:
 
 @pytest.mark.long
 def test_clocks_that_jump_by_hours_under_load_lose_nothing_and_repeat_nothing(
-    binary_of: Callable[[str], Path], tmp_path: Path
+    binary_of: Callable[[str], Path], server_place: Callable[[str], str], tmp_path: Path
 ) -> None:
     binary_of("real")
     folder = tmp_path / "clocks"
     folder.mkdir()
     clocks, journal = Clocks(folder), Journal(tmp_path)
-    with stage_3(tmp_path / "home", folder) as client:
+    with stage_3(server_place, tmp_path / "home", folder) as client:
         with load(client, journal) as made:
             for ahead in (2 * HOUR, 0, -2 * HOUR, HOUR):
                 before = len(ends(client))

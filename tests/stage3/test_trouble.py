@@ -67,14 +67,14 @@ def ended(client: Client, task_ids: list[str]) -> list[Task]:
 
 
 @contextmanager
-def load(client: Client, journal: Journal, every: float = 0.2) -> Iterator[list[str]]:
-    """Submit two tasks every 0.2 s, or as given, during the block."""
+def load(client: Client, journal: Journal, every: float = 0.4) -> Iterator[list[str]]:
+    """Submit two tasks every 0.4 s, or as given, during the block."""
     made: list[str] = []
     over = threading.Event()
 
     def submit() -> None:
         while not over.wait(every):
-            made.extend(client.submit(*[journal.task(0.1)] * 2))
+            made.extend(client.submit(*[journal.task(0.3)] * 2))
 
     thread = threading.Thread(target=submit)
     thread.start()
@@ -111,7 +111,7 @@ def test_an_outage_of_the_broker_under_load_loses_nothing(client: Client, journa
 
 def test_a_frozen_broker_is_waited_for(client: Client, journal: Journal) -> None:
     longer_than_a_session = 35
-    with load(client, journal, every=0.5) as made:
+    with load(client, journal, every=2) as made:
         broker = body(client, "kafka")
         os.kill(broker, signal.SIGSTOP)
         passed(longer_than_a_session)

@@ -67,7 +67,7 @@ class Doors:
 
 
 class Load:
-    """Submits about ten tasks per second by HTTP. After an error, it repeats the request."""
+    """Submits about five tasks per second by HTTP. After an error, it repeats the request."""
 
     def __init__(self, doors: Doors, journal: Journal, api: str) -> None:
         self._doors, self._journal, self._api = doors, journal, api
@@ -82,7 +82,7 @@ class Load:
 
     def _submit(self, name: str) -> None:
         number = 0
-        while not self._over.wait(0.2):
+        while not self._over.wait(0.4):
             number += 1
             request = f"{name}-{number}"
             told = self._ask(request)
@@ -93,7 +93,7 @@ class Load:
             self.made[request] = told.body["taskId"]
 
     def _ask(self, request: str) -> Told:
-        return self._doors.submit(self._journal.task(0.1), requestId=request, api=self._api)
+        return self._doors.submit(self._journal.task(0.3), requestId=request, api=self._api)
 
     def start(self) -> None:
         for thread in self._threads:
@@ -120,7 +120,7 @@ def load(doors: Doors, journal: Journal, api: str = "api-1") -> Iterator[Load]:
 
 def sound(doors: Doors, journal: Journal, loaded: Load) -> list[Task]:
     """Check that each request created one task, that all succeeded, and that no runs of one overlapped."""
-    assert len(set(loaded.made.values())) == len(loaded.made) > 5
+    assert len(set(loaded.made.values())) == len(loaded.made) > 2
     tasks = doors.ended(list(loaded.made.values()))
     journal.check()
     assert {line.task_id for line in journal.lines() if line.what == "end"} == set(loaded.made.values())

@@ -191,8 +191,15 @@ def test_the_table_has_every_verb_and_caller() -> None:
     assert TABLE.split()[2:11] == STATES
 
 
-@pytest.mark.parametrize("redis_at", [pytest.param("fake", marks=pytest.mark.long), "real"], indirect=True)
-@pytest.mark.parametrize("asked", [f"{verb} {asker}" for verb in ASKERS for asker in sorted(ASKERS[verb])])
+@pytest.mark.parametrize(
+    ("asked", "redis_at"),
+    [
+        *((f"{verb} {asker}", "real") for verb in ASKERS for asker in sorted(ASKERS[verb])),
+        # fakeredis runs the same scripts. It has to show only that each works there, in each state.
+        *(pytest.param(f"{verb} right", "fake", marks=pytest.mark.long) for verb in ASKERS),
+    ],
+    indirect=["redis_at"],
+)
 def test_a_verb_answers_and_changes_as_the_table_says(asked: str, redis: Redis, keys: Keys) -> None:
     for cell in cells():
         if f"{cell.verb} {cell.asker}" == asked:

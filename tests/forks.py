@@ -1,0 +1,124 @@
+"""Starts `dts` and agents as forks of a process that has loaded their modules, which is most of a short run.
+
+They are real processes, but not children of the test. Use `subprocess` to test the start itself: imports, the locale,
+PYTHON… variables, memory. The commands of the documentation always start in a new Python.
+"""
+
+import atexit
+import json
+import os
+import select
+import signal
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+
+from common.cli.commands import COMMANDS
+from common.lab.cluster.nursery import ROOM, ROOM_FOR_SETTINGS
+
+ROOT = Path(__file__).parents[1]
+
+
+class Fork:
+    """A forked process, with the methods of `subprocess.Popen` that tests need."""
+
+    def __init__(self, answers: socket.socket) -> None:
+        self._answers = answers
+        self.pid = int(answers.recv(20))
+        self.returncode: int | None = None
+
+    def poll(self) -> int | None:
+        with suppress(subprocess.TimeoutExpired):
+            return self.wait(0)
+        return None
+
+    def wait(self, timeout: float | None = None) -> int:
+        if self.returncode is None:
+            waiting = select.poll()
+            waiting.register(self._answers, select.POLLIN)
+            if not waiting.poll(None if timeout is None else 1000 * timeout):
+                raise subprocess.TimeoutExpired(f"pid {self.pid}", timeout or 0)
+            with self._answers:
+                self.returncode = int(self._answers.recv(20))
+        return self.returncode
+
+    def send_signal(self, number: int) -> None:
+        if self.poll() is None:
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, number)
+
+    def kill(self) -> None:
+        self.send_signal(signal.SIGKILL)
+
+
+class Program:
+    """Forks processes that call `main`, like `dts_start:command`, with `modules` loaded. Thread-safe."""
+
+    def __init__(self, name: str, main: str, *modules: str) -> None:
+        self._name, self._main, self._modules = name, main, modules
+        self._lock = threading.Lock()
+        self._server: subprocess.Popen[bytes] | None = None
+
+    def start(self, args: Sequence[str], env: Mapping[str, str], cwd: Path, stdout: int, stderr: int) -> Fork:
+        """Start a process without input."""
+        order = {"main": self._main, "argv": [self._name, *args], "env": dict(env), "cwd": str(cwd)}
+        ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        with self._lock, theirs:
+            if not self._server:
+                self._start_server()
+            socket.send_fds(self._orders, [json.dumps(order).encode()], [theirs.fileno(), stdout, stderr])
+        return Fork(ours)
+
+    def run(self, args: Sequence[str], env: Mapping[str, str], timeout: float) -> "subprocess.CompletedProcess[str]":
+        """Like `subprocess.run` with captured text. Output goes to pipes, so no process may keep them open."""
+        if any(env.get(name) != os.environ.get(name) for name in env if name.startswith(("PYTHON", "LC_"))):
+            raise ValueError("Python reads these variables only at its start: use subprocess")
+        reading, writing = zip(os.pipe(), os.pipe(), strict=True)
+        readers = ThreadPoolExecutor(2)
+        printed = readers.map(_read, reading, timeout=timeout)
+        readers.shutdown(wait=False)
+        try:
+            process = self.start(args, env, Path.cwd(), *writing)
+        finally:
+            for file in writing:
+                os.close(file)
+        try:
+            return subprocess.CompletedProcess(args, process.wait(timeout), *printed)
+        finally:
+            process.kill()
+
+    def _start_server(self) -> None:
+        self._orders, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        with theirs:
+            self._server = subprocess.Popen(
+                [sys.executable, "-m", "tests.fork_server", str(theirs.fileno()), ",".join(self._modules), ROOM],
+                env={"LANG": "C.UTF-8", "DTS_ROOM": "." * 4 * ROOM_FOR_SETTINGS},
+                cwd=ROOT,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                pass_fds=[theirs.fileno()],
+            )
+        atexit.register(self._server.wait)
+        atexit.register(self._server.kill)
+        atexit.register(self._orders.close)
+
+
+def _read(file: int) -> str:
+    with os.fdopen(file, encoding="utf-8") as pipe:
+        return pipe.read()
+
+
+AGENT = Program("stage1_mvp", "stage1_mvp.__main__:main", "stage1_mvp.__main__")
+DTS = Program(
+    "dts",
+    "dts_start:command",
+    *(command.partition(":")[0] for command in COMMANDS.values()),
+    # Commands load these when they run.
+    *("common.cli.root", "common.lab.cluster.cluster", "common.lab.lesson.playing", "common.learn.judging"),
+    *("common.store.tasks", "rich.console", "rich.table", "stage1_mvp.scenario"),
+)
