@@ -54,6 +54,7 @@ def pid_in(file: Path) -> int:
 
 
 def open_descriptors() -> int:
+    """Return their number. It can fall at any time, when objects of earlier tests are freed."""
     return psutil.Process().num_fds()
 
 

@@ -42,7 +42,7 @@ def test_without_a_wait_no_descriptor_is_opened() -> None:
     before = open_descriptors()
     token = CancelToken()
     token.set(Reason.CANCELLED)
-    assert open_descriptors() == before
+    assert open_descriptors() <= before
 
 
 def test_closing_releases_all_descriptors_and_can_be_repeated() -> None:
@@ -52,7 +52,7 @@ def test_closing_releases_all_descriptors_and_can_be_repeated() -> None:
     token.close()
     token.close()
     token.set(Reason.CANCELLED)
-    assert open_descriptors() == before
+    assert open_descriptors() <= before
     with pytest.raises(ValueError, match="its attempt is over"):
         token.fileno()
 

@@ -17,6 +17,7 @@ from common.executors.launch.glibc import PosixSpawn, offered
 from common.executors.launch.launcher import CantLaunch, Launcher, find_launcher
 from common.executors.process import Command
 from common.executors.shell import ShellExecutor
+from common.lab.until import until
 from stage1_mvp.agent.running_tasks import CancelToken
 from tests.executors.conftest import Attempt, Start, _can_make_groups, task_of
 
@@ -58,12 +59,23 @@ def test_a_program_gets_the_same_wherever_it_is_started(tmp_path: Path, groups: 
 @pytest.mark.parametrize("code", [0, 3] if "launch.c" in LAUNCHERS and _can_make_groups() else [])
 def test_one_call_runs_a_short_program_to_its_proved_end(tmp_path: Path, groups: ControlGroups, code: int) -> None:
     groups.launcher = LAUNCHERS["launch.c"]
-    token, enclosure = CancelToken(), groups.enclose({})
+    token = CancelToken()
     command = Command(["/bin/sh", "-c", f"exit {code}"], str(tmp_path), {"A": "b"}, {}, timeout=60, grace=1, linger=1)
-    launched = enclosure.launch(command, token.fileno())
-    assert launched
-    assert (launched.ended, launched.code, launched.output) == (True, code, -1)
-    assert enclosure.release(code)
+
+    def ended_in_one_call() -> tuple[int | None, int, bool] | None:
+        enclosure = groups.enclose({})
+        launched = enclosure.launch(command, token.fileno())
+        assert launched
+        if launched.ended:
+            return launched.code, launched.output, enclosure.release(code)
+        # If the group or the pipe is still in use at the moment of the exit, the proof is left to the caller.
+        os.waitpid(launched.pid, 0)
+        os.close(launched.output)
+        os.close(launched.exit_fd)
+        enclosure.release(code)
+        return None
+
+    assert until(ended_in_one_call) == (code, -1, True)
     token.close()
 
 

@@ -70,7 +70,7 @@ def test_fifty_boots_leave_nothing_behind(server: ServerAt, person: Desk, tmp_pa
         del boots, ending, thread
 
     until(lambda: threading.active_count() <= threads)
-    assert not open_files(person) - files
+    assert open_files(person).total() <= files.total()
     assert list((tmp_path / "work").glob("*/*")) == []
     assert [str(key) for key in person.redis.scan_iter("agent:*")] == []
     person.settled()

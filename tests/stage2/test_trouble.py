@@ -179,14 +179,18 @@ time.time = lambda: true_time() + 3600
 """
 
 
-def test_an_agent_whose_clock_is_an_hour_ahead_works_normally(client: Client, tmp_path: Path) -> None:
+def test_an_agent_whose_clock_is_an_hour_ahead_works_normally(
+    client: Client, zookeeper: KazooClient, tmp_path: Path
+) -> None:
     (tmp_path / "sitecustomize.py").write_text(AN_HOUR_AHEAD)
     own = {"DTS_HOME": str(tmp_path), "DTS_LABELS": "clock=ahead", "PYTHONPATH": str(tmp_path), "PATH": "/usr/bin:/bin"}
     agent = subprocess.Popen(
         [sys.executable, "-m", "stage2_zk", "agent", "--id", "ahead"],
-        env={**SETTINGS, **own, **client.cluster.environment}, cwd=Path(__file__).parents[2], stderr=subprocess.PIPE,
+        env={**SETTINGS, **own, **client.cluster.environment}, cwd=Path(__file__).parents[2], start_new_session=True,
     )  # fmt: skip
     try:
+        # Tasks that no agent can run are looked at more and more rarely.
+        until(lambda: "ahead" in children(zookeeper, "/live-agents"), 4 * WITHIN)
         body = Submission.of(content="sleep 0.1", labels={"clock": "ahead"})
         tasks = [one.task_id for one in client.store.submit([body] * 4, "client", Ids(SystemClock()))]
         for task in client.succeeded(tasks):
@@ -195,7 +199,7 @@ def test_an_agent_whose_clock_is_an_hour_ahead_works_normally(client: Client, tm
             assert stamps == sorted(stamps), "all times are those of the store's clock"
     finally:
         agent.terminate()
-        agent.communicate(timeout=WITHIN)
+        agent.wait(WITHIN)
 
 
 def test_an_agent_that_receives_nothing_is_skipped_and_its_tasks_run_elsewhere(client: Client) -> None:
