@@ -16,11 +16,16 @@ from common.lab.until import until
 from tests.executors.conftest import Attempt, alive, pid_in, task_of
 
 BILLING = """
+import logging
 import os
 import signal
 import subprocess
 import sys
 import tempfile
+import threading
+
+FORKS = []
+os.register_at_fork(after_in_child=lambda: FORKS.append(os.getpid()))
 
 LOADED_BY = os.getpid()
 
@@ -75,6 +80,27 @@ def daemon(file):
     os.wait()
     while not os.path.exists(file) or not os.path.getsize(file):
         pass
+
+def handlers_ran():
+    return FORKS == [os.getpid()]
+
+def threads_after_a_fork():
+    over = threading.Event()
+    threading.Thread(target=over.wait).start()
+    if (pid := os.fork()) == 0:
+        os._exit(threading.active_count())
+    over.set()
+    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+
+def leave_a_thread():
+    def write():
+        threading.main_thread().join()
+        logging.warning("written last")
+    threading.Thread(target=write).start()
+
+def zone():
+    import time
+    return time.strftime("%Z", time.localtime(0))
 
 async def later():
     return "later"
@@ -181,6 +207,20 @@ def test_the_agent_can_find_the_process_of_a_call_by_its_mark(call: Call) -> Non
         variables = attempt.result().returned
         assert [one for one in variables if one.startswith("TASK_ID=")] == [f"TASK_ID={attempt.task.task_id}"]
         assert "DTS_BOOT=boot-1" in variables
+
+
+def test_forks_and_threads_work_as_in_any_program(call: Call) -> None:
+    until(lambda: call("loaded_here").result().returned is False, what="the module to be loaded before the fork")
+    assert call("handlers_ran").result().returned is True
+    assert call("threads_after_a_fork").result().returned == 1
+    attempt = call("leave_a_thread")
+    attempt.result()
+    assert attempt.log == "WARNING:root:written last\n"
+
+
+def test_a_call_has_the_time_zone_of_its_task(call: Call) -> None:
+    assert call("zone", spec={"env": {"TZ": "ABC-3"}}).result().returned == "ABC"
+    assert call("zone").result().returned != "ABC"
 
 
 def test_calls_get_different_random_numbers(call: Call) -> None:

@@ -13,9 +13,9 @@ This process has one thread, because a fork copies only one. It runs nothing for
 after a task has loaded it in its own process.
 
 Both processes share each page of memory until one of them writes to it, and Python writes to all objects that it uses.
-So most of the time of an empty call goes into copying pages. That is why this process prepares what it can before the
-fork, and imports little: each megabyte takes about 0.1 ms of each call, and modules like threading and random run code
-in each new process. What only a failure needs is imported then.
+So most of the time of an empty call goes into copying pages. That is why this process leaves all work to the new one,
+which needs the same pages, and imports little: each megabyte takes about 0.1 ms of each call, and modules like random
+run code in each new process. What only a failure needs is imported then.
 """
 
 from __future__ import annotations
@@ -48,11 +48,20 @@ _LOCALE = os.environ.get("LC_CTYPE")
 _INSTALLED = ("site-packages", "dist-packages")
 _HIDDEN = {__file__, importlib.__file__, "<frozen importlib._bootstrap>", "<frozen importlib._bootstrap_external>"}
 """Files that are left out at the beginning of tracebacks."""
+_ONLY_FOR_THREADS = ("threading", "logging", "concurrent.futures.thread")
+"""Modules whose handlers of a fork only clean up after other threads. They take a fifth of the time of a call."""
+_register_at_fork = os.register_at_fork
+_forking: list[bool] = []
+"""Has an element while this process forks for a task."""
+_VARIABLES: dict[bytes, bytes] = vars(os.environ)["_data"]
+"""What os.environ shows. Its own methods would write to many more pages of memory."""
 
 
 def serve(control: _socket.socket, modules: list[str]) -> NoReturn:
     """Load modules, report it, and fork processes until the agent closes the socket."""
+    os.register_at_fork = _register_unless_alone
     control.sendall(_json(_load(modules), encode_basestring_ascii).encode() + b"\n")
+    os.register_at_fork = _register_at_fork
     gc.collect()
     # Objects that are never moved or marked stay in memory that all processes share.
     gc.freeze()
@@ -61,19 +70,16 @@ def serve(control: _socket.socket, modules: list[str]) -> NoReturn:
     if "tempfile" in sys.modules:
         # A module may have asked for it. Each task has a directory of its own.
         vars(sys.modules["tempfile"])["tempdir"] = None
-    environment = dict(os.environ)
     # Three descriptors.
     space = _socket.CMSG_SPACE(3 * 4)
     while True:
         request, received, _, _ = control.recvmsg(100, space, _socket.MSG_CMSG_CLOEXEC)
         if received:
             output, call, begin = memoryview(received[0][2]).cast("i")
-            task = _prepared(os.pread(call, int(request), 0), environment)
-            environment = task["env"]
             pid = _fork()
             if pid == 0:
                 os.close(control.detach())
-                _run(task, output, call, begin, room)
+                _run(int(request), output, call, begin, room)
             control.send(b"%d\n" % pid)
             os.close(output)
             os.close(call)
@@ -116,27 +122,26 @@ def _files(began: int) -> list[list[Any]]:
     return found
 
 
-def _prepared(written: bytes, old: dict[str, str]) -> dict[str, Any]:
-    """Read a request, and replace the environment `old` by its own, which the new process inherits."""
-    request: dict[str, Any] = marshal.loads(written)  # noqa: S302
-    new = request["env"]
-    for name in old.keys() - new.keys():
-        del os.environ[name]
-    for name, value in new.items():
-        if old.get(name) != value:
-            os.environ[name] = value
-    if old.get("TZ") != new.get("TZ"):
-        time.tzset()
-    sys.argv = request["argv"]
-    return request
+def _register_unless_alone(**handlers: Any) -> None:
+    """Do what os.register_at_fork does. Handlers for threads skip the forks of this process, which has no others."""
+    if sys._getframe(1).f_globals.get("__name__") in _ONLY_FOR_THREADS:
+        handlers = {when: _skipping(handler) for when, handler in handlers.items()}
+    _register_at_fork(**handlers)
+
+
+def _skipping(handler: Callable[[], object]) -> Callable[[], object]:
+    return lambda: _forking or handler()
 
 
 def _fork() -> int:
     """Do what os.fork does, but return the negative number of an error."""
+    _forking.append(True)
     try:
         return os.fork() if sys.version_info < (3, 12) else _fork_quietly()
     except OSError as error:
         return -(error.errno or 1)
+    finally:
+        _forking.clear()
 
 
 def _fork_quietly() -> int:
@@ -156,7 +161,7 @@ def _reap(pid: int) -> bytes:
     return b"%d\n" % os.waitstatus_to_exitcode(status) if found else b"runs\n"
 
 
-def _run(request: dict[str, Any], output: int, call: int, begin: int, room: tuple[int, int]) -> NoReturn:
+def _run(size: int, output: int, call: int, begin: int, room: tuple[int, int]) -> NoReturn:
     """Run a call or a script in the process that was forked for it.
 
     The file `call` had the request, and gets the outcome of a call.
@@ -169,6 +174,7 @@ def _run(request: dict[str, Any], output: int, call: int, begin: int, room: tupl
         # The agent has died.
         os._exit(1)
     os.close(begin)
+    request = marshal.loads(os.pread(call, size, 0))  # noqa: S302
     _enter(request, room)
     if "function" not in request:
         # A script has only its standard streams.
@@ -187,8 +193,19 @@ def _run(request: dict[str, Any], output: int, call: int, begin: int, room: tupl
 
 
 def _enter(request: dict[str, Any], room: tuple[int, int]) -> None:
-    """Enter the task's directory, and show its mark."""
+    """Take the task's directory, arguments and environment, and show its mark."""
     os.chdir(request["cwd"])
+    sys.argv = request["argv"]
+    env, zone = request["env"], _VARIABLES.get(b"TZ")
+    for name in [name for name in _VARIABLES if name not in env]:
+        os.unsetenv(name)
+        del _VARIABLES[name]
+    for name, value in env.items():
+        if _VARIABLES.get(name) != value:
+            os.putenv(name, value)
+            _VARIABLES[name] = value
+    if env.get(b"TZ") != zone:
+        time.tzset()
     _show_mark(request["mark"], room)
     if "numpy.random" in sys.modules:
         # The module random does this by itself.
@@ -390,8 +407,10 @@ def _end(code: int) -> NoReturn:
 
 
 def _finish() -> None:
-    if "threading" in sys.modules:
-        sys.modules["threading"]._shutdown()
+    threading = sys.modules.get("threading")
+    # Otherwise it has nothing to do, and would still take a twentieth of the time of a call.
+    if threading and (len(threading._active) > 1 or threading._threading_atexits):
+        threading._shutdown()
     atexit._run_exitfuncs()
     sys.stdout.flush()
     sys.stderr.flush()

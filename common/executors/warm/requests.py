@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Mapping
 from typing import IO, Any
 
+from common.domain.output import as_bytes
 from common.executors.commands import inherited
 from common.executors.context import ExecutorContext
 from common.executors.process import Command
@@ -28,7 +29,8 @@ def recipe(context: ExecutorContext, env: Mapping[str, str]) -> Recipe:
 
 def request_for(command: Command, **more: Any) -> bytes:
     """Return the request for a process that runs in the directory and environment of `command`."""
-    about = {"argv": list(command.argv), "cwd": command.cwd, "env": dict(command.env), "mark": _shown(command.mark)}
+    env = {as_bytes(name): as_bytes(value) for name, value in command.env.items()}
+    about = {"argv": list(command.argv), "cwd": command.cwd, "env": env, "mark": _shown(command.mark)}
     return marshal.dumps({**about, **more}, 2)
 
 
