@@ -23,6 +23,8 @@ class KeptRegistry(ABC):
 
     stand_every, look_every = STAND_EVERY, LOOK_EVERY
     """Seconds between two checks of an office that another candidate holds, and between two polls of a watch."""
+    slower = 1.0
+    """How many times less often a registration is checked if its owner needs no proof."""
 
     def __init__(self, session: float, clock: Clock) -> None:
         self._session, self._clock = session, clock
@@ -31,7 +33,7 @@ class KeptRegistry(ABC):
 
     def register(self, group: str, member: str, info: Info) -> Registration:
         presence = self._presence(group, member, str(info.get("boot", "")), infos.encode(member, info))
-        registration = KeptRegistration(member, presence, self._pace, self._clock)
+        registration = KeptRegistration(member, presence, self._pace, self._clock, self.slower)
         self._keep(registration)
         registration.loop.start()
         return registration

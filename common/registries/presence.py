@@ -26,15 +26,20 @@ class Presence(Protocol):
 
 
 class KeptRegistration:
-    """Renews a presence in intervals of `pace`."""
+    """Renews a presence in intervals of `pace`. They are `slower` times as long until `proved_until` is first read."""
 
-    def __init__(self, member: str, presence: Presence, pace: Callable[[], float], clock: Clock) -> None:
-        self._member, self._presence, self._pace = member, presence, pace
+    def __init__(
+        self, member: str, presence: Presence, pace: Callable[[], float], clock: Clock, slower: float = 1.0
+    ) -> None:
+        self._member, self._presence, self._pace, self._slower = member, presence, pace, slower
         self._proved_until = 0.0
         self.loop = Repeating(f"registration of {member}", self._step, presence.leave, clock)
 
     @property
     def proved_until(self) -> float:
+        if self._slower > 1:
+            self._slower = 1.0
+            self.loop.wake()
         return self._proved_until
 
     def close(self) -> None:
@@ -47,4 +52,4 @@ class KeptRegistration:
         if proved is None:
             log.warning("a later boot of %s has registered, so this one does not", self._member)
             self.loop.end()
-        return self._pace()
+        return self._pace() * self._slower

@@ -1,7 +1,7 @@
 """An operator deletes or changes the registry's data by hand. The registry repairs it."""
 
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Protocol
 
 import pytest
@@ -9,8 +9,10 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import NotEmptyError
 from redis import Redis
 
+from common.clock import SystemClock
 from common.domain.term import Term
 from common.lab.until import until
+from common.registries.zookeeper.registry import ZooKeeperRegistry
 from tests.registries.onlookers import GROUP, OFFICE, Leading, Seen, boots
 from tests.registries.served import Served, by_hand
 
@@ -168,3 +170,14 @@ def test_a_key_of_another_type_is_waited_for(in_redis: Served, redis_of: object)
     until(old.lost.is_set)
     until(lambda: leading.leads)
     assert leading.terms[-1].epoch > old.epoch
+
+
+def test_zookeeper_reports_a_deleted_node_long_before_the_next_check(in_zookeeper: Served) -> None:
+    hosts = in_zookeeper.settings["DTS_ZOOKEEPER"]
+    server, _, root = hosts.partition("/")
+    node = f"/{root}/{GROUP}/agent-1"
+    with closing(ZooKeeperRegistry(hosts, 120, SystemClock())) as registry, by_hand(server) as client:
+        registry.register(GROUP, "agent-1", {"boot": "b1"})
+        for _ in range(2):
+            until(lambda: client.exists(node))
+            client.delete(node)

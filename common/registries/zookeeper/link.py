@@ -97,9 +97,9 @@ class Link:
     def where(self) -> str:
         return ",".join(f"{host}:{port}" for host, port in self.zk.hosts) + (self.zk.chroot or "")
 
-    def read(self, path: str) -> Node | None:
+    def read(self, path: str, watch: Watch = None) -> Node | None:
         """Read a node from the ensemble's leader, so that an isolated server can't return old data."""
-        synced, got = self.zk.sync_async(path), self.zk.get_async(path)
+        synced, got = self.zk.sync_async(path), self.zk.get_async(path, watch=watch)
         self._answer(synced)
         return self._node(got)
 

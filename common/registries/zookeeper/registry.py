@@ -24,7 +24,7 @@ from common.registries.lost import margin
 from common.registries.presence import Presence
 from common.registries.watching import View
 from common.registries.zookeeper.election import Election, leader_of
-from common.registries.zookeeper.link import ANSWER_WITHIN, Link, Node, Session
+from common.registries.zookeeper.link import ANSWER_WITHIN, Link, Node, Session, Watch
 
 READ_ANEW = 60.0
 """Seconds after which all members are read again without a notification, because watches can be missed."""
@@ -35,6 +35,8 @@ class ZooKeeperRegistry(KeptRegistry):
 
     # ZooKeeper reports changes at once, and after a reconnect everything is read again.
     stand_every, look_every = 1.0, 5.0
+    # The session keeps a node alive, and a watch reports its changes.
+    slower = 16.0
 
     def __init__(
         self, hosts: str, session: float, clock: Clock, access: Mapping[str, Any] = MappingProxyType({})
@@ -51,13 +53,17 @@ class ZooKeeperRegistry(KeptRegistry):
         return super().members(group)
 
     def _presence(self, group: str, member: str, boot: str, text: bytes) -> Presence:
-        return _Presence(self._link, f"/{group}/{member}", boot, text, self._clock)
+        return _Presence(self._link, f"/{group}/{member}", boot, text, self._changed, clock=self._clock)
 
     def _view(self, group: str, hint: Callable[[], None] | None) -> View:
         return _View(self._link, f"/{group}", hint, self._clock)
 
     def _candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
         return Election(self._link, office, candidate, hint, self._clock)
+
+    def _changed(self, _event: Any) -> None:
+        """Called when somebody has changed or deleted the node of a registration."""
+        self._wake_all()
 
     def _disconnect(self) -> None:
         self._link.close()
@@ -66,8 +72,8 @@ class ZooKeeperRegistry(KeptRegistry):
 class _Presence:
     """The node of a boot. It replaces any other node in its place, except that of a later boot."""
 
-    def __init__(self, link: Link, path: str, boot: str, text: bytes, clock: Clock) -> None:
-        self._link, self._path, self._clock = link, path, clock
+    def __init__(self, link: Link, path: str, boot: str, text: bytes, watch: Watch, *, clock: Clock) -> None:
+        self._link, self._path, self._watch, self._clock = link, path, watch, clock
         self._boot, self._text = boot, text
         self._came = False
 
@@ -75,12 +81,14 @@ class _Presence:
         while True:
             sent = self._clock.monotonic()
             session = self._link.session()
-            found = self._link.read(self._path)
+            found = self._link.read(self._path, self._watch)
             if self._came and found and self._is_later(found):
                 return None
-            if (found and self._is_ours(found, session)) or self._made(found):
+            if found and self._is_ours(found, session):
                 self._came = True
                 return sent + session.seconds - margin(session.seconds)
+            # The new node is read again, because only an existing one can be watched.
+            self._came |= self._made(found)
 
     def leave(self) -> None:
         session = self._link.session()
