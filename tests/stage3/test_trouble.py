@@ -1,4 +1,7 @@
-"""Outages of the message bus of a real stage 3: nothing is lost, and no task runs twice at once."""
+"""Outages of the message bus of a real stage 3: nothing is lost, and no task runs twice at once.
+
+The broker dies under load in test_full_disk.py, and is stopped under load in the demo of stage 5.
+"""
 
 import os
 import signal
@@ -7,11 +10,14 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from itertools import count
 from pathlib import Path
 
 import pytest
+from kafka.producer.sender import Sender
 
 from common.clock import SystemClock
+from common.domain.errors import Unavailable
 from common.domain.ids import Ids
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
@@ -98,17 +104,6 @@ def body(client: Client, name: str) -> int:
     return client.cluster.member(name).body.pid
 
 
-# Stage 4 stops it normally, see tests/stage4/test_trouble.py.
-def test_an_outage_of_the_broker_under_load_loses_nothing(client: Client, journal: Journal) -> None:
-    with load(client, journal) as made:
-        client.cluster.fault("kill", "kafka")
-        passed(2)
-        client.cluster.start("kafka")
-        passed(1)
-    tasks = sound(client, journal, made)
-    assert [task.task_id for task in tasks if task.lost] == []
-
-
 def test_a_frozen_broker_is_waited_for(client: Client, journal: Journal) -> None:
     longer_than_a_session = 35
     with load(client, journal, every=2) as made:
@@ -121,15 +116,23 @@ def test_a_frozen_broker_is_waited_for(client: Client, journal: Journal) -> None
     assert [task.task_id for task in tasks if task.lost] == []
 
 
-def test_processes_started_during_an_outage_of_the_broker_wait_for_it(client: Client) -> None:
+def test_processes_started_during_an_outage_of_the_broker_wait_for_it_without_spinning(
+    client: Client, link: KafkaLink, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    message = ("agent-heartbeat-topic", None, b"", [])
+    link.send([message])
     names = [member.name for member in client.cluster.members() if member.role in ("agent", "scheduler", "manager")]
     for name in ("kafka", *names):
         client.cluster.fault("kill", name)
     for name in names:
         client.cluster.start(name)
     waiting = client.submit(*["sleep 0.2"] * 8)
-    passed(2)
+    rounds, usual = count(), Sender.run_once
+    monkeypatch.setattr(Sender, "run_once", lambda sender: (next(rounds), usual(sender)))
+    with pytest.raises(Unavailable):
+        link.send([message])
     client.cluster.start("kafka")
+    assert next(rounds) < 500, "kafka-python alone would check thousands of times"
     ended(client, waiting)
 
 

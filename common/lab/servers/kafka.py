@@ -41,6 +41,8 @@ SETTINGS: Mapping[str, object] = {
     # After SIGKILL, a broker can't start until its old registration expires: 3 s instead of 22 s.
     "broker.session.timeout.ms": 1_500,
     "broker.heartbeat.interval.ms": 300,
+    # Otherwise an idle controller writes an empty record twice a second, only for a metric.
+    "metadata.max.idle.interval.ms": 0,
     # The default is 128 MB, more than a third of the heap.
     "log.cleaner.dedupe.buffer.size": 2_097_152,
     # dts creates all its topics, so an unknown topic is a mistake in a name.

@@ -31,6 +31,8 @@ sides time. A member of a group gets messages from newly assigned partitions onl
 """
 SHORTEST = 50
 """The least time to wait for an answer of the group, in milliseconds."""
+RECONNECT_EVERY = 100
+"""The longest pause of a producer that waits to connect again, in milliseconds."""
 LARGEST = 2 * 1_048_576
 """The largest message, in bytes."""
 
@@ -268,7 +270,14 @@ def _renamed(topics: Sequence[Topic], there: Collection[str]) -> dict[str, str]:
 
 
 class _Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no types
-    """A producer that can be closed without waiting for an unavailable broker."""
+    """A producer that neither polls an unavailable broker all the time, nor waits for it when it is closed."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        client = self._sender._client  # noqa: SLF001
+        delay = client.connection_delay
+        # kafka-python (3.0.12) takes these seconds for milliseconds, and would check a thousand times a second.
+        client.connection_delay = lambda node: min(1000 * delay(node), RECONNECT_EVERY)
 
     def discard(self) -> None:
         """Discard messages without a confirmation and close. Does not block."""
