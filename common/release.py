@@ -1,9 +1,12 @@
 """The name under which dts is installed, and its version."""
 
+from functools import cache
+
 DISTRIBUTION = "dts-scheduler"
 """On the package index `dts` is another project."""
 
 
+@cache
 def release() -> str:
     """The installed version, like 0.1.0; 0 where dts runs from its source without being installed."""
     from importlib.metadata import PackageNotFoundError, version

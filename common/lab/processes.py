@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from common.executors.containment.processes import carries, proc_file
+from common.executors.containment.processes import all_pids, carries, proc_file
 from common.lab.until import NotYet, until
 
 FENCE, AGENT = "dts-fence", "dts-agent"
@@ -96,9 +96,8 @@ def marked(name: str, value: str) -> list[Process]:
 
 def matching(wanted: Callable[[int], bool]) -> list[Process]:
     """Return all processes for whose pid `wanted` returns true."""
-    pids = [int(name) for name in os.listdir("/proc") if name.isdigit()]  # noqa: PTH208
     # Ask again, because the pid may have gone to another process before `find` read its start time.
-    return [process for pid in pids if wanted(pid) and (process := find(pid)) and wanted(pid)]
+    return [process for pid in all_pids() if wanted(pid) and (process := find(pid)) and wanted(pid)]
 
 
 STOP_NOW = ((signal.SIGTERM, 1.0), (signal.SIGTERM, 7.0), (signal.SIGKILL, 5.0))

@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Mapping
 
-from common.executors.containment.processes import carries, everything, kill
+from common.executors.containment.processes import all_pids, carries, kill
 from common.executors.containment.remains import GONE_WITHIN
 
 log = logging.getLogger("dts.executors")
@@ -20,7 +20,7 @@ def kill_marked(mark: Mapping[str, str], spare: int) -> int:
     killed: set[int] = set()
     for _ in range(_ROUNDS):
         # A process can escape the search by forking at that moment, so repeat it until none is left.
-        found = [pid for pid in everything() if pid != spare and carries(pid, mark)]
+        found = [pid for pid in all_pids() if pid != spare and carries(pid, mark)]
         if not found:
             return len(killed)
         killed.update(found)

@@ -52,10 +52,14 @@ def look(pid: int) -> Seen | None:
     return Seen(pid, int(fields[1]), int(fields[2]), int(fields[3]))
 
 
+def all_pids() -> list[int]:
+    """Return the pids of all processes, including zombies."""
+    return [int(name) for name in os.listdir("/proc") if name.isdigit()]  # noqa: PTH208
+
+
 def everything() -> dict[int, Seen]:
     """Return all live processes, by pid."""
-    pids = (int(name) for name in os.listdir("/proc") if name.isdigit())  # noqa: PTH208
-    return {pid: seen for pid in pids if (seen := look(pid))}
+    return {pid: seen for pid in all_pids() if (seen := look(pid))}
 
 
 def children(pid: int) -> list[int]:

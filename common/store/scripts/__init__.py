@@ -42,21 +42,31 @@ def source(name: str) -> str:
 
     Redis creates all functions again with each call. Without the unused ones, it runs short scripts ten times as fast.
     """
-    folder = files(__name__)
-    shared, text = ["prelude", "ties", *SHARED.get(name, ())], folder.joinpath(f"{name}.lua").read_text()
-    parts = [part for file in shared for part in folder.joinpath(f"{file}.lua").read_text().strip().split("\n\n")]
+    text = _read(name)
     for called in CALLED.get(name, ()):
         # Without its header, so that the script has only one.
-        body = _HEADER.sub("", folder.joinpath(f"{called}.lua").read_text())
-        text = f"local function {called}(KEYS, ARGV)\n{body}end\n\n{text}"
+        text = f"local function {called}(KEYS, ARGV)\n{_HEADER.sub('', _read(called))}end\n\n{text}"
     kept, used = [text], _words(text)
+    parts = [part for file in ("prelude", "ties", *SHARED.get(name, ())) for part in _parts(file)]
     # From the last part to the first, because a part can only use those before it.
-    for part in reversed(parts):
-        defined = {word for names in _DEFINED.findall(part) for word in names.split(", ")}
-        if defined & used:
+    for part, defines, uses in reversed(parts):
+        if defines & used:
             kept.append(part)
-            used |= _words(part)
+            used |= uses
     return "\n\n".join(reversed(kept))
+
+
+@cache
+def _parts(name: str) -> list[tuple[str, set[str], set[str]]]:
+    """Return each paragraph of a shared file, with the names that it defines and the words that it uses."""
+    return [
+        (part, {word for names in _DEFINED.findall(part) for word in names.split(", ")}, _words(part))
+        for part in _read(name).strip().split("\n\n")
+    ]
+
+
+def _read(name: str) -> str:
+    return files(__name__).joinpath(f"{name}.lua").read_text()
 
 
 def _words(text: str) -> set[str]:
