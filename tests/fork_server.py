@@ -2,8 +2,8 @@
 
     python -m tests.fork_server FD MODULE,MODULE ....
 
-An order is a message on the socket FD with three descriptors: a socket for the answers, stdout and stderr. The answers
-are two messages: the pid, and later the exit code.
+An order is a message on the socket FD with descriptors: a socket for the answers, stdout, stderr, and perhaps stdin.
+The answers are two messages: the pid, and later the exit code.
 """
 
 import dts_start.first  # noqa: F401
@@ -41,7 +41,7 @@ def serve(orders: socket.socket) -> dict[str, Any]:
                 os.write(answers, b"%d" % os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
             _close([answers, exit_fd])
         if orders.fileno() in ready:
-            text, files, _, _ = socket.recv_fds(orders, LONGEST_ORDER, 3)
+            text, files, _, _ = socket.recv_fds(orders, LONGEST_ORDER, 4)
             if not text:
                 os._exit(0)
             if not (pid := os.fork()):
@@ -53,13 +53,16 @@ def serve(orders: socket.socket) -> dict[str, Any]:
 
 def _entered(order: dict[str, Any], files: Sequence[int]) -> dict[str, Any]:
     """Give this process the ordered streams, directory and environment."""
-    answers, stdout, stderr = files
-    os.dup2(stdout, 1)
-    os.dup2(stderr, 2)
+    answers, *streams = files
+    for stream, number in zip(streams, (1, 2, 0), strict=False):
+        os.dup2(stream, number)
+    if order.get("own_session"):
+        os.setsid()
     for number, name in ((1, "stdout"), (2, "stderr")):
         # The old ones remember what kind of file they had.
-        errors = getattr(sys, name).errors
-        setattr(sys, name, os.fdopen(number, "w", 1 if number == 2 else -1, "utf-8", errors, closefd=False))
+        errors, lines = getattr(sys, name).errors, number == 2 or "PYTHONUNBUFFERED" in order["env"]
+        setattr(sys, name, os.fdopen(number, "w", 1 if lines else -1, "utf-8", errors, closefd=False))
+    sys.stdin = os.fdopen(0, encoding="utf-8", errors=sys.stdin.errors, closefd=False)
     os.chdir(order["cwd"])
     os.environ.clear()
     os.environ.update(order["env"])

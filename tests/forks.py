@@ -1,13 +1,14 @@
 """Starts `dts` and agents as forks of a process that has loaded their modules, which is most of a short run.
 
 They are real processes, but not children of the test. Use `subprocess` to test the start itself: imports, the locale,
-PYTHON… variables, memory. The commands of the documentation always start in a new Python.
+PYTHON… variables, memory.
 """
 
 import atexit
 import json
 import os
 import select
+import shlex
 import signal
 import socket
 import subprocess
@@ -64,15 +65,36 @@ class Program:
         self._lock = threading.Lock()
         self._server: subprocess.Popen[bytes] | None = None
 
-    def start(self, args: Sequence[str], env: Mapping[str, str], cwd: Path, stdout: int, stderr: int) -> Fork:
+    def start(
+        self,
+        args: Sequence[str],
+        env: Mapping[str, str],
+        cwd: Path,
+        stdout: int,
+        stderr: int,
+        *,
+        own_session: bool = False,
+    ) -> Fork:
         """Start a process without input."""
-        order = {"main": self._main, "argv": [self._name, *args], "env": dict(env), "cwd": str(cwd)}
+        order = {
+            "main": self._main,
+            "argv": [self._name, *args],
+            "env": dict(env),
+            "cwd": str(cwd),
+            "own_session": own_session,
+        }
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
-        with self._lock, theirs:
-            if not self._server:
-                self._start_server()
-            socket.send_fds(self._orders, [json.dumps(order).encode()], [theirs.fileno(), stdout, stderr])
+        with theirs:
+            socket.send_fds(self._connected(), [json.dumps(order).encode()], [theirs.fileno(), stdout, stderr])
         return Fork(ours)
+
+    def install(self, folder: Path) -> int:
+        """Write a script of its name into `folder`, for a shell. Returns a descriptor that the shell must inherit."""
+        orders, script = self._connected().fileno(), folder / self._name
+        words = [sys.executable, "-I", "-S", str(ROOT / "tests" / "fork_client.py"), str(orders), self._main]
+        script.write_text(f'#!/bin/sh\nexec {shlex.join(words)} {self._name} "$@"\n')
+        script.chmod(0o700)
+        return orders
 
     def run(self, args: Sequence[str], env: Mapping[str, str], timeout: float) -> "subprocess.CompletedProcess[str]":
         """Like `subprocess.run` with captured text. Output goes to pipes, so no process may keep them open."""
@@ -91,6 +113,12 @@ class Program:
             return subprocess.CompletedProcess(args, process.wait(timeout), *printed)
         finally:
             process.kill()
+
+    def _connected(self) -> socket.socket:
+        with self._lock:
+            if not self._server:
+                self._start_server()
+        return self._orders
 
     def _start_server(self) -> None:
         self._orders, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
@@ -121,4 +149,5 @@ DTS = Program(
     # Commands load these when they run.
     *("common.cli.root", "common.lab.cluster.cluster", "common.lab.lesson.playing", "common.learn.judging"),
     *("common.store.tasks", "rich.console", "rich.table", "stage1_mvp.scenario"),
+    *("common.store_service", "common.cli.views.task", "common.settings", "dts_client.client"),
 )

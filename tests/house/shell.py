@@ -89,7 +89,7 @@ def typed_on(page: Path) -> Iterator[Typed]:
 class Shell:
     """A bash whose output is a terminal. Not for commands that read from standard input."""
 
-    def __init__(self, directory: Path, environment: Mapping[str, str]) -> None:
+    def __init__(self, directory: Path, environment: Mapping[str, str], inherited: Sequence[int] = ()) -> None:
         self._terminal, inside = pty.openpty()
         termios.tcsetwinsize(inside, (40, 100))
         self._bash = subprocess.Popen(
@@ -100,6 +100,7 @@ class Shell:
             cwd=directory,
             env={**environment, "TERM": "dumb"},
             text=True,
+            pass_fds=inherited,
         )
         os.close(inside)
 

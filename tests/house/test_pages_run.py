@@ -9,10 +9,14 @@ from pathlib import Path
 import pytest
 
 from common.lab.until import until
+from tests.forks import DTS
 from tests.house.pages import ROOT
 from tests.house.shell import Shell, Typed, typed_on
 
 pytestmark = pytest.mark.long
+
+IN_A_NEW_PYTHON = ("README.md", "stage1_mvp/README.md")
+"""On other pages, `dts` is a fork of a process that has loaded its modules."""
 
 
 @pytest.mark.parametrize(
@@ -31,11 +35,13 @@ pytestmark = pytest.mark.long
     ],
 )
 def test_documented_commands_print_the_documented_output(
-    name: str, tmp_path: Path, binary_of: Callable[[str], Path]
+    name: str, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, binary_of: Callable[[str], Path]
 ) -> None:
     binary_of("real")
     assert shutil.which("redis-cli"), "Debian's redis-server brings redis-cli"
-    with Shell(tmp_path, _environment()) as shell:
+    programs = tmp_path_factory.mktemp("programs")
+    forks = [] if name in IN_A_NEW_PYTHON else [DTS.install(programs)]
+    with Shell(tmp_path, _environment(programs), forks) as shell:
         # On a terminal, redis-cli shows types. It checks its input, which is not a terminal here.
         shell.run('redis-cli() { command redis-cli --no-raw "$@"; }')
         try:
@@ -58,7 +64,7 @@ def _check(shell: Shell, typed: Typed) -> None:
     assert typed.fits(seen), f"$ {typed.command}\n--- the page says\n{typed.printed}\n--- it printed\n{seen}"
 
 
-def _environment() -> dict[str, str]:
+def _environment(programs: Path) -> dict[str, str]:
     # Ignore the width that parallel test runs set.
     kept = {name: value for name, value in os.environ.items() if not name.startswith("DTS_") and name != "COLUMNS"}
-    return {**kept, "PATH": f"{Path(sys.executable).parent}:{kept['PATH']}"}
+    return {**kept, "PATH": f"{programs}:{Path(sys.executable).parent}:{kept['PATH']}"}

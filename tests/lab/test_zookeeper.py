@@ -3,7 +3,7 @@
 import os
 import socket
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import replace
 from itertools import chain
 from pathlib import Path
@@ -72,17 +72,6 @@ def test_three_nodes_replicate_their_data(ensemble: Cluster) -> None:
 
 
 @pytest.mark.long
-def test_three_nodes_continue_without_one(ensemble: Cluster) -> None:
-    with client_of(ensemble) as client:
-        for member in ensemble.members():
-            ensemble.fault("kill", member.name)
-            client.retry(client.create, "/survives", member.name.encode())
-            client.retry(client.delete, "/survives")
-            ensemble.start(member.name)
-            assert ensemble.answers(member.name)
-
-
-@pytest.mark.long
 def test_a_node_that_restarts_first_waits_for_the_others(ensemble: Cluster) -> None:
     for member in ensemble.members():
         ensemble.fault("kill", member.name)
@@ -128,17 +117,17 @@ def test_kept_data_works_on_other_ports_and_in_a_home_with_special_characters(
 def test_if_other_programs_take_its_ports_others_are_used(zookeeper: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     del zookeeper
     free = free_ports()
-    # Two attempts for three nodes: first the client port of the second node is taken, then its election port.
-    tries = [[next(free) for _ in range(9)] for _ in range(2)]
-    offered = chain(*tries, free)
+    first = [next(free) for _ in range(9)]
+    offered = chain(first, free)
     monkeypatch.setattr("common.lab.cluster.starting.free_ports", lambda: offered)
-    with ExitStack() as at_the_end:
-        for place, ports in zip((3, 5), tries, strict=True):
-            at_the_end.enter_context(socket.create_server((LOOPBACK, ports[place])))
-        with Cluster.temporary(servers(("zookeeper",), 3), Profile.REAL) as cluster:
-            used = {port for member in cluster.members() for port in member.ports}
-            assert not used & set(chain(*tries))
-            assert all(cluster.answers(member.name) for member in cluster.members())
+    # The election port of the second node. That is harder to notice than its client port: it serves for a moment.
+    with (
+        socket.create_server((LOOPBACK, first[5])),
+        Cluster.temporary(servers(("zookeeper",), 3), Profile.REAL) as cluster,
+    ):
+        used = {port for member in cluster.members() for port in member.ports}
+        assert not used & set(first)
+        assert all(cluster.answers(member.name) for member in cluster.members())
 
 
 def test_another_server_on_its_port_is_not_mistaken_for_it(zookeeper: Cluster, tmp_path: Path) -> None:

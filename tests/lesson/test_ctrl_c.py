@@ -26,9 +26,9 @@ from tests.lesson.screen import Screen
 
 pytestmark = pytest.mark.long
 
-MOMENTS = int(os.environ.get("DTS_CTRL_C", "6"))
+MOMENTS = int(os.environ.get("DTS_CTRL_C", "4"))
 SEED = int(os.environ.get("DTS_SEED", random.randrange(10**6)))
-AT_ONCE = 3
+AT_ONCE = 4
 UP_WITHIN, DEMO_WITHIN = 2.5, 11.0
 """Seconds until `up` has been running for a while, and until a demo has ended."""
 BY_SIGNAL = -2

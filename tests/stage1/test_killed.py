@@ -111,11 +111,12 @@ def test_a_task_can_choose_to_fail_when_its_agent_is_lost(
 def test_a_task_that_kills_its_agents_is_given_up(server: ServerAt, person: Desk, bare_agents: StartAgent) -> None:
     task_id = person.push("kill -9 $PPID; exec sleep 60")
     for _ in range(2):
-        assert bare_agents(server.url, lease=0.6, max_lost=2).exit_code() == -9
+        assert bare_agents(server.url, lease=LEASE, max_lost=2).exit_code() == -9
     bare_agents(server.url, lease=LEASE, max_lost=2).ready()
     task = person.ended(task_id)
     assert task.result
-    assert (task.status, task.attempt, task.result.reason) == (Status.FAILED, 2, Reason.AGENT_LOST)
+    # It may have had more attempts: on a busy machine, an agent can miss its lease and return the task.
+    assert (task.status, task.lost, task.result.reason) == (Status.FAILED, 2, Reason.AGENT_LOST)
     assert json.loads(str(person.redis.lindex(person.keys.dead, 0)))["taskId"] == task_id
     person.works()
 

@@ -17,7 +17,7 @@ SETTINGS = {PREFIX + name.upper() for name in Settings.model_fields}
 
 
 def documents(path: Path) -> list[dict[str, Any]]:
-    return [one for one in yaml.safe_load_all(path.read_text()) if one]
+    return [one for one in yaml.load_all(path.read_text(), yaml.CSafeLoader) if one]
 
 
 def variables(path: Path) -> dict[str, str]:

@@ -24,6 +24,8 @@ PAGES = (
     *("/schedules", "/schedules/nightly", "/schedules/nightly/edit", "/workflows", "/workflows/build"),
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
 )
+IN_CHINESE = ("/", "/tasks/fails", "/tasks/new", "/system")
+"""Both languages have the same templates. These pages have all kinds of elements."""
 LETTER = {
     "queue": "queue:tasks",
     "at": "2026-11-28T10:00:00Z",
@@ -97,7 +99,7 @@ def test_no_page_has_a_barrier_in_either_language(chrome: Chrome, opens: Opens) 
     # Colours, and the order and the marks of actions, are the same in Chinese.
     everything = page.run("return navigator.language") != "zh-CN"
     script = (files("axe_core_python") / "axe.min.js").read_text()
-    for path in PAGES:
+    for path in PAGES if everything else IN_CHINESE:
         page.open(path)
         assert page.run("return document.querySelector('main .code')") is None, f"{path} shows an error"
         # The page stays as it is while it is checked.

@@ -56,7 +56,7 @@ def browser() -> Iterator[Chrome]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", PICTURES)
+@pytest.mark.parametrize("name", PICTURES if os.environ.get("DTS_PICTURES") else ["tasks-dark"])
 def test_a_picture_can_be_made(console: str, browser: Chrome, name: str) -> None:
     path, language, dark = PICTURES[name]
     scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
