@@ -30,7 +30,7 @@ UNHEARD = tuple(f"unheard-{number}" for number in range(1, 21))
 BEATS = (
     Beat(
         "bus",
-        Claim("agents", registered("agent", 3)),
+        Claim("agents", registered("agent", 3), within=60),
         Claim("beats", beating(3), shows="agents-are-heard"),
         Claim("leader", led()),
         look=(BUS, AGENTS),

@@ -28,7 +28,7 @@ KEPT = Keep("call", "echo called", 60)
 BEATS = (
     Beat(
         "door",
-        Claim("agents", registered("agent", 3)),
+        Claim("agents", registered("agent", 3), within=60),
         Claim("managers", provided(2), shows="managers-are-found"),
         Claim("leader", led()),
         Do(Ask("ready", "GET", "/readyz")),

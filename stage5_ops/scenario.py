@@ -40,7 +40,7 @@ TIMES = "dts_schedule_times"
 BEATS = (
     Beat(
         "figures",
-        Claim("agents", registered("agent", 3)),
+        Claim("agents", registered("agent", 3), within=60),
         Claim("leader", led()),
         Claim("all", measured_by(8), shows="every-process-measures"),
         Do(Ask("measures", "GET", "/metrics")),

@@ -39,9 +39,6 @@ def pytest_configure(config: pytest.Config) -> None:
     # Its plugins are for libraries that no test uses, and loading them takes a second.
     os.environ["HYPOTHESIS_NO_PLUGINS"] = "1"
     if worker := getattr(config, "workerinput", None):
-        # Linux shares the processor among sessions, and each member of a cluster has its own. In one session, all
-        # workers together would get as much as one member, and roles that run in a worker would lose their leases.
-        os.setsid()
         config.stash[SHARED] = ServersOfTheRun(worker["servers"])
         return
     # The order of the tests is chosen below, not by xdist.

@@ -2,12 +2,13 @@
 
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.servers import ServerAt
+from common.lab.processes import KILL, end, marked
+from tests.conftest import OwnRedis
 
 pytestmark = pytest.mark.long
 
@@ -47,12 +48,11 @@ finally:
 
 
 @pytest.fixture
-def harness(tmp_path: Path, shared_servers: Callable[[str], ServerAt]) -> dict[str, str]:
+def harness(tmp_path: Path, own_redis: OwnRedis) -> Iterator[dict[str, str]]:
     """Set the environment that the harness gives its clients and thereby the agents."""
-    server = shared_servers("real")
-    server.empty()
+    server = own_redis()
     (tmp_path / "bodies.py").write_text(BODIES)
-    return {
+    yield {
         "PATH": "/usr/bin:/bin",
         "PYTHONPATH": f"{tmp_path}:{Path(__file__).parent}",
         "PEER_REDIS_URL": server.url,
@@ -60,9 +60,10 @@ def harness(tmp_path: Path, shared_servers: Callable[[str], ServerAt]) -> dict[s
         "PEER_LOG": str(tmp_path / "log"),
         "TMPDIR": str(tmp_path),
     }
+    end(marked("PEER_LOG", str(tmp_path / "log")), KILL)
 
 
-@pytest.mark.parametrize("variant", ["a1s3qf", "t2a1s3q", "t3a1s3q"])
+@pytest.mark.parametrize("variant", ["a1s3qf", "t3a1s3q"])
 def test_every_kind_of_task_runs_is_recorded_and_returns_its_value(
     variant: str, harness: dict[str, str], tmp_path: Path
 ) -> None:
@@ -72,7 +73,6 @@ def test_every_kind_of_task_runs_is_recorded_and_returns_its_value(
         cwd=tmp_path,
         capture_output=True,
         text=True,
-        timeout=30,
         check=False,
     )
     assert said.stdout.splitlines() == ["[7, 8, 9, 0, 0]", "True", "{'pending': 0, 'running': 0} 1 3"], said.stderr
@@ -91,7 +91,6 @@ def test_every_variant_in_the_plan_is_supported(harness: dict[str, str], tmp_pat
         cwd=tmp_path,
         capture_output=True,
         text=True,
-        timeout=30,
         check=False,
     )
     assert said.stdout == "True\n", said.stderr

@@ -9,6 +9,7 @@ import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from kazoo.client import KazooClient
@@ -111,24 +112,31 @@ def test_a_stage_can_run_in_the_same_home(running: tuple[Path, dict[str, str]]) 
 @pytest.mark.long
 def test_status_shows_which_servers_answer(running: tuple[Path, dict[str, str]]) -> None:
     home, _ = running
-    done = run_dts(home, "infra", "status", "--json")
-    servers = json.loads(done.stdout)
-    assert done.returncode == Exit.OK
+
+    def all_answer() -> list[dict[str, Any]]:
+        done = run_dts(home, "infra", "status", "--json")
+        assert done.returncode == Exit.OK
+        return json.loads(done.stdout)
+
+    def two_answer() -> bool:
+        done = run_dts(home, "infra", "status")
+        assert done.returncode == Exit.FAILED
+        assert [row.split("\t")[0:5:2] for row in done.stdout.splitlines()] == [
+            ["redis", "frozen", "no"],
+            ["zookeeper-1", "running", "yes"],
+            ["zookeeper-2", "running", "yes"],
+            ["zookeeper-3", "dead", "no"],
+        ]
+        return True
+
+    # On a busy machine, a server may answer too late for one look.
+    servers = until(all_answer, 60)
     assert [one["name"] for one in servers] == ["redis", "zookeeper-1", "zookeeper-2", "zookeeper-3"]
     assert all(one["answers"] and one["state"] == "running" and Path(one["log"]).is_file() for one in servers)
     os.kill(servers[3]["pid"], signal.SIGKILL)
     os.kill(servers[0]["pid"], signal.SIGSTOP)
     # This node was the leader. The other two must elect another one first.
-    there = Cluster.at(home / "infra")
-    until(lambda: there.answers("zookeeper-1") and there.answers("zookeeper-2"))
-    done = run_dts(home, "infra", "status")
-    assert done.returncode == Exit.FAILED
-    assert [row.split("\t")[0:5:2] for row in done.stdout.splitlines()] == [
-        ["redis", "frozen", "no"],
-        ["zookeeper-1", "running", "yes"],
-        ["zookeeper-2", "running", "yes"],
-        ["zookeeper-3", "dead", "no"],
-    ]
+    until(two_answer, 60)
     assert run_dts(home / "infra", "fault", "start", "zookeeper-3").stdout == "zookeeper-3 is running\n"
     assert run_dts(home / "infra", "fault", "thaw", "redis").stdout == "redis is running\n"
 

@@ -16,6 +16,8 @@ LONG = [
     # Within this process: the stage with one role, and one with all roles.
     *((number, IN_PROCESS) for number in ("1", "4")),
 ]
+SHARING_A_PROCESS = {"DTS_LEASE": "5", "DTS_SESSION": "5"}
+"""All roles wait for one lock of Python. On a busy machine, they would miss the short leases of a demo."""
 RUNS = [
     *((number, "embedded") for number in LESSONS),
     *(pytest.param(number, profile, marks=pytest.mark.long) for number, profile in LONG),
@@ -28,7 +30,8 @@ def test_all_claims_are_true_and_all_gaps_exist(number: str, profile: str) -> No
     assert spec.scenario
     scenario = spec.scenario()
     listener = Listener()
-    with private(spec, profile, scenario.settings) as world:
+    settings = {**scenario.settings, **(SHARING_A_PROCESS if profile == IN_PROCESS else {})}
+    with private(spec, profile, settings) as world:
         roles = {member.role for member in world.members()}
         beats = scenario.in_process if profile == IN_PROCESS else scenario.playable(roles)
         player(world, listener).play(beats)

@@ -19,6 +19,7 @@ def test_no_seed_breaks_an_invariant(stage: int) -> None:
     assert all(one["tasks"] >= FEW.tasks and one["attempts"] for one in found)
 
 
+@pytest.mark.long
 def test_the_leader_stops_commands_that_started_while_their_tasks_were_cancelled() -> None:
     # Stage 3 has no start gate. In this run it happens.
     found = list(play_all(Order(first=8, seeds=1, stage=3, sizes=FEW)))

@@ -92,8 +92,16 @@ def test_the_tasks_of_a_killed_agent_run_elsewhere(client: Client) -> None:
 
 @pytest.mark.long
 def test_a_stopped_agent_gets_no_new_tasks_and_loses_none(client: Client) -> None:
-    task_ids = client.submit(*["sleep 0.3"] * 12)
-    until(lambda: any(task.agent == "agent-2" for task in client.tasks(task_ids)))
+    task_ids: list[str] = []
+
+    def has_tasks() -> bool:
+        # A new leader may assign the first ones before it knows this agent.
+        tasks = client.tasks(task_ids)
+        if all(task.status.final for task in tasks):
+            task_ids.extend(client.submit(*["sleep 0.3"] * 12))
+        return any(task.agent == "agent-2" for task in tasks)
+
+    until(has_tasks, 2 * WITHIN)
     client.cluster.fault("stop", "agent-2")
 
     stopped_with = [task for task in client.tasks(task_ids) if task.agent == "agent-2"]

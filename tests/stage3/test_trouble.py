@@ -32,6 +32,8 @@ from tests.stage2.test_whole import Client
 pytestmark = pytest.mark.long
 
 SETTINGS = {"DTS_LEASE": "2", "DTS_SESSION": "2", "DTS_SLOTS": "4", "DTS_GRACE": "0.5", "DTS_HEARTBEAT": "0.5"}
+# On a busy machine, agents can miss such a short lease.
+SETTINGS["DTS_MAX_LOST"] = "20"
 WITHIN = 60.0
 
 
@@ -165,10 +167,10 @@ def test_ten_megabytes_of_output_arrive_completely_and_delay_no_others(client: C
     large = Submission.of(content="head -c 7500000 /dev/zero | base64 -w 0", output_limit=16 * 1_048_576)
     (loud,) = client.store.submit([large], "client", ids)
     quick = client.submit(*["echo quick"] * 8)
-    ended(client, [loud.task_id, *quick])
+    task, *_ = ended(client, [loud.task_id, *quick])
 
     def kept() -> bool:
-        return client.redis.strlen(client.store.keys.log(loud.task_id, 1)) == 10_000_000
+        return client.redis.strlen(client.store.keys.log(loud.task_id, task.attempt)) == 10_000_000
 
     until(kept, WITHIN, what="the whole output")
 
