@@ -25,7 +25,7 @@ import tempfile
 import threading
 
 FORKS = []
-os.register_at_fork(after_in_child=lambda: FORKS.append(os.getpid()))
+os.register_at_fork(after_in_child=lambda: FORKS.append(os.environ["TASK_ID"]))
 
 LOADED_BY = os.getpid()
 
@@ -82,7 +82,7 @@ def daemon(file):
         pass
 
 def handlers_ran():
-    return FORKS == [os.getpid()]
+    return FORKS == [os.environ["TASK_ID"]]
 
 def threads_after_a_fork():
     over = threading.Event()

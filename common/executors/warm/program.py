@@ -51,14 +51,18 @@ _HIDDEN = {__file__, importlib.__file__, "<frozen importlib._bootstrap>", "<froz
 _ONLY_FOR_THREADS = ("threading", "logging", "concurrent.futures.thread")
 """Modules whose handlers of a fork only clean up after other threads. They take a fifth of the time of a call."""
 _register_at_fork = os.register_at_fork
-_forking: list[bool] = []
-"""Has an element while this process forks for a task."""
+_forking: list[tuple[int, int]] = []
+"""While this process forks for a task: the file with its request, and its size."""
+_request: dict[str, Any] = {}
+"""In a new process: its request."""
 _VARIABLES: dict[bytes, bytes] = vars(os.environ)["_data"]
 """What os.environ shows. Its own methods would write to many more pages of memory."""
 
 
 def serve(control: _socket.socket, modules: list[str]) -> NoReturn:
     """Load modules, report it, and fork processes until the agent closes the socket."""
+    # First, so that the handlers of modules see the task's environment.
+    os.register_at_fork(after_in_child=_take_request)
     os.register_at_fork = _register_unless_alone
     control.sendall(_json(_load(modules), encode_basestring_ascii).encode() + b"\n")
     os.register_at_fork = _register_at_fork
@@ -76,10 +80,10 @@ def serve(control: _socket.socket, modules: list[str]) -> NoReturn:
         request, received, _, _ = control.recvmsg(100, space, _socket.MSG_CMSG_CLOEXEC)
         if received:
             output, call, begin = memoryview(received[0][2]).cast("i")
-            pid = _fork()
+            pid = _fork(call, int(request))
             if pid == 0:
                 os.close(control.detach())
-                _run(int(request), output, call, begin, room)
+                _run(_request, output, call, begin, room)
             control.send(b"%d\n" % pid)
             os.close(output)
             os.close(call)
@@ -133,9 +137,28 @@ def _skipping(handler: Callable[[], object]) -> Callable[[], object]:
     return lambda: _forking or handler()
 
 
-def _fork() -> int:
-    """Do what os.fork does, but return the negative number of an error."""
-    _forking.append(True)
+def _take_request() -> None:
+    """In a process that was just forked for a task: read its request, and take its arguments and environment."""
+    if not _forking:
+        return
+    call, size = _forking[0]
+    _request.update(marshal.loads(os.pread(call, size, 0)))  # noqa: S302
+    sys.argv = _request["argv"]
+    env, zone = _request["env"], _VARIABLES.get(b"TZ")
+    for name in [name for name in _VARIABLES if name not in env]:
+        os.unsetenv(name)
+        del _VARIABLES[name]
+    for name, value in env.items():
+        if _VARIABLES.get(name) != value:
+            os.putenv(name, value)
+            _VARIABLES[name] = value
+    if env.get(b"TZ") != zone:
+        time.tzset()
+
+
+def _fork(call: int, size: int) -> int:
+    """Fork for the request in the file `call`. Returns what os.fork does, or the negative number of an error."""
+    _forking.append((call, size))
     try:
         return os.fork() if sys.version_info < (3, 12) else _fork_quietly()
     except OSError as error:
@@ -161,7 +184,7 @@ def _reap(pid: int) -> bytes:
     return b"%d\n" % os.waitstatus_to_exitcode(status) if found else b"runs\n"
 
 
-def _run(size: int, output: int, call: int, begin: int, room: tuple[int, int]) -> NoReturn:
+def _run(request: dict[str, Any], output: int, call: int, begin: int, room: tuple[int, int]) -> NoReturn:
     """Run a call or a script in the process that was forked for it.
 
     The file `call` had the request, and gets the outcome of a call.
@@ -174,7 +197,6 @@ def _run(size: int, output: int, call: int, begin: int, room: tuple[int, int]) -
         # The agent has died.
         os._exit(1)
     os.close(begin)
-    request = marshal.loads(os.pread(call, size, 0))  # noqa: S302
     _enter(request, room)
     if "function" not in request:
         # A script has only its standard streams.
@@ -193,19 +215,8 @@ def _run(size: int, output: int, call: int, begin: int, room: tuple[int, int]) -
 
 
 def _enter(request: dict[str, Any], room: tuple[int, int]) -> None:
-    """Take the task's directory, arguments and environment, and show its mark."""
+    """Enter the task's directory, and show its mark."""
     os.chdir(request["cwd"])
-    sys.argv = request["argv"]
-    env, zone = request["env"], _VARIABLES.get(b"TZ")
-    for name in [name for name in _VARIABLES if name not in env]:
-        os.unsetenv(name)
-        del _VARIABLES[name]
-    for name, value in env.items():
-        if _VARIABLES.get(name) != value:
-            os.putenv(name, value)
-            _VARIABLES[name] = value
-    if env.get(b"TZ") != zone:
-        time.tzset()
     _show_mark(request["mark"], room)
     if "numpy.random" in sys.modules:
         # The module random does this by itself.
