@@ -37,8 +37,8 @@ from common.transports.redis.client import connect
 
 PLAN = {
     "noop": [
-        ["a2s128q", ["noop", "--n", "50000", "--bulk"]],
-        ["t3a1s512q", ["noop", "--n", "30000", "--bulk"]],
+        ["a3s200q", ["noop", "--n", "50000", "--bulk"]],
+        ["t3a2s512q", ["noop", "--n", "30000", "--bulk"]],
         ["t4a1s512q", ["noop", "--n", "30000", "--bulk"]],
         ["a2s4qf", ["noop", "--n", "2000"]],
     ],
