@@ -41,11 +41,14 @@ def test_messages_that_could_not_be_settled_during_a_rebalance_are_settled_after
             heard.update(message.body for message in queue.take(100, within))
         return heard == set(words) and all(queue._opened().assignment() for queue in queues)
 
+    def shared_by_two() -> bool:
+        # Both go on reading: a member that stops holds up the next rebalance for minutes.
+        consumers = first._opened(), second._opened()
+        return take(first, second) and not any(one._coordinator.need_rejoin() for one in consumers)
+
+    until(lambda: take(first), WITHIN, what="the first member to read all messages")
+    until(shared_by_two, WITHIN, what="two members with partitions")
     with ThreadPoolExecutor(1) as beside:
-        joins = beside.submit(until, lambda: take(second), WITHIN)
-        # The second member gets its partitions only while the first one goes on reading.
-        until(lambda: take(first) and joins.done(), WITHIN, what="two members with partitions")
-        joins.result()
         # A third member joins just before the first one settles, and the second one is slow to confirm.
         joins = beside.submit(until, lambda: take(third), WITHIN)
         until(first._opened()._coordinator.need_rejoin, WITHIN, what="the first member to see the third")
