@@ -178,6 +178,7 @@ def test_zookeeper_reports_a_deleted_node_long_before_the_next_check(in_zookeepe
     node = f"/{root}/{GROUP}/agent-1"
     with closing(ZooKeeperRegistry(hosts, 120, SystemClock())) as registry, by_hand(server) as client:
         registry.register(GROUP, "agent-1", {"boot": "b1"})
+        until(lambda: client.exists(node))
         for _ in range(2):
-            until(lambda: client.exists(node))
             client.delete(node)
+            until(lambda: client.exists(node), what="the node to be back")

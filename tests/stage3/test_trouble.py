@@ -1,6 +1,6 @@
 """Outages of the message bus of a real stage 3: nothing is lost, and no task runs twice at once.
 
-The broker dies under load in test_full_disk.py, and is stopped under load in the demo of stage 5.
+The broker dies under load in test_full_disk.py, and is stopped under load in tests/stage4/test_trouble.py.
 """
 
 import os

@@ -13,7 +13,6 @@ from common.domain.task import Task
 from common.lab.cluster.cluster import Cluster
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
-from tests.borrowing import keys_of
 from tests.stage1.journal import Journal
 from tests.stage2.test_trouble import passed
 from tests.succeeded import all_succeeded
@@ -36,7 +35,7 @@ class Doors:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.redis = connect(cluster.redis_url)
-        self.store = TaskStore(self.redis, keys_of(cluster))
+        self.store = TaskStore(self.redis)
         self._token = cluster.environment["DTS_API_TOKEN"]
 
     def ask(self, method: str, path: str, body: Any = None, *, api: str = "api-1", within: float = 30.0) -> Told:

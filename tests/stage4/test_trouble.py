@@ -1,7 +1,4 @@
-"""Outages around a real stage 4: confirmed requests are kept, and failed ones are reported.
-
-The demo of stage 5 on real servers has the outages of Kafka and ZooKeeper.
-"""
+"""Outages around a real stage 4: confirmed requests are kept, and failed ones are reported."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -10,10 +7,9 @@ from pathlib import Path
 import pytest
 
 from common.domain.status import Status
-from common.lab.stages import Sizes
+from common.lab.cluster.cluster import Cluster
+from common.lab.stages import Sizes, stage
 from common.lab.until import until
-from tests.borrowing import on_shared_servers
-from tests.conftest import PlaceOf
 from tests.stage1.journal import Journal
 from tests.stage2.test_trouble import passed
 from tests.stage4.clients import Doors, load, sound
@@ -31,12 +27,10 @@ SETTINGS = {
 
 
 @pytest.fixture(scope="module")
-def doors(
-    binary_of: Callable[[str], Path], server_place: PlaceOf, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Doors]:
+def doors(binary_of: Callable[[str], Path], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Doors]:
     binary_of("real")
     home = tmp_path_factory.mktemp("trouble") / "home"
-    with on_shared_servers(server_place, home, "4", Sizes(agents=2, apis=2), SETTINGS) as cluster:
+    with Cluster.owned(home, stage("4"), "real", sizes=Sizes(agents=2, apis=2), env=SETTINGS) as cluster:
         doors = Doors(cluster)
         yield doors
         doors.redis.close()
@@ -99,10 +93,9 @@ def test_without_managers_nothing_is_accepted_or_started(doors: Doors, journal: 
     assert doors.ask("GET", "/readyz").status == 503
     assert doors.ask("GET", "/healthz").status == 200
     doors.redis.lpush(
-        doors.store.keys.tasks_queue,
-        f'{{"taskId": "by-hand", "content": "{journal.task().replace(chr(34), chr(92) + chr(34))}"}}',
+        "queue:tasks", f'{{"taskId": "by-hand", "content": "{journal.task().replace(chr(34), chr(92) + chr(34))}"}}'
     )
-    until(lambda: doors.redis.hget(doors.store.keys.task("by-hand"), "status") == Status.DISPATCHED, 20)
+    until(lambda: doors.redis.hget("task:by-hand", "status") == Status.DISPATCHED, 20)
     passed(1)
     assert journal.lines() == []
     for manager in ("manager-1", "manager-2"):
@@ -110,6 +103,19 @@ def test_without_managers_nothing_is_accepted_or_started(doors: Doors, journal: 
     (task,) = doors.ended(["by-hand"])
     assert (task.attempt, doors.store.get("unheard")) == (1, None)
     journal.check()
+
+
+def test_during_an_outage_of_zookeeper_the_api_works(doors: Doors, journal: Journal) -> None:
+    with load(doors, journal) as loaded:
+        doors.cluster.fault("stop", "zookeeper")
+        passed(5)
+        during = doors.submit()
+        doors.cluster.start("zookeeper")
+        passed(3)
+    assert during.status == 201
+    assert Counter(told.status for told in loaded.first).keys() <= {200, 201}
+    sound(doors, journal, loaded)
+    doors.ended([during.body["taskId"]])
 
 
 def test_during_an_outage_of_redis_no_request_is_half_done(doors: Doors, journal: Journal) -> None:
@@ -123,6 +129,16 @@ def test_during_an_outage_of_redis_no_request_is_half_done(doors: Doors, journal
     assert refused.body["code"] in ("UNAVAILABLE", "UNANSWERED")
     assert Counter(told.status for told in loaded.first).keys() <= {200, 201, 503}
     sound(doors, journal, loaded)
+
+
+def test_during_an_outage_of_kafka_tasks_are_accepted_and_run_afterwards(doors: Doors, journal: Journal) -> None:
+    with load(doors, journal) as loaded:
+        doors.cluster.fault("stop", "kafka")
+        passed(3)
+        doors.cluster.start("kafka")
+        passed(1)
+    assert Counter(told.status for told in loaded.first).keys() <= {200, 201}
+    assert [task.task_id for task in sound(doors, journal, loaded) if task.lost] == []
 
 
 def test_killing_an_api_during_an_answer_loses_nothing_if_the_request_is_repeated(

@@ -25,7 +25,7 @@ PAGES = (
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
 )
 IN_CHINESE = ("/", "/tasks/fails", "/tasks/new", "/system")
-"""Both languages have the same templates. These pages have all kinds of elements."""
+"""Both languages have the same templates. So only some pages are checked again."""
 LETTER = {
     "queue": "queue:tasks",
     "at": "2026-11-28T10:00:00Z",
@@ -94,7 +94,7 @@ def busy(yard: Yard) -> Yard:
 
 
 @pytest.mark.usefixtures("busy")
-def test_no_page_has_a_barrier_in_either_language(chrome: Chrome, opens: Opens) -> None:
+def test_the_pages_have_no_barriers(chrome: Chrome, opens: Opens) -> None:
     page, found = Page(chrome, opens()), list[str]()
     # Colours, and the order and the marks of actions, are the same in Chinese.
     everything = page.run("return navigator.language") != "zh-CN"
