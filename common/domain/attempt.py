@@ -3,15 +3,17 @@
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
+from operator import attrgetter
 from typing import Any, NamedTuple, Self
 
 from common.domain.errors import BadMessage, CorruptTask
 from common.domain.output import as_bytes, as_text
 from common.domain.result import Proof, Reason, Result, failure
-from common.domain.status import Status
+from common.domain.status import FINAL, STATUSES
 from common.domain.task import Task
 from common.domain.tracing import remember, traces
 
+_of_proof = attrgetter(*Proof.__slots__)
 _CONTROLS = bytes(set(range(32)) - set(b"\t\n\r"))
 
 
@@ -30,7 +32,8 @@ class Attempt(NamedTuple):
     @classmethod
     def of(cls, task: Task) -> Self:
         """Return the current attempt of a task."""
-        return cls(task.task_id, task.attempt, task.agent, task.boot)
+        # Half the time of `cls(...)`, and agents call it several times for each task.
+        return tuple.__new__(cls, (task.task_id, task.attempt, task.agent, task.boot))
 
 
 Held, Granted = Attempt, Task | Attempt
@@ -109,16 +112,18 @@ def record_of(end: Finished) -> dict[str, Any]:
         "offset": end.log.offset,
         **log_members(end.log.text),
     }
-    return {**record, "seconds": round(end.seconds, 3)} if end.seconds else record
+    if end.seconds:
+        record["seconds"] = round(end.seconds * 1000) / 1000
+    return record
 
 
 def finished_of(record: Mapping[str, Any]) -> Finished:
     """Convert the JSON object from `record_of` back to a result. Raises BadMessage."""
     try:
         task, result = attempt_of(record["of"]), record["result"]
-        status = Status(result["status"])
-        if not status.final:
-            raise ValueError(f"{status} is not a final status")
+        status = STATUSES.get(result["status"])
+        if status is None or status not in FINAL:
+            raise ValueError(f"{result['status']!s:.50} is not a final status")
         read = Result(
             status=status,
             reason=Reason(result["reason"]) if result["reason"] else None,
@@ -168,19 +173,18 @@ def _whole(value: Any) -> int:
 
 def _members(result: Result) -> dict[str, Any]:
     """Return a result as plain values, which pydantic writes ten times as fast as a dataclass."""
-    proof = result.proof
-    return {
+    members: dict[str, Any] = {
         "status": str(result.status),
         "reason": None if result.reason is None else str(result.reason),
         "exit_code": result.exit_code,
         "error": result.error,
         "output": result.output,
         "output_bytes": result.output_bytes,
-        "proof": None if proof is None else {name: getattr(proof, name) for name in Proof.__slots__},
-        "background_ended": result.background_ended,
-        "whole": result.whole,
-        "returned_json": result.returned_json,
+        "proof": result.proof and dict(zip(Proof.__slots__, _of_proof(result.proof), strict=True)),
     }
+    if result.background_ended or result.returned_json or not result.whole:
+        members.update(background_ended=result.background_ended, whole=result.whole, returned_json=result.returned_json)
+    return members
 
 
 def _proof(fields: dict[str, Any] | None) -> Proof | None:

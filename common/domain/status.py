@@ -10,8 +10,23 @@ from types import MappingProxyType
 
 from dts_client.status import FINAL, Answer, Status
 
-__all__ = ["BEFORE_START", "FINAL", "MOVES", "UNDER_WAY", "Answer", "Move", "Status", "Verb", "legal"]
+__all__ = [
+    "ANSWERS",
+    "BEFORE_START",
+    "FINAL",
+    "MOVES",
+    "STATUSES",
+    "UNDER_WAY",
+    "Answer",
+    "Move",
+    "Status",
+    "Verb",
+    "legal",
+]
 
+STATUSES = {status.value: status for status in Status}
+ANSWERS = {answer.value: answer for answer in Answer}
+"""The members by their texts, for loops over many tasks: `Status(text)` takes ten times as long."""
 UNDER_WAY = frozenset({Status.SCHEDULED, Status.DISPATCHED, Status.RUNNING})
 """Statuses in which an agent is responsible for the task."""
 BEFORE_START = frozenset({Status.PENDING, Status.SCHEDULED, Status.DISPATCHED})

@@ -16,6 +16,7 @@ from pydantic_core import ErrorDetails, from_json, to_json
 
 from common.domain.errors import BadText, InvalidTask
 from common.domain.fields import HIGHEST, MAX_DELAY, USUAL, Directory, Encoding, Instant, Memory, text_encoding
+from common.domain.frozen import quickly_made
 from common.domain.lenient import as_meant, first_valid
 from common.domain.names import (
     WORKFLOW_FIELDS,
@@ -305,6 +306,7 @@ UNPLACEABLE = "can't be placed: "
 """Prefix of the reason why a task waits if no agent can run it."""
 
 
+@quickly_made
 @dataclass(frozen=True, slots=True)
 class Task:
     """The state of a task in the store. Times are ISO 8601 text in UTC, or empty."""

@@ -12,7 +12,7 @@ from common.domain.attempt import Attempt, Finished, LogChunk, unreadable
 from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes
 from common.domain.result import Result
-from common.domain.status import UNDER_WAY, Answer, Status
+from common.domain.status import ANSWERS, STATUSES, UNDER_WAY, Answer, Status
 from common.domain.task import Ended, Task
 from common.domain.tracing import remember, trace_id_of
 from common.store.codec import BRIEF, brief_of, task_of
@@ -79,7 +79,7 @@ class Leading(TaskWriter):
             [epoch_of(epoch)],
             map(item, assignments),
         )
-        return [(Answer(answer), int(attempt)) for answer, attempt in answers]
+        return [(ANSWERS[answer], int(attempt)) for answer, attempt in answers]
 
     def defer(self, waiting: Sequence[Waiting], by: str, epoch: int) -> Answer:
         """Leader: store why these ready tasks wait. Those that left the queue return with `promote`. OK or FENCED."""
@@ -192,7 +192,7 @@ class Attempts(TaskWriter):
         answers = self._batch(
             "start", agent, [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot], items
         )
-        granted = [(Answer(answer), _fields(flat)) for answer, flat in answers]
+        granted = [(ANSWERS[answer], _fields(flat)) for answer, flat in answers]
         self.add_ended(fields for _, fields in granted)
         for one, (_, fields) in zip(attempts, granted, strict=True):
             if traceparent := fields.get("traceparent"):
@@ -344,11 +344,12 @@ def _unreadable(claimed: Attempt, error: CorruptTask) -> Finished:
 
 
 def _reported(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Status | None]]:
-    return [(Answer[one[0]], Status[one[1]] if one[1] else None) for one in answers]
+    return [(ANSWERS[one[0]], STATUSES[one[1]] if one[1] else None) for one in answers]
 
 
 def _fields(flat: list[str]) -> dict[str, str]:
-    return dict(zip(flat[::2], flat[1::2], strict=True))
+    texts = iter(flat)
+    return dict(zip(texts, texts, strict=True))
 
 
 def _budget(result: Result) -> str:

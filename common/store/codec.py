@@ -12,7 +12,7 @@ from pydantic_core import from_json
 from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, is_whole
 from common.domain.result import Reason, Result
-from common.domain.status import Status
+from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember, trace_id_of
 from common.store.ended import ENDED, ended_of, needs_text
@@ -55,32 +55,34 @@ def task_of(fields: dict[str, str]) -> Task:
         if not fields.keys().isdisjoint(_EXCERPTED):
             truncated = tuple(name for mark, name in _EXCERPTED.items() if mark in fields)
             fields = fields | {name: _excerpt(fields[name], is_json=_is_json(name, fields)) for name in truncated}
-        task_id, status, traceparent = fields["taskId"], Status(fields["status"]), fields.get("traceparent", "")
+        get = fields.get
+        task_id, status, traceparent = fields["taskId"], STATUSES[fields["status"]], get("traceparent", "")
         if traceparent:
             remember(task_id, trace_id_of(traceparent))
+        # In the order of Task's fields. With their names, the call would take twice as long.
         return Task(
-            task_id=task_id,
-            spec=_spec(fields),
-            status=status,
-            attempt=int(fields["attempt"]),
-            agent=fields.get("agent", ""),
-            boot=fields.get("boot", ""),
-            failures=int(fields.get("failures") or 0),
-            lost=int(fields.get("lost") or 0),
-            cancel_requested=fields.get("cancelRequested") == "1",
-            request_id=fields.get("requestId", ""),
-            result=_result(fields, status) if status.final or fields.get("reason") else None,
-            created_at=fields["createdAt"],
-            updated_at=fields["updatedAt"],
-            due_at=fields.get("dueAt", ""),
-            expires_at=fields.get("expiresAt", ""),
-            started_at=fields.get("startedAt", ""),
-            finished_at=fields.get("finishedAt", ""),
-            truncated=truncated,
-            workflow=fields.get("workflow", ""),
-            traceparent=traceparent,
-            needed=ended_of(fields[ENDED]) if ENDED in fields else (),
-            waiting=_because(fields) if status is Status.PENDING else "",
+            task_id,
+            _spec(fields),
+            status,
+            int(fields["attempt"]),
+            get("agent", ""),
+            get("boot", ""),
+            int(get("failures") or 0),
+            int(get("lost") or 0),
+            get("cancelRequested") == "1",
+            get("requestId", ""),
+            _result(fields, status) if status in FINAL or get("reason") else None,
+            fields["createdAt"],
+            fields["updatedAt"],
+            get("dueAt", ""),
+            get("expiresAt", ""),
+            get("startedAt", ""),
+            get("finishedAt", ""),
+            truncated,
+            get("workflow", ""),
+            traceparent,
+            ended_of(fields[ENDED]) if ENDED in fields else (),
+            _because(fields) if status == "PENDING" else "",
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
         raise CorruptTask(f"task {fields.get('taskId', '?')!r} can't be read back: {_wrong(fields, error)}") from error
@@ -131,7 +133,7 @@ def brief_of(task_id: str, values: Sequence[str]) -> Task:
         task = Task(
             task_id,
             _spec_without_content(tuple(asked)),
-            Status(status),
+            STATUSES[status],
             int(attempt),
             failures=int(failures or 0),
             lost=int(lost or 0),
@@ -182,27 +184,34 @@ def _reads(read: Callable[[str], object], text: str) -> bool:
 
 
 def _spec(fields: dict[str, str]) -> TaskSpec:
-    content: str | list[str] = fields["content"]
-    if "argv" in fields:
-        content = json.loads(fields["content"])
-    values = _DEFAULTS.copy()
-    values.update(
-        name=fields["name"],
-        type=fields["type"],
-        content=content,
-        timeout=float(fields["timeout"]),
-        retries=int(fields["retries"]),
-        retry_delay=float(fields["retryDelay"]),
-        output_limit=int(fields["outputLimit"]),
-        on_agent_lost=fields["onAgentLost"],
-        # Each task has its own lists and dicts.
-        args=[], kwargs={}, env={}, labels={}, tags={}, limits={}, needs=[],
-    )  # fmt: skip
+    values = _usual_values(_always_stored(fields)).copy()
+    values["name"] = fields["name"]
+    values["content"] = json.loads(fields["content"]) if "argv" in fields else fields["content"]
+    # Each task has its own lists and dicts.
+    values["args"], values["needs"] = [], []
+    values["kwargs"], values["env"], values["labels"], values["tags"], values["limits"] = {}, {}, {}, {}, {}
     for name in fields.keys() & _OPTIONAL.keys():
         if text := fields[name]:
             values[_OPTIONAL[name][0]] = _KINDS.get(name, str)(text)
     # Not validated again: that would take longer than the rest of `take`, and `submit` did it.
     return TaskSpec.trusted(values)
+
+
+_always_stored = itemgetter("type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost")
+
+
+@lru_cache(256)
+def _usual_values(stored: tuple[str, ...]) -> dict[str, Any]:
+    """Return the values of a TaskSpec that most tasks have in common. Don't change them."""
+    type_, timeout, retries, delay, limit, on_lost = stored
+    return _DEFAULTS | {
+        "type": type_,
+        "timeout": float(timeout),
+        "retries": int(retries),
+        "retry_delay": float(delay),
+        "output_limit": int(limit),
+        "on_agent_lost": on_lost,
+    }
 
 
 def _result(fields: dict[str, str], status: Status) -> Result:

@@ -3,7 +3,7 @@
 import json
 import logging
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
@@ -292,11 +292,14 @@ class TaskReader:
                 pipe.zrange(self.keys.held_tasks(agent_id), 0, -1)
             return [set(map(str, ids)) for ids in pipe.execute()]
 
-    def with_agent(self, agent_id: str, limit: int = 10_000) -> list[Task]:
-        """Return up to `limit` tasks that are assigned to this agent or run there, oldest assignment first."""
+    def with_agent(self, agent_id: str, limit: int = 10_000, *, but: Container[str] = ()) -> list[Task]:
+        """Return up to `limit` tasks that are assigned to this agent or run there, oldest assignment first.
+
+        Those with an id in `but` count for the limit, and are not read.
+        """
         with redis_errors():
             ids = self._redis.zrange(self.keys.held_tasks(agent_id), 0, limit - 1)
-        found = readable(self._hashes([str(task_id) for task_id in ids]))
+        found = readable(self._hashes([str(task_id) for task_id in ids if task_id not in but]))
         return [task for task in found if task.agent == agent_id and task.status in UNDER_WAY]
 
     def overdue(self, margin: float, first: int = 0, limit: int = 200) -> tuple[list[Task], int]:

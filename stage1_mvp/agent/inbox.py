@@ -98,10 +98,10 @@ class TaskInbox:
         """Requeue tasks that are RUNNING here according to the store, but that the agent does not have."""
         # Read what the agent holds before the store, so that a task that ends in between still counts as held. No claim
         # is under way, because this is the thread that claims.
-        held = self._held()
-        tasks = self._store.with_agent(self._agent, limit=100_000)
+        # A later attempt of a task that it still holds is found when that has been reported.
+        tasks = self._store.with_agent(self._agent, limit=100_000, but={one.task_id for one in self._held()})
         running = [task for task in tasks if task.status is Status.RUNNING and task.boot == self._boot]
-        requeue_unknown(self._store, [task for task in running if Attempt.of(task) not in held], self._agent)
+        requeue_unknown(self._store, running, self._agent)
 
 
 def requeue_unknown(store: TaskStore, tasks: Sequence[Task], agent: str) -> None:

@@ -4,9 +4,11 @@ from dataclasses import fields, replace
 from typing import Any
 
 import pytest
+from pydantic.alias_generators import to_camel
 
 from common.domain.result import Result
-from common.domain.task import Submission, TaskSpec
+from common.domain.status import Status
+from common.domain.task import Submission, Task, TaskSpec
 from common.store.codec import fields_of, task_of
 
 STORED = {"taskId": "t", "status": "PENDING", "attempt": "0", "createdAt": "then", "updatedAt": "now"}
@@ -31,6 +33,16 @@ def test_each_field_is_read_as_it_was_submitted(values: dict[str, Any]) -> None:
     assert set().union(*UNUSUAL) == set(TaskSpec.model_fields)
     submission = Submission(**{"content": "true", **values})
     assert read_back(submission).model_dump() == submission.model_dump(exclude={"task_id", "request_id"})
+
+
+def test_each_field_of_a_tasks_state_is_read_into_its_own_attribute() -> None:
+    texts = ["task_id", "agent", "boot", "request_id", "workflow", "traceparent"]
+    texts += [f"{when}_at" for when in ("created", "updated", "due", "expires", "started", "finished")]
+    state = {**{name: name for name in texts}, "attempt": 1, "failures": 2, "lost": 3, "cancel_requested": True}
+    flat = fields_of(Submission(content="x"))
+    stored = dict(zip(flat[::2], flat[1::2], strict=True)) | {to_camel(name): str(one) for name, one in state.items()}
+    task = task_of(stored | {"status": "PENDING", "cancelRequested": "1", "limitedBy": "db"})
+    assert task == Task(spec=task.spec, status=Status.PENDING, waiting="waits for the limit db", **state)
 
 
 def test_tasks_share_no_list_or_dict() -> None:
