@@ -127,6 +127,15 @@ class Spooler(Service):
         """Write what has ended. Thread-safe."""
         with self._turn:
             self._keep(self._runs.take_ended())
+        self.offer()
+
+    def offer(self) -> None:
+        """Write what has ended, without waiting: if another thread writes now, that one continues with this."""
+        while self._runs.some_ended() and self._turn.acquire(blocking=False):
+            try:
+                self._keep(self._runs.take_ended())
+            finally:
+                self._turn.release()
 
     def step(self) -> float:
         self.write()
@@ -189,10 +198,12 @@ class Reporter(Service):
         while self._runs.some_ended() or self._outbox.some():
             if self.claim_follows or self._own_turn or not self._turn.acquire(blocking=False):
                 if self._clock.monotonic() > self._turn_since + SLOW:
-                    self._spooler.write()
+                    self._spooler.offer()
                 return
             self._turn_since = self._clock.monotonic()
             try:
+                # Those may end at once, too. A message costs as much as fifty results in it.
+                self._runs.wait_begun(SLOW)
                 self._spooler.write()
                 self._send_ends()
             except Exception:  # noqa: BLE001  # the next step meets the same error, and logs it

@@ -51,6 +51,7 @@ class TaskRunner(Service):
         self._inbox, self._runs, self._executors = inbox, runs, executors
         self._settings, self._signals = settings, signals
         self._threads = ThreadPool(self._run, self._no_thread)
+        runs.wait_begun = self._threads.wait_taken
 
     def step(self) -> float:
         room = self._runs.wait_for_room(self._settings.slots, TAKE_WITHIN)
@@ -114,6 +115,7 @@ class ThreadPool:
         self._work, self._refused = work, refused
         self._lock = threading.Lock()
         self._ready: deque[RunningTask] = deque()
+        self._all_taken = threading.Condition(self._lock)
         self._idle = 0
         self._asleep: list[threading.Lock] = []
         """The locks for which idle threads wait. The last one is woken first: its memory is still in the caches."""
@@ -132,6 +134,12 @@ class ThreadPool:
                 threading.Thread(target=self._repeat, args=[run], name="slot", daemon=True).start()
             except RuntimeError as error:
                 self._refused(run, error)
+
+    def wait_taken(self, seconds: float) -> None:
+        """Wait up to `seconds` until each run has a thread that works on it."""
+        if self._ready:
+            with self._lock:
+                self._all_taken.wait_for(lambda: not self._ready, seconds)
 
     def close(self) -> None:
         """End the threads. Those that are busy finish their run first."""
@@ -159,7 +167,10 @@ class ThreadPool:
                 self._waking = False
             self._idle -= 1
             run = self._ready.popleft() if self._ready else None
-            self._wake()
+            if self._ready:
+                self._wake()
+            else:
+                self._all_taken.notify_all()
             return run
 
     def _wake(self) -> None:

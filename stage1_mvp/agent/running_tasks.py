@@ -90,6 +90,8 @@ class RunningTasks:
     def __init__(self) -> None:
         self.deliver: Callable[[], None] = lambda: None
         """Reports what has ended. The thread that ran an attempt calls it, because waking another one takes longer."""
+        self.wait_begun: Callable[[float], None] = lambda _: None
+        """Waits up to so many seconds until all attempts that were added have begun."""
         self._lock = threading.Lock()
         # One condition for each event, so that an event wakes only the threads that wait for it.
         self._room, self._idle, self._some_held = (threading.Condition(self._lock) for _ in range(3))

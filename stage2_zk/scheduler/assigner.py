@@ -18,8 +18,8 @@ from stage2_zk.scheduler.choices import Choices
 
 log = logging.getLogger("dts.assigner")
 
-LIMIT = 200
-"""The most tasks to assign in one step."""
+LIMIT = 500
+"""The most tasks to assign in one step. Each agent gets one message for them, which costs as much as fifty tasks."""
 LISTEN = 0.25
 """How long one step waits for the bell, in seconds. It is short, so that the term can end soon."""
 READ_ANYWAY = 0.5
