@@ -19,16 +19,21 @@ def keys_of(cluster: Cluster) -> Keys:
 
 @contextmanager
 def on_shared_servers(
-    place_of: Callable[[str], str], home: Path, number: str, sizes: Sizes, env: Mapping[str, str]
+    place_of: Callable[[str], str], home: Path, number: str, sizes: Sizes, env: Mapping[str, str], *, own: str = ""
 ) -> Iterator[Cluster]:
-    """Run a stage in the real profile, with its own Redis, chroot and namespace. Its topics are deleted afterwards."""
+    """Run a stage in the real profile, with its own Redis, chroot and namespace. Its topics are deleted afterwards.
+
+    `own` names one more server that is not shared, because the test hurts it.
+    """
     spec, name = stage(number), f"stage-{secrets.token_hex(4)}"
     members, borrowed = spec.members(sizes), {"DTS_NAMESPACE": f"{name}-"}
-    for role in {member.role for member in members if member.real}:
+    shared = {member.role for member in members if member.real} - {own}
+    for role in shared:
         borrowed |= Cluster.at(Path(place_of(role))).environment
-    borrowed["DTS_ZOOKEEPER"] += f"/{name}"
-    own = replace(spec, members=lambda _: [member for member in members if not member.real], borrowed=borrowed)
-    with Cluster.owned(home, own, "real", env=env) as cluster:
+    if "zookeeper" in shared:
+        borrowed["DTS_ZOOKEEPER"] += f"/{name}"
+    rest = replace(spec, members=lambda _: [one for one in members if one.role not in shared], borrowed=borrowed)
+    with Cluster.owned(home, rest, "real", env=env) as cluster:
         yield cluster
     if "DTS_KAFKA" in borrowed:
         with closing(KafkaLink(borrowed["DTS_KAFKA"], "test")) as link:

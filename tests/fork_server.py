@@ -86,7 +86,7 @@ def main(number: str, modules: str) -> None:
     gc.freeze()
     with socket.socket(fileno=int(number)) as orders:
         order = serve(orders)
-    pkgutil.resolve_name(order["main"])()
+    sys.exit(pkgutil.resolve_name(order["main"])())
 
 
 if __name__ == "__main__":

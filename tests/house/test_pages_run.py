@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from common.lab.until import until
-from tests.forks import DTS
+from tests.forks import DTS, Program
 from tests.house.pages import ROOT
 from tests.house.shell import Shell, Typed, typed_on
 
@@ -41,6 +41,8 @@ def test_documented_commands_print_the_documented_output(
     assert shutil.which("redis-cli"), "Debian's redis-server brings redis-cli"
     programs = tmp_path_factory.mktemp("programs")
     forks = [] if name in IN_A_NEW_PYTHON else [DTS.install(programs)]
+    if name == "docs/cookbook.md":
+        forks.append(Program("http", "httpie.__main__:main", "httpie.client", "httpie.cli.definition").install(programs))
     with Shell(tmp_path, _environment(programs), forks) as shell:
         # On a terminal, redis-cli shows types. It checks its input, which is not a terminal here.
         shell.run('redis-cli() { command redis-cli --no-raw "$@"; }')

@@ -20,7 +20,7 @@ from common.learn.course import lesson, lessons, solutions_of, write_programs
 from common.learn.judging import Verdict, check
 from common.learn.servers import Servers, private_servers
 
-AT_ONCE, WITH_KAFKA = 3, 2
+AT_ONCE, WITH_KAFKA = 3, 1
 """How many checks run at once. Each needs servers of its own, and a Kafka takes seconds of processor time to start."""
 
 

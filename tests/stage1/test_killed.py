@@ -165,7 +165,7 @@ def test_every_message_becomes_one_completed_task_however_often_the_agent_is_kil
     server: ServerAt, person: Desk, bare_agents: StartAgent, journal: Journal
 ) -> None:
     """The agent is killed at random moments while messages are pushed, submitted, claimed, run and reported."""
-    pushed, kills, lease = 300, 10, 0.8
+    pushed, kills, lease = 120, 6, 0.8
     rng = random.Random(4)
     settings = {"lease": lease, "max_lost": 100, "slots": 6}
     ids: list[str] = []

@@ -1,30 +1,26 @@
-"""Outages of the message bus of a real stage 3: nothing is lost, and no task runs twice at once.
+"""Faults in a real stage 3: nothing is lost, and no task runs twice at once.
 
-The broker dies under load in test_full_disk.py, and is stopped under load in tests/stage4/test_trouble.py.
+The broker itself freezes and dies in tests/stage4/test_broker.py.
 """
 
 import os
-import signal
 import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
-from itertools import count
 from pathlib import Path
 
 import pytest
-from kafka.producer.sender import Sender
 
 from common.clock import SystemClock
-from common.domain.errors import Unavailable
 from common.domain.ids import Ids
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.lab.cluster.cluster import Cluster
-from common.lab.stages import Sizes, stage
+from common.lab.stages import Sizes
 from common.lab.until import until
 from common.transports.kafka.client import KafkaLink
+from tests.borrowing import on_shared_servers
 from tests.stage1.journal import Journal
 from tests.stage2.test_trouble import passed
 from tests.stage2.test_whole import Client
@@ -38,10 +34,12 @@ WITHIN = 60.0
 
 
 @pytest.fixture(scope="module")
-def client(binary_of: Callable[[str], Path], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Client]:
+def client(
+    binary_of: Callable[[str], Path], server_place: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Client]:
     binary_of("real")
     home = tmp_path_factory.mktemp("trouble") / "home"
-    with Cluster.owned(home, stage("3"), "real", sizes=Sizes(agents=2), env=SETTINGS) as cluster:
+    with on_shared_servers(server_place, home, "3", Sizes(agents=2), SETTINGS) as cluster:
         client = Client(cluster)
         yield client
         client.redis.close()
@@ -102,50 +100,14 @@ def sound(client: Client, journal: Journal, made: list[str]) -> list[Task]:
     return tasks
 
 
-def body(client: Client, name: str) -> int:
-    return client.cluster.member(name).body.pid
-
-
-def test_a_frozen_broker_is_waited_for(client: Client, journal: Journal) -> None:
-    longer_than_a_session = 35
-    with load(client, journal, every=2) as made:
-        broker = body(client, "kafka")
-        os.kill(broker, signal.SIGSTOP)
-        passed(longer_than_a_session)
-        os.kill(broker, signal.SIGCONT)
-        passed(1)
-    tasks = sound(client, journal, made)
-    assert [task.task_id for task in tasks if task.lost] == []
-
-
-def test_processes_started_during_an_outage_of_the_broker_wait_for_it_without_spinning(
-    client: Client, link: KafkaLink, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    message = ("agent-heartbeat-topic", None, b"", [])
-    link.send([message])
-    names = [member.name for member in client.cluster.members() if member.role in ("agent", "scheduler", "manager")]
-    for name in ("kafka", *names):
-        client.cluster.fault("kill", name)
-    for name in names:
-        client.cluster.start(name)
-    waiting = client.submit(*["sleep 0.2"] * 8)
-    rounds, usual = count(), Sender.run_once
-    monkeypatch.setattr(Sender, "run_once", lambda sender: (next(rounds), usual(sender)))
-    with pytest.raises(Unavailable):
-        link.send([message])
-    client.cluster.start("kafka")
-    assert next(rounds) < 500, "kafka-python alone would check thousands of times"
-    ended(client, waiting)
-
-
 def test_deleted_topics_are_created_again(client: Client, journal: Journal, link: KafkaLink) -> None:
+    topics = [client.store.keys.namespace + name for name in ("task-dispatch-topic.agent-1", "agent-heartbeat-topic")]
     with load(client, journal) as made:
-        link.remove(["task-dispatch-topic.agent-1"])
-        passed(1)
-        link.remove(["agent-heartbeat-topic"])
-        passed(1)
+        for topic in topics:
+            link.remove([topic])
+            passed(1)
     sound(client, journal, made)
-    assert {"task-dispatch-topic.agent-1", "agent-heartbeat-topic"} <= set(link.topics())
+    until(lambda: set(topics) <= set(link.topics()), WITHIN)
 
 
 def test_restarting_managers_under_load_loses_and_repeats_no_update(client: Client, journal: Journal) -> None:
@@ -176,7 +138,7 @@ def test_ten_megabytes_of_output_arrive_completely_and_delay_no_others(client: C
 
 
 def test_an_invalid_update_is_put_aside_and_the_others_are_applied(client: Client, link: KafkaLink) -> None:
-    topic = "task-status-update-topic"
+    topic = f"{client.store.keys.namespace}task-status-update-topic"
     odd = [b"\xff\xfe", b"{}", b'{"schema":9}', b'{"schema":1,"agent":"a","boot":"b","number":1,"updates":[{}]}']
     link.send([(topic, None, one, []) for one in odd])
     ended(client, client.submit(*["true"] * 8))

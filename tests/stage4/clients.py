@@ -13,6 +13,7 @@ from common.domain.task import Task
 from common.lab.cluster.cluster import Cluster
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
+from tests.borrowing import keys_of
 from tests.stage1.journal import Journal
 from tests.stage2.test_trouble import passed
 from tests.succeeded import all_succeeded
@@ -35,7 +36,7 @@ class Doors:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.redis = connect(cluster.redis_url)
-        self.store = TaskStore(self.redis)
+        self.store = TaskStore(self.redis, keys_of(cluster))
         self._token = cluster.environment["DTS_API_TOKEN"]
 
     def ask(self, method: str, path: str, body: Any = None, *, api: str = "api-1", within: float = 30.0) -> Told:
@@ -67,10 +68,10 @@ class Doors:
 
 
 class Load:
-    """Submits about five tasks per second by HTTP. After an error, it repeats the request."""
+    """Submits two tasks by HTTP every so many seconds. After an error, it repeats the request."""
 
-    def __init__(self, doors: Doors, journal: Journal, api: str) -> None:
-        self._doors, self._journal, self._api = doors, journal, api
+    def __init__(self, doors: Doors, journal: Journal, api: str, every: float) -> None:
+        self._doors, self._journal, self._api, self._every = doors, journal, api, every
         self.first: list[Told] = []
         """The answers to the first attempt of each request."""
         self.made: dict[str, str] = {}
@@ -82,7 +83,7 @@ class Load:
 
     def _submit(self, name: str) -> None:
         number = 0
-        while not self._over.wait(0.4):
+        while not self._over.wait(self._every):
             number += 1
             request = f"{name}-{number}"
             told = self._ask(request)
@@ -107,9 +108,9 @@ class Load:
 
 
 @contextmanager
-def load(doors: Doors, journal: Journal, api: str = "api-1") -> Iterator[Load]:
+def load(doors: Doors, journal: Journal, api: str = "api-1", every: float = 0.4) -> Iterator[Load]:
     """Submit tasks during the block."""
-    loaded = Load(doors, journal, api)
+    loaded = Load(doors, journal, api, every)
     loaded.start()
     try:
         passed(1)

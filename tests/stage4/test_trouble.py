@@ -1,4 +1,7 @@
-"""Outages around a real stage 4: confirmed requests are kept, and failed ones are reported."""
+"""Outages around a real stage 4: confirmed requests are kept, and failed ones are reported.
+
+Outages of Kafka are in test_broker.py.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -7,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from common.domain.status import Status
-from common.lab.cluster.cluster import Cluster
-from common.lab.stages import Sizes, stage
+from common.lab.stages import Sizes
 from common.lab.until import until
+from tests.borrowing import on_shared_servers
 from tests.stage1.journal import Journal
 from tests.stage2.test_trouble import passed
 from tests.stage4.clients import Doors, load, sound
@@ -27,10 +30,12 @@ SETTINGS = {
 
 
 @pytest.fixture(scope="module")
-def doors(binary_of: Callable[[str], Path], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Doors]:
+def doors(
+    binary_of: Callable[[str], Path], server_place: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Doors]:
     binary_of("real")
     home = tmp_path_factory.mktemp("trouble") / "home"
-    with Cluster.owned(home, stage("4"), "real", sizes=Sizes(agents=2, apis=2), env=SETTINGS) as cluster:
+    with on_shared_servers(server_place, home, "4", Sizes(agents=2, apis=2), SETTINGS, own="zookeeper") as cluster:
         doors = Doors(cluster)
         yield doors
         doors.redis.close()
@@ -51,26 +56,13 @@ def journal(tmp_path: Path) -> Journal:
     return Journal(tmp_path)
 
 
-def test_clients_do_not_notice_a_killed_manager(doors: Doors, journal: Journal) -> None:
+def test_clients_do_not_notice_a_killed_or_stopped_manager(doors: Doors, journal: Journal) -> None:
     with load(doors, journal) as loaded:
-        doors.cluster.fault("kill", "manager-1")
-        passed(2)
-        doors.cluster.start("manager-1")
-        passed(1)
-        doors.cluster.fault("kill", "manager-2")
-        passed(1)
-    assert Counter(told.status for told in loaded.first).keys() <= {200, 201}
-    sound(doors, journal, loaded)
-
-
-def test_clients_do_not_notice_a_stopped_manager(doors: Doors, journal: Journal) -> None:
-    with load(doors, journal) as loaded:
-        doors.cluster.fault("stop", "manager-1")
-        passed(1)
-        doors.cluster.start("manager-1")
-        passed(1)
-        doors.cluster.fault("stop", "manager-2")
-        passed(1)
+        for end, name in (("kill", "manager-1"), ("kill", "manager-2"), ("stop", "manager-1"), ("stop", "manager-2")):
+            doors.cluster.fault(end, name)
+            passed(1)
+            doors.cluster.start(name)
+            passed(1)
     assert Counter(told.status for told in loaded.first).keys() <= {200, 201}
     sound(doors, journal, loaded)
 
@@ -93,9 +85,10 @@ def test_without_managers_nothing_is_accepted_or_started(doors: Doors, journal: 
     assert doors.ask("GET", "/readyz").status == 503
     assert doors.ask("GET", "/healthz").status == 200
     doors.redis.lpush(
-        "queue:tasks", f'{{"taskId": "by-hand", "content": "{journal.task().replace(chr(34), chr(92) + chr(34))}"}}'
+        doors.store.keys.tasks_queue,
+        f'{{"taskId": "by-hand", "content": "{journal.task().replace(chr(34), chr(92) + chr(34))}"}}',
     )
-    until(lambda: doors.redis.hget("task:by-hand", "status") == Status.DISPATCHED, 20)
+    until(lambda: doors.redis.hget(doors.store.keys.task("by-hand"), "status") == Status.DISPATCHED, 20)
     passed(1)
     assert journal.lines() == []
     for manager in ("manager-1", "manager-2"):
@@ -129,16 +122,6 @@ def test_during_an_outage_of_redis_no_request_is_half_done(doors: Doors, journal
     assert refused.body["code"] in ("UNAVAILABLE", "UNANSWERED")
     assert Counter(told.status for told in loaded.first).keys() <= {200, 201, 503}
     sound(doors, journal, loaded)
-
-
-def test_during_an_outage_of_kafka_tasks_are_accepted_and_run_afterwards(doors: Doors, journal: Journal) -> None:
-    with load(doors, journal) as loaded:
-        doors.cluster.fault("stop", "kafka")
-        passed(3)
-        doors.cluster.start("kafka")
-        passed(1)
-    assert Counter(told.status for told in loaded.first).keys() <= {200, 201}
-    assert [task.task_id for task in sound(doors, journal, loaded) if task.lost] == []
 
 
 def test_killing_an_api_during_an_answer_loses_nothing_if_the_request_is_repeated(

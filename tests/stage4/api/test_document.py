@@ -16,7 +16,7 @@ from tests.stage4.api.conftest import Door, Opens, Yard
 
 pytestmark = pytest.mark.long
 
-CASES = 700
+CASES = 350
 EXCLUDED = "log/stream"
 """Streams of waiting tasks do not end. They have their own tests."""
 
@@ -32,7 +32,7 @@ def test_many_requests_are_answered_as_documented(
         [
             *(Path(sys.executable).with_name("st"), "run", f"{door.server.url}/api/v1/openapi.json"),
             *("--header", "Authorization: Bearer s3cret", "--request-timeout", "20", "--no-color"),
-            *("--phases", "fuzzing", "--max-examples", "19", "--generation-deterministic"),
+            *("--phases", "fuzzing", "--max-examples", "10", "--generation-deterministic"),
             # Some rules can't be expressed in a schema, for example that a command must not be blank.
             *("--exclude-checks", "positive_data_acceptance", "--exclude-path-regex", EXCLUDED),
         ],

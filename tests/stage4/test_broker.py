@@ -1,0 +1,104 @@
+"""The Kafka broker of a real stage 4 freezes, or dies of a full disk. Tasks are accepted, and none is lost."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from functools import partial
+from itertools import count
+from pathlib import Path
+
+import pytest
+from kafka.producer.sender import Sender
+
+from common.domain.errors import Unavailable
+from common.lab.cluster.cluster import Cluster
+from common.lab.errors import StartFailed
+from common.lab.stages import Sizes, stage
+from common.lab.until import until
+from common.transports.kafka.client import KafkaLink
+from tests.stage1.full import PAGE, SmallDisk, small_disk
+from tests.stage1.journal import Journal
+from tests.stage2.test_trouble import passed
+from tests.stage4.clients import WITHIN, Doors, load, sound
+from tests.stage4.test_trouble import SETTINGS
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(300)]
+
+MB = 1_048_576
+
+
+@pytest.fixture(scope="module")
+def disk(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SmallDisk]:
+    with small_disk(tmp_path_factory.mktemp("broker") / "disk", 24 * MB) as disk:
+        yield disk
+
+
+@pytest.fixture(scope="module")
+def doors(binary_of: Callable[[str], Path], disk: SmallDisk) -> Iterator[Doors]:
+    """Of its three agents, the last one is stopped."""
+    binary_of("real")
+    home = disk.path.with_name("home")
+    data = home / "cluster.data" / "kafka"
+    data.mkdir(parents=True)
+    (data / "log").symlink_to(disk.path)
+    with Cluster.owned(home, stage("4"), "real", sizes=Sizes(agents=3), env=SETTINGS) as cluster:
+        cluster.fault("stop", "agent-3")
+        doors = Doors(cluster)
+        yield doors
+        doors.redis.close()
+
+
+def test_a_frozen_broker_is_waited_for(doors: Doors, tmp_path: Path) -> None:
+    journal, longer_than_a_session = Journal(tmp_path), 35
+    with load(doors, journal, every=2) as loaded:
+        doors.cluster.fault("freeze", "kafka")
+        try:
+            passed(longer_than_a_session)
+        finally:
+            doors.cluster.fault("thaw", "kafka")
+        passed(1)
+    assert Counter(told.status for told in loaded.first).keys() <= {200, 201}
+    assert [task.task_id for task in sound(doors, journal, loaded) if task.lost] == []
+
+
+def test_a_broker_with_a_full_disk_is_waited_for_also_by_processes_that_start_meanwhile(
+    doors: Doors, disk: SmallDisk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    journal, cluster = Journal(tmp_path), doors.cluster
+    message = ("agent-heartbeat-topic", None, b"", [])
+    with closing(KafkaLink(cluster.environment["DTS_KAFKA"], "test")) as link:
+        link.send([message])
+        with load(doors, journal, every=1) as loaded:
+            disk.fill(room=4 * PAGE)
+            until(lambda: cluster.member("kafka").state == "dead", WITHIN, what="Kafka to end because its disk is full")
+            full_at = len(loaded.made)
+            for name in ("agent-1", "agent-2", cluster.meant("leader"), "manager-1", "manager-2"):
+                until(partial(waits, cluster, name), WITHIN, every=0.2, what=f"{name} to log that it waits for Kafka")
+            until(lambda: len(loaded.made) > full_at, WITHIN, what="tasks to be accepted")
+        assert Counter(told.status for told in loaded.first).keys() <= {200, 201}
+
+        rounds, usual = count(), Sender.run_once
+        monkeypatch.setattr(Sender, "run_once", lambda sender: (next(rounds), usual(sender)))
+        with pytest.raises(Unavailable):
+            link.send([message])
+        assert next(rounds) < 500, "kafka-python alone would check thousands of times"
+
+    again = [member.name for member in cluster.members() if member.role in ("scheduler", "manager")]
+    for name in again:
+        cluster.fault("kill", name)
+    for name in (*again, "agent-3"):
+        cluster.start(name)
+    with pytest.raises(StartFailed, match=r"the disk of .*kafka.* is full"):
+        cluster.start("kafka")
+    disk.free()
+    cluster.start("kafka")
+
+    assert [task.task_id for task in sound(doors, journal, loaded) if task.lost] == []
+    until(lambda: doors.ended([doors.submit().body["taskId"]])[0].agent == "agent-3", WITHIN, what="agent-3 to work")
+
+
+def waits(cluster: Cluster, name: str) -> bool:
+    """Return whether the last line about the connection says that the process waits."""
+    told = cluster.log(name).read_text().splitlines()
+    said = [line for line in told if "Kafka" in line or "going on" in line]
+    return bool(said) and "Kafka" in said[-1]
