@@ -67,4 +67,6 @@ $(RUN): pyproject.toml uv.lock .ci/setup
 
 $(DEV): $(RUN)
 	@UV='$(UV)' PYTHON='$(PYTHON)' sh .ci/setup dev
+	@# Compile the tests once, or each of the six processes would. Their errors are shown when they run.
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/pytest --collect-only >/dev/null 2>&1 || true
 	@touch $@
