@@ -43,6 +43,11 @@ SETTINGS: Mapping[str, object] = {
     "broker.heartbeat.interval.ms": 300,
     # Otherwise an idle controller writes an empty record twice a second, only for a metric.
     "metadata.max.idle.interval.ms": 0,
+    # The defaults are for servers with many cores.
+    "num.network.threads": 1,
+    "num.io.threads": 2,
+    "group.coordinator.threads": 1,
+    "background.threads": 2,
     # The default is 128 MB, more than a third of the heap.
     "log.cleaner.dedupe.buffer.size": 2_097_152,
     # dts creates all its topics, so an unknown topic is a mistake in a name.

@@ -30,8 +30,10 @@ SETTINGS: Mapping[str, object] = {
 }
 """The settings without ports and directories."""
 OPTIONS = (
-    # Compile only code that runs often: it starts with a third less work.
-    "-XX:CompileThresholdScaling=5",
+    # Compile only code that runs often: it starts with less work.
+    "-XX:CompileThresholdScaling=2",
+    # The thread that waits for requests reads them, too. To wake another one would cost more than most requests.
+    "-Dzookeeper.nio.numWorkerThreads=0",
     # The log grows by this many KB instead of 64 MB.
     "-Dzookeeper.preAllocSize=4096",
     # Don't retry if a port is taken: the lab starts the node again on other ports.
