@@ -42,7 +42,9 @@ def test_documented_commands_print_the_documented_output(
     programs = tmp_path_factory.mktemp("programs")
     forks = [] if name in IN_A_NEW_PYTHON else [DTS.install(programs)]
     if name == "docs/cookbook.md":
-        forks.append(Program("http", "httpie.__main__:main", "httpie.client", "httpie.cli.definition").install(programs))
+        forks.append(
+            Program("http", "httpie.__main__:main", "httpie.client", "httpie.cli.definition").install(programs)
+        )
     with Shell(tmp_path, _environment(programs), forks) as shell:
         # On a terminal, redis-cli shows types. It checks its input, which is not a terminal here.
         shell.run('redis-cli() { command redis-cli --no-raw "$@"; }')

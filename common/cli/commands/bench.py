@@ -55,7 +55,7 @@ def bench(
 
     Each result is compared with its floor, measured in the same run: the store's scripts called in a loop, plain
     posix_spawn, plain SIGKILL. It is the median of all rounds, shown with the lowest and the highest. A warning
-    appears if other programs kept the machine busy.
+    appears if other programs, or other virtual machines on its host, kept the machine busy.
 
     \b
     Examples:
