@@ -1,6 +1,7 @@
 """Assigner: gives ready tasks to agents. It stores each assignment before it sends it, so that none is lost."""
 
 import logging
+from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby
 
@@ -30,8 +31,8 @@ READ_EVERY = 0.5
 """Seconds between two reads of the queue while all agents are full."""
 LOOK_AGAIN = 0.02
 """Seconds between two checks for free slots while all agents are full."""
-MARK_WITHIN = 0.1
-"""Within how many seconds to mark tasks as dispatched while more are ready. Most have started by then."""
+MARK_WITHIN = 0.3
+"""After how many seconds to mark tasks as dispatched while more are ready. Most have started by then."""
 
 
 class Assigner(Service):
@@ -62,9 +63,8 @@ class Assigner(Service):
         self._empty_until = 0.0
         """Until when the queue stays empty if the bell does not ring, by the monotonic clock."""
         self._unsent: list[Attempt] = []
-        self._unmarked: list[Attempt] = []
-        """Attempts that were sent, and are not marked as dispatched."""
-        self._mark_at = 0.0
+        self._unmarked: deque[tuple[float, list[Attempt]]] = deque()
+        """Attempts that were sent and are not marked as dispatched, with the monotonic time at which that is due."""
         self._said: dict[str, str] = {}
 
     def step(self) -> float:
@@ -75,8 +75,9 @@ class Assigner(Service):
         self._empty_until = 0.0
         self._choices.look()
         now, room = self._clock.monotonic(), self._choices.room
-        if self._unmarked and now >= self._mark_at:
-            self._mark(self._store.still_scheduled(self._unmarked))
+        while self._unmarked and now >= self._unmarked[0][0]:
+            self._mark(self._store.still_scheduled(self._unmarked[0][1]))
+            self._unmarked.popleft()
         if not room and now < self._read_at:
             # The queue is read only now and then, to store why the next tasks wait.
             return LOOK_AGAIN
@@ -85,7 +86,7 @@ class Assigner(Service):
         most = min(LIMIT, max(room, FEW))
         ready = self._store.ready(most)
         if not ready:
-            self._mark(self._unmarked)
+            self._mark_all()
             self._empty_until = now + READ_ANYWAY
             return 0
         chosen, waiting = self._choices.choose(ready)
@@ -107,7 +108,7 @@ class Assigner(Service):
         self._log(logging.DEBUG, "assigned", self._unsent)
         self._publish()
         if len(ready) < most:
-            self._mark(self._unmarked)
+            self._mark_all()
         return 0
 
     def _say_why(self, waiting: Sequence[Waiting]) -> None:
@@ -133,15 +134,15 @@ class Assigner(Service):
             self._log(logging.INFO, "dispatched", theirs, agent=agent)
         self._unsent = []
         failpoint("assignment-logged")
-        if not self._unmarked:
-            self._mark_at = self._clock.monotonic() + MARK_WITHIN
-        self._unmarked += given
+        self._unmarked.append((self._clock.monotonic() + MARK_WITHIN, given))
+
+    def _mark_all(self) -> None:
+        self._mark([attempt for _, attempts in self._unmarked for attempt in attempts])
+        self._unmarked.clear()
 
     def _mark(self, attempts: Sequence[Attempt]) -> None:
-        """Mark these as dispatched, and forget the others that were sent: they have started."""
         if attempts:
             self._term.check(self._store.dispatched(attempts, self._term.leader, self._term.epoch))
-        self._unmarked = []
 
     def _log(self, level: int, what: str, attempts: Iterable[Attempt], **more: str) -> None:
         if log.isEnabledFor(level):

@@ -131,6 +131,25 @@ def test_while_more_tasks_are_ready_only_those_that_do_not_start_soon_are_marked
     assert "dispatched" not in [entry["verb"] for entry in yard.store.history(started)]
 
 
+def test_tasks_that_were_just_sent_are_not_marked_together_with_older_ones(
+    yard: Yard, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage2_zk.scheduler.assigner.MARK_WITHIN", 100)
+    yard.agent("agent-1", slots=FEW)
+    yard.look()
+    tasks = yard.submit(3 * FEW)
+    yard.assigner.step()
+    yard.clock.ahead += 60
+    yard.agent("agent-2", slots=FEW)
+    yard.look()
+    yard.assigner.step()
+
+    yard.clock.ahead += 60
+    yard.assigner.step()
+
+    assert [yard.task(tasks[at]).status for at in (0, FEW)] == [Status.DISPATCHED, Status.SCHEDULED]
+
+
 def test_invalid_bytes_in_the_queue_or_in_a_task_delay_no_others(yard: Yard, redis: Redis) -> None:
     yard.agent("agent-1")
     yard.look()
