@@ -10,6 +10,7 @@ import dts_start.first  # noqa: F401
 
 # isort: split
 
+import atexit
 import gc
 import json
 import os
@@ -61,6 +62,8 @@ def _entered(order: dict[str, Any], files: Sequence[int]) -> dict[str, Any]:
     for number, name in ((1, "stdout"), (2, "stderr")):
         # The old ones remember what kind of file they had.
         errors, lines = getattr(sys, name).errors, number == 2 or "PYTHONUNBUFFERED" in order["env"]
+        # Modules may have kept them.
+        atexit.register(getattr(sys, name).flush)
         setattr(sys, name, os.fdopen(number, "w", 1 if lines else -1, "utf-8", errors, closefd=False))
     sys.stdin = os.fdopen(0, encoding="utf-8", errors=sys.stdin.errors, closefd=False)
     os.chdir(order["cwd"])

@@ -35,7 +35,7 @@ from tests.store.model import FAR, Model
 
 ROUNDS = os.environ.get("MODEL_ROUNDS", "")
 """'20000x60' runs this many examples with this many steps, and different ones each time (see CONTRIBUTING.md)."""
-EXAMPLES, STEPS = map(int, (ROUNDS or "60x30").split("x"))
+EXAMPLES, STEPS = map(int, (ROUNDS or "100x30").split("x"))
 
 LIMITS = Limits(pending=4, lost=2, longest_backoff=3000)
 BODIES = [
