@@ -106,8 +106,9 @@ def test_deleted_topics_are_created_again(client: Client, journal: Journal, link
         for topic in topics:
             link.remove([topic])
             passed(1)
+        # A topic is created when there is a message for it, so the load must go on.
+        until(lambda: set(topics) <= set(link.topics()), WITHIN, every=0.5, what="both topics to exist")
     sound(client, journal, made)
-    until(lambda: set(topics) <= set(link.topics()), WITHIN)
 
 
 def test_restarting_managers_under_load_loses_and_repeats_no_update(client: Client, journal: Journal) -> None:
