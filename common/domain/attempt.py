@@ -32,7 +32,7 @@ class Attempt(NamedTuple):
     @classmethod
     def of(cls, task: Task) -> Self:
         """Return the current attempt of a task."""
-        # Half the time of `cls(...)`, and agents call it several times for each task.
+        # A third faster than `cls(...)`, and agents call it several times for each task.
         return tuple.__new__(cls, (task.task_id, task.attempt, task.agent, task.boot))
 
 

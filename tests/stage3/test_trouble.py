@@ -39,7 +39,8 @@ def client(
 ) -> Iterator[Client]:
     binary_of("real")
     home = tmp_path_factory.mktemp("trouble") / "home"
-    with on_shared_servers(server_place, home, "3", Sizes(agents=2), SETTINGS) as cluster:
+    # A broker of its own, because topics are deleted while they are used.
+    with on_shared_servers(server_place, home, "3", Sizes(agents=2), SETTINGS, own="kafka") as cluster:
         client = Client(cluster)
         yield client
         client.redis.close()
@@ -102,12 +103,20 @@ def sound(client: Client, journal: Journal, made: list[str]) -> list[Task]:
 
 def test_deleted_topics_are_created_again(client: Client, journal: Journal, link: KafkaLink) -> None:
     topics = [client.store.keys.namespace + name for name in ("task-dispatch-topic.agent-1", "agent-heartbeat-topic")]
+
+    def all_exist() -> bool:
+        missing = set(topics) - set(link.topics())
+        assert not missing, f"{missing} missing; agents that get no tasks: {client.store.shut()}"
+        return True
+
     with load(client, journal) as made:
+        until(lambda: {task.agent for task in ended(client, [*made])} == {"agent-1", "agent-2"}, WITHIN)
+        until(all_exist, WITHIN)
         for topic in topics:
             link.remove([topic])
             passed(1)
         # A topic is created when there is a message for it, so the load must go on.
-        until(lambda: set(topics) <= set(link.topics()), WITHIN, every=0.5, what="both topics to exist")
+        until(all_exist, WITHIN, every=0.5)
     sound(client, journal, made)
 
 
