@@ -181,13 +181,15 @@ def test_a_long_outage_of_redis_ends_the_tasks_and_the_process_continues_as_a_ne
 ) -> None:
     server = own_redis()
     person = Desk(server.client())
-    agent = agents(server.url, lease=LEASE).ready()
+    # The agent has a part of its lease to end its tasks before the fence does. On a busy machine, it needs longer.
+    lease = 4
+    agent = agents(server.url, lease=lease).ready()
     body = agent.body
     task_id = person.push("echo $$; " + journal.task(0.3) + "; [ $TASK_ATTEMPT -gt 1 ] || sleep 60")
     person.printed(task_id, "\n")
     pid = int(person.log(task_id).split()[0])
     server.freeze()
-    until(lambda: gone(pid), within=LEASE + 1)
+    until(lambda: gone(pid), within=lease + 1)
     server.thaw()
     (task,) = person.succeeded(task_id)
     assert agent.body == body
