@@ -181,8 +181,8 @@ def test_a_long_outage_of_redis_ends_the_tasks_and_the_process_continues_as_a_ne
 ) -> None:
     server = own_redis()
     person = Desk(server.client())
-    # The agent has a part of its lease to end its tasks before the fence does. On a busy machine, it needs longer.
-    lease = 4
+    # The agent has a tenth of its lease to end its tasks before the fence does. On a busy machine, that takes long.
+    lease = 10
     agent = agents(server.url, lease=lease).ready()
     body = agent.body
     task_id = person.push("echo $$; " + journal.task(0.3) + "; [ $TASK_ATTEMPT -gt 1 ] || sleep 60")

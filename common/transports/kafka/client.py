@@ -7,7 +7,7 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any
@@ -132,7 +132,7 @@ class KafkaLink:
         """Load the metadata of these topics at once, so that their first messages are faster. Raises Unavailable."""
         with kafka_errors():
             producer = self._sending()
-            threads = [threading.Thread(target=producer.partitions_for, args=(topic,), daemon=True) for topic in topics]
+            threads = [threading.Thread(target=producer.look_up, args=(topic,), daemon=True) for topic in topics]
             for thread in threads:
                 thread.start()
             for thread in threads:
@@ -180,6 +180,10 @@ class KafkaLink:
             # A client that asks for the topic before all brokers know it would cache the answer that it does not exist.
             admin.wait_for_topics(names, timeout_ms=int(ANSWER_WITHIN * 1000))
         self._made.update(topic.name for topic in missing)
+
+    def doubt(self, topic: Topic) -> None:
+        """Let the next `make` check this topic again, because it may have been deleted."""
+        self._made.discard(topic.name)
 
     def called(self, topic: Topic) -> str:
         """Return the topic's name in this cluster, after `make`."""
@@ -279,12 +283,28 @@ class _Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no typ
         # kafka-python (3.0.12) takes these seconds for milliseconds, and would check a thousand times a second.
         client.connection_delay = lambda node: min(1000 * delay(node), RECONNECT_EVERY)
 
+    def send(self, topic: str, *message: Any) -> Any:
+        """See KafkaProducer.send. Raises KafkaError also if the producer or the topic goes away during the call."""
+        try:
+            return super().send(topic, *message)
+        except (RuntimeError, ValueError) as error:
+            if self._closed:
+                raise kafka_error.KafkaConnectionError("the connection was given up") from error
+            if self._metadata.partitions_for_topic(topic) is None:
+                raise kafka_error.UnknownTopicOrPartitionError(topic) from error
+            raise
+
+    def look_up(self, topic: str) -> None:
+        """Load the metadata of a topic. If that fails, the first message tries again."""
+        with suppress(KafkaError, RuntimeError):
+            self.partitions_for(topic)
+
     def discard(self) -> None:
         """Discard messages without a confirmation and close. Does not block."""
-        self._unregister_cleanup()
-        self._sender.force_close()
         # Otherwise it would wait for the broker when it is garbage-collected.
         self._closed = True
+        self._unregister_cleanup()
+        self._sender.force_close()
 
 
 class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no types
@@ -350,6 +370,10 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
             # Only unfinished requests are waited for, and this one is unfinished before we wait.
             member._join_task = self._manager.call_soon(answer)  # noqa: SLF001
         await member.join_group_async(timeout_ms=timeout_ms)
+
+    def knows(self, topic: str) -> bool:
+        """Return whether the topic existed when it last asked a broker."""
+        return self._client.cluster.partitions_for_topic(topic) is not None
 
     @property
     def in_touch(self) -> bool:
