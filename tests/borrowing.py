@@ -7,8 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from common.lab.cluster.cluster import Cluster
-from common.lab.stages import Sizes, stage
+from common.lab.stages import Sizes, StageSpec, stage
 from common.store.keys import Keys
+from common.transports.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
 from common.transports.kafka.client import KafkaLink
 
 
@@ -21,20 +22,38 @@ def keys_of(cluster: Cluster) -> Keys:
 def on_shared_servers(
     place_of: Callable[[str], str], home: Path, number: str, sizes: Sizes, env: Mapping[str, str], *, own: str = ""
 ) -> Iterator[Cluster]:
-    """Run a stage in the real profile, with its own Redis, chroot and namespace. Its topics are deleted afterwards.
+    """Run a stage in the real profile, with its own Redis, chroot and namespace. See `borrowing`."""
+    with (
+        borrowing(place_of, number, own=own) as spec,
+        Cluster.owned(home, spec, "real", sizes=sizes, env=env) as cluster,
+    ):
+        yield cluster
 
-    `own` names one more server that is not shared, because the test hurts it.
+
+@contextmanager
+def borrowing(
+    place_of: Callable[[str], str], number: str, *, own: str = "", plain: bool = False
+) -> Iterator[StageSpec]:
+    """Yield a stage that starts no ZooKeeper and Kafka. Its topics are deleted afterwards.
+
+    `own` names one of them that is not shared, because the test hurts it. A `plain` stage has no namespace, so only one
+    may run at a time: its test needs the fixture `plain_topics`.
     """
     spec, name = stage(number), f"stage-{secrets.token_hex(4)}"
-    members, borrowed = spec.members(sizes), {"DTS_NAMESPACE": f"{name}-"}
-    shared = {member.role for member in members if member.real} - {own}
+    borrowed = {} if plain else {"DTS_NAMESPACE": f"{name}-"}
+    shared = {member.role for member in spec.members(Sizes()) if member.real} - {own}
     for role in shared:
         borrowed |= Cluster.at(Path(place_of(role))).environment
     if "zookeeper" in shared:
         borrowed["DTS_ZOOKEEPER"] += f"/{name}"
-    rest = replace(spec, members=lambda _: [one for one in members if one.role not in shared], borrowed=borrowed)
-    with Cluster.owned(home, rest, "real", env=env) as cluster:
-        yield cluster
-    if "DTS_KAFKA" in borrowed:
-        with closing(KafkaLink(borrowed["DTS_KAFKA"], "test")) as link:
-            link.remove([topic for topic in link.topics() if topic.startswith(name)])
+    try:
+        yield replace(
+            spec,
+            members=lambda sizes: [one for one in spec.members(sizes) if one.role not in shared],
+            borrowed=borrowed,
+        )
+    finally:
+        if "DTS_KAFKA" in borrowed:
+            prefixes = (DISPATCH, STATUS, LOGS, HEARTBEATS) if plain else name
+            with closing(KafkaLink(borrowed["DTS_KAFKA"], "test")) as link:
+                link.remove([topic for topic in link.topics() if topic.startswith(prefixes)])

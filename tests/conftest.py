@@ -155,6 +155,12 @@ def kafka(server_place: PlaceOf) -> Cluster:
     return Cluster.at(Path(server_place("kafka")))
 
 
+@pytest.fixture
+def plain_topics(server_place: PlaceOf) -> PlaceOf:
+    """Like `server_place`, for tests that use topics without a prefix. They run one after the other."""
+    return server_place
+
+
 @pytest.fixture(scope="session")
 def ensemble() -> Iterator[Cluster]:
     """A ZooKeeper with three nodes for the tests of one worker. Tests that stop a node must start it again."""
@@ -210,15 +216,15 @@ def keys() -> Keys:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Run tests with the same ensemble or module fixture on one worker, and start with the tests that take longest."""
+    """Run tests that share an ensemble, topics or a module fixture on one worker, and start with the longest."""
     if not hasattr(config, "workerinput"):
         return
     units: defaultdict[str, list[pytest.Item]] = defaultdict(list)
     for item in items:
         unit = item.nodeid
         fixtures = item._fixtureinfo.name2fixturedefs
-        if "ensemble" in fixtures:
-            unit = "ensemble"
+        if shared := fixtures.keys() & {"ensemble", "plain_topics"}:
+            unit = min(shared)
         elif any(found[-1].scope == "module" for found in fixtures.values()):
             unit = item.nodeid.partition("::")[0]
         if unit != item.nodeid:

@@ -12,7 +12,7 @@ import dts_start.first  # noqa: F401
 
 import atexit
 import gc
-import json
+import marshal
 import os
 import pkgutil
 import select
@@ -47,7 +47,7 @@ def serve(orders: socket.socket) -> dict[str, Any]:
                 os._exit(0)
             if not (pid := os.fork()):
                 _close([*children, *(answers for _, answers in children.values())])
-                return _entered(json.loads(text), files)
+                return _entered(marshal.loads(text), files)
             children[os.pidfd_open(pid)] = pid, files[0]
             _close(files[1:])
 

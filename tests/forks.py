@@ -5,7 +5,7 @@ PYTHON… variables, memory.
 """
 
 import atexit
-import json
+import marshal
 import os
 import select
 import shlex
@@ -78,14 +78,14 @@ class Program:
         """Start a process without input."""
         order = {
             "main": self._main,
-            "argv": [self._name, *args],
+            "argv": [self._name, *map(str, args)],
             "env": dict(env),
             "cwd": str(cwd),
             "own_session": own_session,
         }
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with theirs:
-            socket.send_fds(self._connected(), [json.dumps(order).encode()], [theirs.fileno(), stdout, stderr])
+            socket.send_fds(self._connected(), [marshal.dumps(order)], [theirs.fileno(), stdout, stderr])
         return Fork(ours)
 
     def install(self, folder: Path) -> int:

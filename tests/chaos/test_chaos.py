@@ -13,6 +13,7 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.lab.until import until
 from dts_client.status import Submitted
+from tests.borrowing import borrowing
 from tests.chaos.__main__ import chaos
 from tests.chaos.faults import Blow, Kind, Storm
 from tests.chaos.load import Load
@@ -25,11 +26,13 @@ HURT = ("redis frozen", "redis killed", "zookeeper frozen", "leader frozen", "ag
 
 @pytest.mark.long
 def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
-    binary_of: Callable[[str], Path],
+    binary_of: Callable[[str], Path], plain_topics: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     binary_of("real")
     words = ["--faults", str(len(HURT)), "--minutes", "3", "--every", "2..3", "--rate", "10", "--agents", "2"]
-    shown = CliRunner().invoke(chaos, [*words, "--seed", "5", *(word for one in HURT for word in ("--only", one))])
+    with borrowing(plain_topics, "5", own="zookeeper", plain=True) as spec:
+        monkeypatch.setattr("tests.chaos.__main__.stage", lambda _: spec)
+        shown = CliRunner().invoke(chaos, [*words, "--seed", "5", *(word for one in HURT for word in ("--only", one))])
     assert shown.exit_code == 0, shown.output
     assert {line.split("\t")[0] for line in shown.stdout.splitlines()} >= set(HURT)
     assert "0 lost, 0 violations" in shown.stdout

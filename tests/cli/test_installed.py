@@ -125,6 +125,7 @@ def ended(agent: PretendAgent, output: str) -> None:
     agent.succeeds(output)
 
 
+@pytest.mark.long
 def test_a_terminal_shows_headings_and_colours_and_is_restored(installed: Installed, agent: PretendAgent) -> None:
     ended(agent, "\x1b[2Jhostile\x07\n")
     listed = installed.on_a_terminal("list")

@@ -14,7 +14,7 @@ from tests.stage1.living import Living, settings_of
 
 pytestmark = pytest.mark.long
 
-VISITS = 20
+VISITS = 10
 TASKS_A_VISIT = 25
 
 

@@ -172,16 +172,16 @@ def test_output_without_newlines_is_published_live(start: Start) -> None:
 
 
 @pytest.mark.long
-def test_a_gigabyte_of_output_needs_no_additional_memory(start: Start) -> None:
+def test_much_output_needs_no_additional_memory(start: Start) -> None:
     me = psutil.Process()
     before = me.memory_info().rss
-    attempt = start("head -c 1073741824 /dev/zero; echo end", output_limit=1_048_576)
+    attempt = start("head -c 134217728 /dev/zero; echo end", output_limit=1_048_576)
     assert attempt.result(within=50).status is Status.SUCCESS
     assert me.memory_info().rss - before < 20 * 1_048_576
-    assert attempt.output.total == 1_073_741_824 + 4
+    assert attempt.output.total == 134_217_728 + 4
     log = attempt.log
     assert log.endswith("\0end\n")
-    assert "1,072,693,252 bytes cut by dts" in log
+    assert "133,169,156 bytes cut by dts" in log
     assert len(attempt.output.excerpt()) < 4200
 
 

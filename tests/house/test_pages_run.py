@@ -15,7 +15,7 @@ from tests.house.shell import Shell, Typed, typed_on
 
 pytestmark = pytest.mark.long
 
-IN_A_NEW_PYTHON = ("README.md", "stage1_mvp/README.md")
+IN_A_NEW_PYTHON = ("README.md",)
 """On other pages, `dts` is a fork of a process that has loaded its modules."""
 
 

@@ -211,11 +211,11 @@ def test_if_nothing_runs_every_command_says_so(dts: Dts, home: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("sign", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-def test_ctrl_c_in_the_foreground_leaves_nothing(
-    foreground: "subprocess.Popen[str]", home: Path, sign: signal.Signals
+def test_a_closed_terminal_ends_the_foreground_and_leaves_nothing(
+    foreground: "subprocess.Popen[str]", home: Path
 ) -> None:
-    foreground.send_signal(sign)
+    # Ctrl-C is pressed in tests/lesson/test_ctrl_c.py, and SIGTERM is sent below.
+    foreground.send_signal(signal.SIGHUP)
     _, said = foreground.communicate(timeout=20)
     assert foreground.returncode == Exit.OK
     assert "Stopped agent-1, redis." in said

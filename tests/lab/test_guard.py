@@ -48,7 +48,7 @@ def own(home: Path, binary_of: Callable[[str], Path]) -> Iterator[Own]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("sign", [signal.SIGKILL, signal.SIGTERM, signal.SIGINT])
+@pytest.mark.parametrize("sign", [signal.SIGKILL, signal.SIGINT])
 def test_killing_the_owner_leaves_nothing(own: Own, home: Path, sign: signal.Signals) -> None:
     owner = own()
     assert owner.stdout

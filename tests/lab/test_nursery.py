@@ -82,6 +82,7 @@ def test_a_forked_role_has_its_own_command_line_arguments_environment_session_an
         until(lambda said=said, member=member: pair.log(member.name).read_text() == said)  # type: ignore[misc]
 
 
+@pytest.mark.long
 def test_a_restarted_role_loads_its_modules_itself(pair: Cluster) -> None:
     pair.fault("kill", "two")
     assert pair.member("two").state == "dead"
@@ -114,6 +115,7 @@ def test_if_members_will_be_killed_the_nursery_stays_and_forks_them_again(hurt: 
     assert command_line(second) == [shlex.join(second.argv)]
 
 
+@pytest.mark.long
 def test_a_killed_nursery_is_replaced_by_normal_starts(hurt: Cluster) -> None:
     (nursery,) = nurseries()
     nursery.kill()
@@ -122,6 +124,7 @@ def test_a_killed_nursery_is_replaced_by_normal_starts(hurt: Cluster) -> None:
     until(lambda: "by itself" in hurt.log("two").read_text())
 
 
+@pytest.mark.long
 def test_the_nursery_survives_the_cluster_and_does_not_count_as_a_leftover(hurt: Cluster) -> None:
     before = nurseries()
     assert hurt.down() == TakenDown(["two", "one"], 0)
@@ -184,6 +187,7 @@ def test_a_single_role_is_started_without_a_nursery(home: Path, package: Path) -
         cluster.down()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("real", [False, True])
 def test_modules_that_roles_import_later_are_loaded_too(real: bool) -> None:
     specs = [spec for spec in stage("5").members(USUAL) if real or not spec.real]

@@ -97,8 +97,8 @@ def test_after_a_crash_it_restarts_with_its_port_and_data(own_servers: OwnServer
 
 
 @pytest.mark.long
-def test_kept_data_works_on_other_ports_and_in_a_home_with_special_characters(
-    tmp_path: Path, zookeeper: Cluster
+def test_an_ensemble_keeps_its_data_on_other_ports_and_avoids_those_that_other_programs_take(
+    tmp_path: Path, zookeeper: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     del zookeeper  # This skips the test, or fails it, if there is no such server.
     home = tmp_path / 'it\'s a "home" = ü\\u'
@@ -107,27 +107,21 @@ def test_kept_data_works_on_other_ports_and_in_a_home_with_special_characters(
         client.create("/kept", b"yes")
     before = first.environment
     first.down(keep_data=True)
-    with Cluster.owned(home, servers(("zookeeper",), 3), Profile.REAL) as second, client_of(second) as client:
-        assert second.environment != before
-        assert client.get("/kept")[0] == b"yes"
-    assert nothing_left_of(home)
-
-
-@pytest.mark.long
-def test_if_other_programs_take_its_ports_others_are_used(zookeeper: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    del zookeeper
     free = free_ports()
-    first = [next(free) for _ in range(9)]
-    offered = chain(first, free)
+    tried = [next(free) for _ in range(9)]
+    offered = chain(tried, free)
     monkeypatch.setattr("common.lab.cluster.starting.free_ports", lambda: offered)
     # The election port of the second node. That is harder to notice than its client port: it serves for a moment.
     with (
-        socket.create_server((LOOPBACK, first[5])),
-        Cluster.temporary(servers(("zookeeper",), 3), Profile.REAL) as cluster,
+        socket.create_server((LOOPBACK, tried[5])),
+        Cluster.owned(home, servers(("zookeeper",), 3), Profile.REAL) as second,
+        client_of(second) as client,
     ):
-        used = {port for member in cluster.members() for port in member.ports}
-        assert not used & set(first)
-        assert all(cluster.answers(member.name) for member in cluster.members())
+        assert second.environment != before
+        assert not {port for member in second.members() for port in member.ports} & set(tried)
+        until(lambda: all(second.answers(member.name) for member in second.members()), 60)
+        assert client.get("/kept")[0] == b"yes"
+    assert nothing_left_of(home)
 
 
 def test_another_server_on_its_port_is_not_mistaken_for_it(zookeeper: Cluster, tmp_path: Path) -> None:

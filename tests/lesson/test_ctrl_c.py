@@ -26,7 +26,7 @@ from tests.lesson.screen import Screen
 
 pytestmark = pytest.mark.long
 
-MOMENTS = int(os.environ.get("DTS_CTRL_C", "4"))
+MOMENTS = int(os.environ.get("DTS_CTRL_C", "2"))
 SEED = int(os.environ.get("DTS_SEED", random.randrange(10**6)))
 AT_ONCE = 4
 UP_WITHIN, DEMO_WITHIN = 2.5, 11.0

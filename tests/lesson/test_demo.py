@@ -39,16 +39,6 @@ def test_in_a_pipe_it_prints_what_the_readme_shows_and_leaves_nothing(dts: Dts) 
     until(lambda: not dts.left_behind(), what="everything to be removed")
 
 
-@pytest.mark.long
-def test_it_uses_the_language_of_the_environment_and_ignores_other_settings(dts: Dts) -> None:
-    foreign = {"DTS_NAMESPACE": "mine:", "DTS_REDIS_URL": "redis://127.0.0.1:1/0", "DTS_LEASE": "300"}
-    with _started(dts, LANG="zh_CN.UTF-8", **foreign) as demo:
-        told = _read_up_to("✓ 命令执行成功", demo)
-    assert told.startswith("第 1 阶段：")
-    assert "mine:" not in told
-    assert not dts.home.exists()
-
-
 def test_an_unknown_stage_is_answered_with_the_existing_ones(dts: Dts) -> None:
     ended = dts("demo", "7")
     assert ended.returncode == 2
@@ -109,6 +99,7 @@ def test_q_quits_and_leaves_nothing(dts: Dts) -> None:
     until(lambda: not dts.left_behind(), what="everything to be removed")
 
 
+@pytest.mark.long
 def test_repeated_ctrl_c_leaves_nothing(dts: Dts) -> None:
     with _started(dts) as demo:
         _read_up_to("task:hello", demo)
@@ -119,9 +110,14 @@ def test_repeated_ctrl_c_leaves_nothing(dts: Dts) -> None:
     until(lambda: not dts.left_behind(), what="everything to be removed", within=15)
 
 
-def test_a_killed_demo_leaves_nothing(dts: Dts) -> None:
-    with _started(dts) as demo:
-        _read_up_to("task:hello", demo)
+def test_a_demo_uses_the_language_of_the_environment_ignores_other_settings_and_leaves_nothing_if_killed(
+    dts: Dts,
+) -> None:
+    foreign = {"DTS_NAMESPACE": "mine:", "DTS_REDIS_URL": "redis://127.0.0.1:1/0", "DTS_LEASE": "300"}
+    with _started(dts, LANG="zh_CN.UTF-8", **foreign) as demo:
+        told = _read_up_to("✓ 命令执行成功", demo)
+    assert told.startswith("第 1 阶段：")
+    assert "mine:" not in told
     until(lambda: not dts.left_behind(), what="everything to be removed", within=15)
 
 

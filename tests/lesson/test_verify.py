@@ -75,15 +75,7 @@ def test_without_a_stage_nothing_can_be_checked(dts: Dts, as_json: bool) -> None
 
 
 @pytest.mark.long
-def test_without_redis_nothing_can_be_checked(up: Dts) -> None:
-    up("fault", "stop", "redis")
-    ended = up("verify", "1")
-    assert ended.returncode == 2
-    assert "Redis is away" in ended.stderr
-
-
-@pytest.mark.long
-def test_without_an_agent_nothing_can_be_checked(up: Dts, own_redis: OwnRedis) -> None:
+def test_without_an_agent_or_without_redis_nothing_can_be_checked(up: Dts, own_redis: OwnRedis) -> None:
     up("fault", "kill", "agent-1")
     ended = up("verify", "1")
     assert ended.returncode == 2
@@ -91,20 +83,20 @@ def test_without_an_agent_nothing_can_be_checked(up: Dts, own_redis: OwnRedis) -
     ended = up("verify", "1", "--redis-url", own_redis().url)
     assert ended.returncode == 2
     assert "no agent is live" in ended.stderr
+    up("fault", "stop", "redis")
+    ended = up("verify", "1")
+    assert ended.returncode == 2
+    assert "Redis is away" in ended.stderr
 
 
 @pytest.mark.long
-def test_if_all_slots_are_in_use_nothing_can_be_checked(up: Dts) -> None:
+def test_if_all_slots_are_in_use_or_another_stage_runs_nothing_can_be_checked(up: Dts) -> None:
     for _ in range(2):
         assert up("submit", "sleep 600").returncode == 0
     ended = up("verify", "1", "--within", "1")
     assert ended.returncode == 2, ended.stdout
     assert "all 2 slots are taken" in ended.stdout
     assert "✗" not in ended.stdout
-
-
-@pytest.mark.long
-def test_another_stage_can_not_be_checked(up: Dts) -> None:
     state = Home(up.home).run / "state.json"
     state.write_text(state.read_text().replace('"stage": 1,', '"stage": 2,'))
     ended = up("verify", "1")

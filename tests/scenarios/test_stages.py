@@ -1,18 +1,20 @@
 """The demo of each stage is correct on every profile, including the listed gaps."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import pytest
 
 from common.lab.lesson.scenario import Beat, Claim, Gap
 from common.lab.lesson.worlds import IN_PROCESS, private
-from common.lab.stages import load_stages
+from common.lab.stages import StageSpec, load_stages
+from tests.borrowing import borrowing
 from tests.scenarios.listening import Listener, player
 
 LESSONS = [number for number, spec in load_stages().items() if spec.scenario]
+HURTS_NO_SERVER = "4"
 LONG = [
     # Without ZooKeeper and Kafka, stage 1 has the same servers in both profiles.
-    *((number, "real") for number in LESSONS[1:]),
+    *((number, "real") for number in LESSONS[1:] if number != HURTS_NO_SERVER),
     # Within this process: the stage with one role, and one with all roles.
     *((number, IN_PROCESS) for number in ("1", "4")),
 ]
@@ -26,7 +28,18 @@ RUNS = [
 
 @pytest.mark.parametrize(("number", "profile"), RUNS, indirect=["profile"])
 def test_all_claims_are_true_and_all_gaps_exist(number: str, profile: str) -> None:
-    spec = load_stages()[number]
+    _check_lesson(load_stages()[number], profile)
+
+
+@pytest.mark.long
+def test_all_claims_of_a_lesson_that_hurts_no_server_are_true_on_shared_ones(
+    plain_topics: Callable[[str], str],
+) -> None:
+    with borrowing(plain_topics, HURTS_NO_SERVER, plain=True) as spec:
+        _check_lesson(spec, "real")
+
+
+def _check_lesson(spec: StageSpec, profile: str) -> None:
     assert spec.scenario
     scenario = spec.scenario()
     listener = Listener()

@@ -3,6 +3,7 @@
 import os
 import random
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -33,6 +34,7 @@ def matches(text: str, wall: datetime) -> bool:
     return found[0] and found[1] and found[3] and days
 
 
+@cache
 def _has(part: str, value: int, low: int, high: int) -> bool:
     body, _, step = part.partition("/")
     if body != "*":

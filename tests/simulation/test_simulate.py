@@ -11,7 +11,7 @@ from simulation.plan import Sizes
 FEW = Sizes(tasks=40)
 
 
-@pytest.mark.parametrize("stage", [1, 2, 3, 4])
+@pytest.mark.parametrize("stage", [1, *(pytest.param(stage, marks=pytest.mark.long) for stage in (2, 3)), 4])
 def test_no_seed_breaks_an_invariant(stage: int) -> None:
     found = list(play_all(Order(seeds=2, stage=stage, sizes=FEW, processes=2 if stage == 1 else 1)))
     assert sorted(one["seed"] for one in found) == [1, 2]
@@ -26,6 +26,7 @@ def test_the_leader_stops_commands_that_started_while_their_tasks_were_cancelled
     assert not [violation for one in found for violation in one["violations"]]
 
 
+@pytest.mark.long
 def test_a_seed_is_always_the_same_run() -> None:
     first, again = (list(play_all(Order(first=5, seeds=1, sizes=Sizes(tasks=15)))) for _ in range(2))
     assert first == again

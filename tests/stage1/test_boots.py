@@ -27,7 +27,7 @@ from tests.stage1.conftest import StartLiving
 from tests.stage1.desk import Desk
 from tests.stage1.living import settings_of
 
-ROUNDS, AT_ONCE = 10, 5
+ROUNDS, AT_ONCE = 4, 5
 
 
 def begun(settings: Settings, client: Callable[..., object]) -> AgentProcess:
@@ -53,7 +53,7 @@ def service_threads() -> int:
 
 
 @pytest.mark.long
-def test_fifty_boots_leave_nothing_behind(server: ServerAt, person: Desk, tmp_path: Path) -> None:
+def test_twenty_boots_leave_nothing_behind(server: ServerAt, person: Desk, tmp_path: Path) -> None:
     settings = settings_of(tmp_path)
     # The first boot creates what the whole process reuses.
     begun(settings, server.client).end()

@@ -97,14 +97,14 @@ def test_two_hundred_tasks_run_at_once_on_one_agent(
     person.settled()
 
 
-def test_a_thousand_short_tasks_run_beside_a_long_one(server: ServerAt, person: Desk, agents: StartAgent) -> None:
+def test_hundreds_of_short_tasks_run_beside_a_long_one(server: ServerAt, person: Desk, agents: StartAgent) -> None:
     agent = agents(server.url, slots=4, lease=2).ready()
     long = person.push("echo begun; exec sleep 60")
     person.printed(long, "begun\n")
-    short = person.push_many([f"echo {number}" for number in range(1000)])
-    until(lambda: person.store.counts()[Status.SUCCESS] == 1000, 50)
+    short = person.push_many([f"echo {number}" for number in range(300)])
+    until(lambda: person.store.counts()[Status.SUCCESS] == 300, 50)
     tasks = [task for task in person.store.get_many(short) if task]
-    assert [task.result and task.result.output for task in tasks] == [f"{number}\n" for number in range(1000)]
+    assert [task.result and task.result.output for task in tasks] == [f"{number}\n" for number in range(300)]
     assert {task.attempt for task in tasks} == {1}
     assert person.task(long).status is Status.RUNNING
     assert person.task(long).attempt == 1

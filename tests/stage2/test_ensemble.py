@@ -8,9 +8,10 @@ import pytest
 from common.domain.status import Status
 from common.lab.cluster.cluster import Cluster
 from common.lab.servers.zookeeper import mode_of
-from common.lab.stages import Sizes, stage
+from common.lab.stages import Sizes
 from common.lab.until import until
 from stage2_zk.scheduler.scans.crashing import BOOTS
+from tests.borrowing import on_shared_servers
 from tests.stage1.journal import Journal
 from tests.stage2.test_whole import SETTINGS, WITHIN, Client
 
@@ -18,29 +19,29 @@ pytestmark = pytest.mark.long
 
 
 @pytest.fixture(scope="module")
-def client(binary_of: Callable[[str], Path], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Client]:
+def client(
+    binary_of: Callable[[str], Path], ensemble: Cluster, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Client]:
     binary_of("real")
     home = tmp_path_factory.mktemp("ensemble") / "home"
-    sizes = Sizes(agents=3, zookeepers=3)
     # A task may be on the crashing agent more than three times, without causing the crashes.
     settings = {**SETTINGS, "DTS_MAX_LOST": "20"}
-    with Cluster.owned(home, stage("2"), "real", sizes=sizes, env=settings) as cluster:
+    with on_shared_servers(lambda _: str(ensemble._home.path), home, "2", Sizes(agents=3), settings) as cluster:
         client = Client(cluster)
         yield client
         client.redis.close()
 
 
-def test_tasks_continue_when_the_leader_of_the_ensemble_dies(client: Client, tmp_path: Path) -> None:
+def test_tasks_continue_when_the_leader_of_the_ensemble_dies(client: Client, ensemble: Cluster, tmp_path: Path) -> None:
     journal = Journal(tmp_path)
     running = client.submit(*[journal.task(4)] * 3)
     until(lambda: len(journal.starts()) == 3, WITHIN)
-    nodes = [member for member in client.cluster.members() if member.role == "zookeeper"]
-    (leads,) = [node.name for node in nodes if mode_of(node.port) == "leader"]
-    client.cluster.fault("kill", leads)
+    (leads,) = [node.name for node in ensemble.members() if mode_of(node.port) == "leader"]
+    ensemble.fault("kill", leads)
     meanwhile = client.submit(*[journal.task()] * 12)
     assert {(task.attempt, task.lost) for task in client.succeeded(running)} == {(1, 0)}
     assert {task.lost for task in client.succeeded(meanwhile)} == {0}
-    client.cluster.start(leads)
+    ensemble.start(leads)
     journal.check()
     client.succeeded(client.submit("true"))
 

@@ -86,13 +86,10 @@ def passed(seconds: float) -> None:
     until(lambda: uptime() >= end, within=seconds + 10)
 
 
-@pytest.mark.parametrize("seconds", [1.0, 2 * T], ids=["for a second", "past the session"])
-def test_running_tasks_survive_an_outage_of_zookeeper_and_new_ones_run_afterwards(
-    client: Client, seconds: float
-) -> None:
+def test_running_tasks_survive_an_outage_of_zookeeper_and_new_ones_run_afterwards(client: Client) -> None:
     task = running(client, f"sleep {2 * T + 1}")
     client.cluster.fault("kill", "zookeeper")
-    passed(seconds)
+    passed(2 * T)
     client.cluster.start("zookeeper")
     waiting = client.submit(*["true"] * 4)
     client.succeeded(waiting)

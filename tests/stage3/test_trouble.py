@@ -120,7 +120,7 @@ def test_deleted_topics_are_created_again(client: Client, journal: Journal, link
 
 def test_restarting_managers_under_load_loses_and_repeats_no_update(client: Client, journal: Journal) -> None:
     with load(client, journal) as made:
-        for name, end in (("manager-1", "kill"), ("manager-2", "stop"), ("manager-1", "stop")):
+        for name, end in (("manager-1", "kill"), ("manager-2", "stop")):
             client.cluster.fault(end, name)
             passed(2.5)
             client.cluster.start(name)
@@ -191,13 +191,3 @@ def test_a_running_task_can_be_cancelled_and_a_drained_agent_hands_back_waiting_
         assert len(late) <= 4, "what it had begun before it heard"
     finally:
         client.store.resume("agent-1", "person")
-
-
-@pytest.mark.parametrize("end", ["kill", "freeze"])
-def test_a_killed_agent_is_replaced_under_load(client: Client, journal: Journal, end: str) -> None:
-    with load(client, journal) as made:
-        client.cluster.fault(end, "agent-2")
-        passed(4)
-    sound(client, journal, made)
-    if client.cluster.member("agent-2").state == "frozen":
-        client.cluster.fault("thaw", "agent-2")

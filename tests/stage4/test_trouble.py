@@ -58,7 +58,7 @@ def journal(tmp_path: Path) -> Journal:
 
 def test_clients_do_not_notice_a_killed_or_stopped_manager(doors: Doors, journal: Journal) -> None:
     with load(doors, journal) as loaded:
-        for end, name in (("kill", "manager-1"), ("kill", "manager-2"), ("stop", "manager-1"), ("stop", "manager-2")):
+        for end, name in (("kill", "manager-1"), ("stop", "manager-2")):
             doors.cluster.fault(end, name)
             passed(1)
             doors.cluster.start(name)

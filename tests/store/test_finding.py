@@ -2,6 +2,7 @@
 
 import random
 from collections.abc import Iterator
+from itertools import product
 from typing import Any
 
 import pytest
@@ -41,8 +42,6 @@ def zoo(life: Life) -> None:
         life.reach(status, task_id=f"z-{number:02}", name=f"n{number % 4}-x", type=kind, tags=tags)
 
 
-@BOTH
-@pytest.mark.parametrize("limit", [1, 4, 100])
 @pytest.mark.parametrize(
     "asked",
     [
@@ -59,17 +58,16 @@ def zoo(life: Life) -> None:
     ],
     ids=repr,
 )
-def test_exactly_the_matching_tasks_are_found(
-    asked: dict[str, Any], limit: int, oldest_first: bool, life: Life
-) -> None:
+def test_exactly_the_matching_tasks_are_found(asked: dict[str, Any], life: Life) -> None:
     zoo(life)
     everything = found(life.store, oldest_first=True)
     assert len(everything) == 21
     wanted = [task_id for task_id in everything if finding.meets(Query(**asked), life.task(task_id))]
-    for query in (asked, asked | {"statuses": tuple(Status)}):
-        assert sorted(found(life.store, limit, oldest_first=oldest_first, **query)) == sorted(wanted)
-    in_order = found(life.store, limit, oldest_first=oldest_first, **asked)
-    assert in_order == (wanted if oldest_first else wanted[::-1])
+    for limit, oldest_first in product((1, 4, 100), ANY.values()):
+        by_status = found(life.store, limit, oldest_first=oldest_first, statuses=tuple(Status), **asked)
+        assert sorted(by_status) == sorted(wanted), (limit, oldest_first)
+        in_order = found(life.store, limit, oldest_first=oldest_first, **asked)
+        assert in_order == (wanted if oldest_first else wanted[::-1]), (limit, oldest_first)
 
 
 @BOTH

@@ -12,6 +12,8 @@ import sys
 from pathlib import Path
 
 DISMISSED = b"dismissed"
+WAITING = ("/bin/sh", "-c", f'read -r word; [ "$word" = {DISMISSED.decode()} ] || exec "$@"', "sh")
+"""A shell does the waiting, so Python starts only if there is something to stop."""
 
 
 class Guard:
@@ -22,7 +24,7 @@ class Guard:
 
         # If this process runs in a task of another cluster, stopping that cluster must not kill the guard.
         environment = {name: value for name, value in os.environ.items() if name != MARK}
-        command = [sys.executable, "-P", "-m", "common.lab.cluster.guard", str(home)]
+        command = [*WAITING, sys.executable, "-P", "-m", "common.lab.cluster.guard", str(home)]
         quiet = subprocess.DEVNULL
         self._process = subprocess.Popen(
             command, env=environment, stdin=subprocess.PIPE, stdout=quiet, stderr=quiet, start_new_session=True
@@ -34,7 +36,7 @@ class Guard:
 
 
 def main(home: Path) -> None:
-    """Wait until the owner ends, then stop its cluster. The imports come late to save memory."""
+    """Wait until the owner ends, then stop its cluster."""
     if sys.stdin.buffer.read() == DISMISSED:
         return
     from common.lab.cluster.teardown import take_down
