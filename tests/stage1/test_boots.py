@@ -1,4 +1,4 @@
-"""Fifty boots of an agent in one process leave no thread, descriptor, directory or key behind."""
+"""Twenty boots of an agent in one process leave no thread, descriptor, directory or key behind."""
 
 import gc
 import math
