@@ -200,6 +200,7 @@ STREAMS = [
 
 
 @pytest.mark.parametrize(("words", "code", "said"), STREAMS)
+@pytest.mark.long
 def test_closed_or_full_streams_cause_no_crash(words: str, code: Exit, said: str) -> None:
     environ = {**os.environ, "DTS_REDIS_URL": "redis://127.0.0.1:1"}
     done = subprocess.run(["sh", "-c", f"{DTS} {words}"], env=environ, capture_output=True, text=True, check=False)

@@ -91,6 +91,7 @@ def test_a_restarted_role_loads_its_modules_itself(pair: Cluster) -> None:
     assert command_line(pair.member("two")) == list(pair.member("two").argv)
 
 
+@pytest.mark.long
 def test_the_nursery_ends_after_the_start_and_its_members_keep_the_mark(pair: Cluster, home: Path) -> None:
     assert not nurseries()
     found = {process.pid for process in marked(MARK, str(Home(home).path))}
@@ -104,6 +105,7 @@ def hurt(home: Path, package: Path) -> Iterator[Cluster]:
     assert nothing_left_of(home)
 
 
+@pytest.mark.long
 def test_if_members_will_be_killed_the_nursery_stays_and_forks_them_again(hurt: Cluster) -> None:
     first, line = hurt.member("two"), "be two python -m a_stage green True True\n"
     until(lambda: hurt.log("two").is_file() and hurt.log("two").read_text() == line)
@@ -169,6 +171,7 @@ def test_loading_has_a_time_limit(home: Path, package: Path, monkeypatch: pytest
     assert nothing_left_of(home)
 
 
+@pytest.mark.long
 def test_a_role_that_ends_soon_is_dead_and_its_log_has_the_reason(home: Path, package: Path) -> None:
     (package / "__main__.py").write_text(ENDS_SOON)
     cluster = Cluster.up(home, roles_of(package, "one", "two"))

@@ -124,6 +124,7 @@ def test_what_there_is_not_is_refused(dts: Dts, words: tuple[str, ...]) -> None:
     assert dts("learn", *words).returncode == 2
 
 
+@pytest.mark.long
 def test_ctrl_c_leaves_nothing_also_of_a_program_that_refuses_to_end(dts: Dts) -> None:
     program = "import signal, time\nfor s in (1, 2, 15): signal.signal(s, signal.SIG_IGN)\ntime.sleep(99)"
     Path("agent.py").write_text(program)

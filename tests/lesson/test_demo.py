@@ -110,6 +110,7 @@ def test_repeated_ctrl_c_leaves_nothing(dts: Dts) -> None:
     until(lambda: not dts.left_behind(), what="everything to be removed", within=15)
 
 
+@pytest.mark.long
 def test_a_demo_uses_the_language_of_the_environment_ignores_other_settings_and_leaves_nothing_if_killed(
     dts: Dts,
 ) -> None:

@@ -124,6 +124,7 @@ def schedule(chance: random.Random) -> Schedule:
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.long
 def test_no_fault_causes_a_time_without_an_outcome_or_with_two(night: Night, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(ROUNDS):
         night.redis.flushdb()

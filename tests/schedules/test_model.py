@@ -73,6 +73,7 @@ def some_field(chance: random.Random, low: int, high: int) -> str:
 
 
 @pytest.mark.parametrize("zone", CHANGES)
+@pytest.mark.long
 def test_the_times_match_the_simple_implementation(zone: str) -> None:
     chance = random.Random(f"{zone} {os.environ.get('DTS_SEED', '')}")
     for _ in range(ROUNDS):

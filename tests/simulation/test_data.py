@@ -70,6 +70,7 @@ def simulated() -> Server:
     return Server("redis")
 
 
+@pytest.mark.long
 def test_every_command_answers_a_script_as_in_redis(redis: Redis, simulated: Server) -> None:
     random = Random(7)
     for number in range(6000):
