@@ -11,6 +11,9 @@ from common.lab.lesson.scenario import Scenario
 from common.lab.lesson.worlds import IN_PROCESS, private
 from common.lab.stages import StageSpec, stage
 
+SHARING_A_PROCESS = {"DTS_LEASE": "5", "DTS_SESSION": "5"}
+"""All roles wait for one lock of Python. On a busy machine, they would miss the short leases of a demo."""
+
 
 @pytest.fixture(autouse=True)
 def _no_settings_from_outside(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -41,6 +44,6 @@ def profile(request: pytest.FixtureRequest, binary_of: Callable[[str], Path]) ->
 @pytest.fixture
 def inside(spec: StageSpec, scenario: Scenario) -> Iterator[InProcessWorld]:
     """A system in this process, without servers, which is the fastest."""
-    with private(spec, IN_PROCESS, scenario.settings) as running:
+    with private(spec, IN_PROCESS, {**scenario.settings, **SHARING_A_PROCESS}) as running:
         assert isinstance(running, InProcessWorld)
         yield running

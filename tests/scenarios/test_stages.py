@@ -8,6 +8,7 @@ from common.lab.lesson.scenario import Beat, Claim, Gap
 from common.lab.lesson.worlds import IN_PROCESS, private
 from common.lab.stages import StageSpec, load_stages
 from tests.borrowing import borrowing
+from tests.scenarios.conftest import SHARING_A_PROCESS
 from tests.scenarios.listening import Listener, player
 
 LESSONS = [number for number, spec in load_stages().items() if spec.scenario]
@@ -18,8 +19,6 @@ LONG = [
     # Within this process: the stage with one role, and one with all roles.
     *((number, IN_PROCESS) for number in ("1", "4")),
 ]
-SHARING_A_PROCESS = {"DTS_LEASE": "5", "DTS_SESSION": "5"}
-"""All roles wait for one lock of Python. On a busy machine, they would miss the short leases of a demo."""
 RUNS = [
     *((number, "embedded") for number in LESSONS),
     *(pytest.param(number, profile, marks=pytest.mark.long) for number, profile in LONG),
