@@ -4,9 +4,9 @@
 UV ?= uv
 PYTHON ?=
 ARGS ?=
-# Tests wait more than they compute: eight run at once, also on two cores. Chosen ones run in one process, which starts
-# sooner.
-WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,8)
+# Tests wait more than they compute: six run at once, also on two cores. With more, or with a session for each, agents
+# miss their short leases. Chosen ones run in one process, which starts sooner.
+WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,6)
 # The newest stage in the tree.
 N ?= $(lastword $(sort $(foreach stage,$(dir $(wildcard stage[1-9]*_*/scenario.py)),$(firstword $(subst _, ,$(stage:stage%=%))))))
 
@@ -29,7 +29,7 @@ demo: $(RUN) ## install what is needed, then show the newest stage at work (N=1 
 test: $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
 	$(PYTEST) -m 'not long' $(ARGS)
 
-test-all: $(DEV) ## run all tests, also the long ones, in 15 minutes (ARGS='-k word' chooses)
+test-all: $(DEV) ## run all tests, also the long ones, in 13 to 19 minutes (ARGS='-k word' chooses)
 	$(PYTEST) $(ARGS)
 
 check: format lint types layers unused test ## all that must hold before a commit
@@ -67,6 +67,6 @@ $(RUN): pyproject.toml uv.lock .ci/setup
 
 $(DEV): $(RUN)
 	@UV='$(UV)' PYTHON='$(PYTHON)' sh .ci/setup dev
-	@# Compile the tests once, or each of the eight processes would. Their errors are shown when they run.
+	@# Compile the tests once, or each of the six processes would. Their errors are shown when they run.
 	@PYTHONDONTWRITEBYTECODE= $(BIN)/pytest --collect-only >/dev/null 2>&1 || true
 	@touch $@

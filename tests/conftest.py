@@ -10,7 +10,7 @@ import os
 import signal
 from collections import defaultdict
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -33,7 +33,6 @@ OwnServers = Callable[..., Cluster]
 PlaceOf = Callable[[str], str]
 StandingStages = Callable[[str, str, Mapping[str, str]], StandingStage]
 SHARED = pytest.StashKey[SharedServers | ServersOfTheRun]()
-_WORKERS: list[Any] = []
 
 
 class _Loggers(dict[str, Any]):
@@ -49,9 +48,6 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ["HYPOTHESIS_NO_PLUGINS"] = "1"
     logging.root.manager.loggerDict = _Loggers(logging.root.manager.loggerDict)
     if worker := getattr(config, "workerinput", None):
-        # Linux shares the processor among sessions (sched(7), autogroup), and each member of a cluster has its own. In
-        # one session, all workers together would get no more than one member, and agents in them would lose leases.
-        os.setsid()
         config.stash[SHARED] = ServersOfTheRun(worker["servers"])
         return
     # The order of the tests is chosen below, not by xdist.
@@ -64,15 +60,6 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_configure_node(node: Any) -> None:
     """xdist calls this before it starts a worker."""
     node.workerinput["servers"] = node.config.stash[SHARED].address
-    _WORKERS.append(node.gateway._io.popen)
-
-
-def pytest_keyboard_interrupt() -> None:
-    """Pass Ctrl-C on to the workers, which are not in the terminal's session."""
-    for worker in _WORKERS:
-        if worker.poll() is None:
-            with suppress(ProcessLookupError):
-                os.killpg(worker.pid, signal.SIGINT)
 
 
 def give_up(missing: MissingServer) -> NoReturn:

@@ -85,7 +85,7 @@ def test_two_hundred_children_are_all_ended(person: Desk, tmp_path: Path, ending
 def test_two_hundred_tasks_run_at_once_on_one_agent(
     server: ServerAt, person: Desk, agents: StartAgent, tmp_path: Path
 ) -> None:
-    agent = agents(server.url, slots=200, lease=2).ready()
+    agent = agents(server.url, slots=200, lease=6).ready()
     gate = tmp_path / "open"
     ids = person.push_many([f"until [ -e {gate} ]; do sleep 0.5; done; echo through"] * 200)
     until(lambda: len({process.task_id for process in task_processes(tmp_path)}) == 200, 50, every=0.2)
