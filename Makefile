@@ -29,7 +29,7 @@ demo: $(RUN) ## install what is needed, then show the newest stage at work (N=1 
 test: $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
 	$(PYTEST) -m 'not long' $(ARGS)
 
-test-all: $(DEV) ## run all tests, also the long ones, in 13 to 19 minutes (ARGS='-k word' chooses)
+test-all: $(DEV) ## run all tests, also the long ones, in 13 minutes or more (ARGS='-k word' chooses)
 	$(PYTEST) $(ARGS)
 
 check: format lint types layers unused test ## all that must hold before a commit
