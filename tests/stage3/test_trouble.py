@@ -39,7 +39,8 @@ def client(
 ) -> Iterator[Client]:
     binary_of("real")
     home = tmp_path_factory.mktemp("trouble") / "home"
-    with on_shared_servers(server_place, home, "3", Sizes(agents=2), SETTINGS) as cluster:
+    # A broker of its own, because topics are deleted while they are used.
+    with on_shared_servers(server_place, home, "3", Sizes(agents=2), SETTINGS, own="kafka") as cluster:
         client = Client(cluster)
         yield client
         client.redis.close()
@@ -114,6 +115,7 @@ def test_deleted_topics_are_created_again(client: Client, journal: Journal, link
         for topic in topics:
             link.remove([topic])
             passed(1)
+        # A topic is created when there is a message for it, so the load must go on.
         until(all_exist, WITHIN, every=0.5)
     sound(client, journal, made)
 

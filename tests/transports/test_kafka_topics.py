@@ -60,13 +60,6 @@ def test_a_reader_creates_its_topic_again_if_it_is_deleted_before_it_opens(inbox
     inbox.comes_back()
 
 
-def test_a_reader_creates_its_topic_again_if_it_is_deleted_later(inbox: Inbox) -> None:
-    inbox.queue.open()
-    assert inbox.read() == []
-    inbox.delete()
-    inbox.comes_back()
-
-
 def test_a_sender_whose_producer_is_given_up_by_another_thread_is_told_to_try_again(
     inbox: Inbox, monkeypatch: pytest.MonkeyPatch
 ) -> None:

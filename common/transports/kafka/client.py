@@ -371,10 +371,6 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
             member._join_task = self._manager.call_soon(answer)  # noqa: SLF001
         await member.join_group_async(timeout_ms=timeout_ms)
 
-    def knows(self, topic: str) -> bool:
-        """Return whether the topic existed when it last asked a broker."""
-        return self._client.cluster.partitions_for_topic(topic) is not None
-
     @property
     def in_touch(self) -> bool:
         """Return whether it is connected to any broker now."""

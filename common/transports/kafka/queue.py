@@ -47,7 +47,7 @@ class Form(Generic[T]):
 
 
 class KafkaQueue(Generic[T]):
-    """A reader's handle on a topic, which is created if it is missing, also after it was deleted.
+    """A reader's handle on a topic, which is created if it is missing.
 
     `reader` is the consumer group that stores its offset. Without one, it begins at the end, with messages
     sent after `open`, and `ack` does nothing. If the topic is `shared`, several handles of a reader share its
@@ -79,7 +79,6 @@ class KafkaQueue(Generic[T]):
         """Settled offsets after the committed one."""
         self._in_touch = False
         """Whether the consumer was ever connected. If not, it may still be connecting."""
-        self._topic_seen = False
         self.rejected = 0
 
     @property
@@ -117,6 +116,7 @@ class KafkaQueue(Generic[T]):
                 self._place(consumer)
         except Exception:
             consumer.close(timeout_ms=0)
+            # If the topic was deleted meanwhile, nobody else may ever create it again.
             self._link.doubt(self._topic)
             raise
         self._consumer = consumer
@@ -124,7 +124,6 @@ class KafkaQueue(Generic[T]):
 
     def take(self, limit: int, timeout: float) -> Sequence[Message[T]]:
         consumer = self._opened()
-        self._keep_topic(consumer)
         with kafka_errors():
             polled = consumer.poll(int(max(timeout, GLANCE) * 1000), max_records=limit)
             if not polled and timeout < GLANCE and self._left(consumer):
@@ -215,15 +214,6 @@ class KafkaQueue(Generic[T]):
                 consumer.seek_to_beginning(partition)
             if consumer.position(partition, timeout_ms=within) is None:
                 raise Unavailable(f"Kafka is away: it does not say where {self._name} begins")
-
-    def _keep_topic(self, consumer: Consumer) -> None:
-        """Create the topic again if it was deleted. A sender would notice that only after its time limit."""
-        there = consumer.knows(self._name)
-        if self._topic_seen and not there:
-            self._link.doubt(self._topic)
-            self._link.make([self._topic])
-            log.warning("topic %s was deleted, and is created again", self._name)
-        self._topic_seen = there
 
     def _notice(self, consumer: Consumer, *, brought: bool) -> None:
         """Raise Unavailable if the connection was lost, because then an empty poll does not mean an empty queue."""
