@@ -27,7 +27,7 @@ from tests.stage3.test_trouble import SETTINGS, WITHIN
 
 pytestmark = pytest.mark.long
 
-TASKS = 6_000
+TASKS = 12_000
 """A start and an end are reported for each."""
 TOGETHER = 10
 """How many updates one message contains."""
