@@ -61,7 +61,7 @@ class Span(click.ParamType):  # type: ignore[type-arg]  # generic only since cli
 @click.option("--lease", type=click.FloatRange(1, 60), default=2, show_default=True, help="Seconds of a lease.")
 @click.option("--only", multiple=True, help="Only these faults, like 'redis frozen' or 'agent' (repeatable).")
 @click.option("--seed", type=int, help="Repeats the same faults and tasks.  [default: random]")
-@click.option("--keep", type=click.Path(path_type=Path), help="Keep the records and logs in this directory.")
+@click.option("--keep", type=click.Path(path_type=Path), help="Keep records and logs here, even if it passes.")
 def chaos(
     *,
     number: str,
@@ -99,7 +99,8 @@ def chaos(
         apis=apis if number > "3" else None,
     )
     run = Run(number, profile, sizes, lease=lease, rate=rate, seed=seed)
-    storm, verdict, wrong = run.play(Plan(minutes * 60, most or sys.maxsize, every, only), keep)
+    records = keep or Path(tempfile.gettempdir(), f"dts-chaos-{seed}-{secrets.token_hex(4)}")
+    storm, verdict, wrong = run.play(Plan(minutes * 60, most or sys.maxsize, every, only), records)
     wrong += verdict.violations
     table(("fault", "times"), [(kind, str(times)) for kind, times in sorted(storm.counts().items())])
     table(("", "violations", "what holds"), table_of(verdict))
@@ -110,7 +111,12 @@ def chaos(
         f"{max(verdict.recoveries, default=0.0):.1f} s at most after a fault was healed; all final "
         f"{verdict.settled_after:.1f} s after the last one; slowest task {verdict.slowest:.1f} s (T is {lease:g} s)"
     )
-    sys.exit(1 if verdict.lost or wrong else 0)
+    failed = bool(verdict.lost or wrong)
+    if failed or keep:
+        click.echo(f"records and logs: {records}")
+    else:
+        shutil.rmtree(records)
+    sys.exit(1 if failed else 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,19 +136,18 @@ class Run:
         self._number, self._profile, self._sizes = number, profile, sizes
         self._lease, self._rate, self._seed = lease, rate, seed
 
-    def play(self, plan: Plan, keep: Path | None) -> tuple[Storm, Verdict, list[str]]:
-        """Run it, and return the faults, the verdict and unexpected errors."""
+    def play(self, plan: Plan, keep: Path) -> tuple[Storm, Verdict, list[str]]:
+        """Run it, and return the faults, the verdict and unexpected errors. Records and logs are copied to `keep`."""
         wrong: list[str] = []
         rng = random.Random(self._seed)
         with ExitStack() as at_the_end:
             folder = Path(at_the_end.enter_context(tempfile.TemporaryDirectory(prefix="dts-chaos-")))
             cluster = at_the_end.enter_context(self._cluster(folder / "home"))
             redis = at_the_end.enter_context(closing(connect(cluster.redis_url)))
-            if keep:
-                at_the_end.callback(_kept, folder, keep)
             desk, journal, faults = Desk(redis), Journal(folder), Faults(cluster, redis, rng, self._lease)
             storm, over = Storm(faults, rng, plan.every), time.monotonic() + plan.seconds
             wanted = _meant(cluster, plan.only)
+            at_the_end.callback(_kept, folder, keep)
             load = Load(tasks_of(cluster, desk.store), journal, folder / "calls.jsonl", self._rate, self._seed)
             load.start()
             try:

@@ -42,7 +42,7 @@ def test_messages_that_could_not_be_settled_during_a_rebalance_are_settled_after
         return heard == set(words) and all(queue._opened().assignment() for queue in queues)
 
     def shared_by_two() -> bool:
-        # Both go on reading: a member that stops holds up the next rebalance for minutes.
+        # Both go on reading: a member that stops holds up the next rebalance.
         consumers = first._opened(), second._opened()
         return take(first, second) and not any(one._coordinator.need_rejoin() for one in consumers)
 
@@ -68,6 +68,29 @@ def test_messages_that_could_not_be_settled_during_a_rebalance_are_settled_after
     until(settled, WITHIN, what="all received messages to be settled")
     for queue in group:
         queue.close()
+
+
+@pytest.mark.long
+def test_a_member_that_is_alive_but_stuck_holds_up_the_others_only_for_seconds(link: KafkaLink) -> None:
+    stuck, other = (KafkaQueue(link, Topic("held-up", 4, 60.0), "held", FORM, shared=True, session=3) for _ in range(2))
+    words = {f"word-{number}" for number in range(40)}
+    heard: dict[KafkaQueue[str], set[str]] = {stuck: set(), other: set()}
+
+    def hears(queue: KafkaQueue[str]) -> set[str]:
+        heard[queue].update(message.body for message in queue.take(100, 0.2))
+        return heard[queue]
+
+    stuck.put(words)
+    until(lambda: hears(stuck) == words, WITHIN, what="the first member to read all messages")
+    # It still sends heartbeats, like a manager that can't reach Redis. Kafka's default waits five minutes for it.
+    until(lambda: hears(other) == words, WITHIN, what="the other member to take over")
+    other.ack()
+    with suppress(Unavailable):
+        stuck.ack()
+    other.close()
+    stuck.put(["later"])
+    until(lambda: "later" in hears(stuck), WITHIN, what="the first member to come back")
+    stuck.close()
 
 
 def test_partitions_assigned_after_a_timeout_are_used_without_another_rebalance(link: KafkaLink) -> None:

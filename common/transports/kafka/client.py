@@ -29,6 +29,11 @@ FETCH_WITHIN, FETCH_SHARED_WITHIN = 2.0, 1.0
 """How long the broker waits for a message before it answers that there is none, in seconds. Each answer costs both
 sides time. A member of a group gets messages from newly assigned partitions only after the last answer.
 """
+STUCK_AFTER = 10.0
+"""How much longer than its session a group waits for a member that does not poll, in seconds.
+
+It also limits a join that the broker does not answer. Kafka's default is five minutes, in which nobody reads.
+"""
 SHORTEST = 50
 """The least time to wait for an answer of the group, in milliseconds."""
 RECONNECT_EVERY = 100
@@ -142,7 +147,7 @@ class KafkaLink:
         """Create a consumer, which the caller must close. It is not thread-safe. Raises Unavailable.
 
         `group` is the consumer group, which stores offsets and shares partitions. A member that is silent for `session`
-        seconds loses its partitions to the others.
+        seconds loses its partitions to the others, and so does one that is stuck (see STUCK_AFTER).
         """
         with kafka_errors():
             return Consumer(
@@ -153,6 +158,7 @@ class KafkaLink:
                 auto_offset_reset="earliest",
                 session_timeout_ms=int(session * 1000),
                 heartbeat_interval_ms=int(session * 1000 / 5),
+                max_poll_interval_ms=int((session + STUCK_AFTER) * 1000),
                 fetch_max_wait_ms=int(1000 * (FETCH_SHARED_WITHIN if group else FETCH_WITHIN)),
                 allow_auto_create_topics=False,
                 # Notice soon if a topic is deleted and created again.
