@@ -5,6 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
+from kafka.errors import KafkaTimeoutError
+from kafka.future import Future
 
 from common.domain.errors import Unavailable
 from common.lab.cluster.cluster import Cluster
@@ -105,6 +107,35 @@ def test_partitions_assigned_after_a_timeout_are_used_without_another_rebalance(
     queue.take(1, 0)
     # Another request would cause another rebalance for all members, and a group under load would never be stable.
     assert (member._generation, member._join_task, member.need_rejoin()) == (answered, None, False)
+    queue.close()
+
+
+def test_an_answer_just_after_the_end_of_a_poll_is_used(link: KafkaLink, monkeypatch: pytest.MonkeyPatch) -> None:
+    queue = KafkaQueue(link, Topic("just-late", 4, 60.0), "latecomers", FORM, shared=True)
+    consumer = queue._opened()
+    member = consumer._coordinator
+    until(lambda: queue.take(1, 0.2) or consumer.assignment(), WITHIN, what="the first assignment of partitions")
+    member.request_rejoin()
+    consumer.poll(1)
+    until(lambda: member._join_task.is_done, WITHIN, what="the group to answer")
+    answered = member._generation
+
+    async def just_too_late(timeout_ms: int) -> bool:
+        monkeypatch.undo()
+        await member._join_task
+        return False
+
+    monkeypatch.setattr(member, "join_group_async", just_too_late)
+    until(lambda: not (queue.take(1, 0.2) or member.need_rejoin()), WITHIN, what="the member to use an answer")
+    assert member._generation == answered
+    queue.close()
+
+
+def test_a_join_that_has_timed_out_is_repeated(link: KafkaLink) -> None:
+    queue = KafkaQueue(link, Topic("timed-out", 4, 60.0), "repeaters", FORM, shared=True)
+    consumer = queue._opened()
+    consumer._coordinator._join_task = Future().failure(KafkaTimeoutError("no connection"))
+    until(lambda: queue.take(1, 0.2) or consumer.assignment(), WITHIN, what="an assignment of partitions")
     queue.close()
 
 

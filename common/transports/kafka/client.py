@@ -32,7 +32,7 @@ sides time. A member of a group gets messages from newly assigned partitions onl
 STUCK_AFTER = 10.0
 """How much longer than its session a group waits for a member that does not poll, in seconds.
 
-It also limits a join that the broker does not answer. Kafka's default is five minutes, in which nobody reads.
+After its start, a broker may wait that long even for a member that is gone. Meanwhile nobody in the group reads.
 """
 SHORTEST = 50
 """The least time to wait for an answer of the group, in milliseconds."""
@@ -363,6 +363,9 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
             if not member.need_rejoin():
                 member.request_rejoin()
             self._net.run(self._take_up, member, max(timeout_ms, SHORTEST))
+            if member._join_task is not None:  # noqa: SLF001
+                # If the answer arrives just now, the poll of kafka-python would discard it.
+                return {}
         return super().poll(timeout_ms, **options)
 
     async def _take_up(self, member: Any, timeout_ms: int) -> None:
@@ -372,7 +375,8 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         async def answer() -> Any:
             return await asked
 
-        if asked.is_done:
+        # A join that has timed out itself is made again.
+        if asked.is_done and not isinstance(asked.exception, kafka_error.KafkaTimeoutError):
             # Only unfinished requests are waited for, and this one is unfinished before we wait.
             member._join_task = self._manager.call_soon(answer)  # noqa: SLF001
         await member.join_group_async(timeout_ms=timeout_ms)
