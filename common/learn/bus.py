@@ -10,7 +10,8 @@ from kafka.admin import MemberToRemove
 from common.domain.errors import BadMessage, Unavailable
 from common.domain.messages import Dispatch, StatusUpdate, Update
 from common.transports.kafka.bus import DISPATCH, HEARTBEATS, HOUR, STATUS, inbox_topic, status_topic
-from common.transports.kafka.client import Consumer, KafkaLink, Topic
+from common.transports.kafka.client import KafkaLink, Topic
+from common.transports.kafka.consumer import Consumer
 
 AGENTS = tuple(f"agent-{number}" for number in (1, 2))
 """The agents that a check may start."""

@@ -120,7 +120,7 @@ def test_an_answer_just_after_the_end_of_a_poll_is_used(link: KafkaLink, monkeyp
     until(lambda: member._join_task.is_done, WITHIN, what="the group to answer")
     answered = member._generation
 
-    async def just_too_late(timeout_ms: int) -> bool:
+    async def just_too_late(**_: int) -> bool:
         monkeypatch.undo()
         await member._join_task
         return False

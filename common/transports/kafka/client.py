@@ -5,18 +5,18 @@ https://kafka.apache.org/documentation/#configuration
 
 import logging
 import threading
-import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any
 
-from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, KafkaProducer, TopicPartition
 from kafka import errors as kafka_error
 from kafka.errors import KafkaError
 
 from common.domain.errors import BadMessage, BadSetting, Unanswered, Unavailable
+from common.transports.kafka.consumer import Consumer
 from common.transports.kafka.refusals import kafka_errors, translated
 
 CONNECT_WITHIN = 3.0
@@ -34,8 +34,6 @@ STUCK_AFTER = 10.0
 
 After its start, a broker may wait that long even for a member that is gone. Meanwhile nobody in the group reads.
 """
-SHORTEST = 50
-"""The least time to wait for an answer of the group, in milliseconds."""
 RECONNECT_EVERY = 100
 """The longest pause of a producer that waits to connect again, in milliseconds."""
 LARGEST = 2 * 1_048_576
@@ -143,7 +141,7 @@ class KafkaLink:
             for thread in threads:
                 thread.join(CONNECT_WITHIN)
 
-    def consumer(self, group: str | None = None, session: float = 10.0) -> "Consumer":
+    def consumer(self, group: str | None = None, session: float = 10.0) -> Consumer:
         """Create a consumer, which the caller must close. It is not thread-safe. Raises Unavailable.
 
         `group` is the consumer group, which stores offsets and shares partitions. A member that is silent for `session`
@@ -311,88 +309,6 @@ class _Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no typ
         self._closed = True
         self._unregister_cleanup()
         self._sender.force_close()
-
-
-class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no types
-    """A consumer that can report whether it is connected, because `poll` returns nothing in both cases.
-
-    It also works around late answers of the group. If a poll times out first, kafka-python (3.0.12) discards the
-    group's answer and joins again, so that all other members have to join again too. If polls are shorter than
-    the group's delay, no member ever gets its partitions. After a change of the topic, the join is not even
-    repeated, and the member would never receive messages again.
-
-    While the broker has nothing to answer, `poll` only waits. kafka-python's own would check everything each time.
-    """
-
-    _quiet = False
-    """Whether the last poll of kafka-python returned nothing."""
-    _asked: Sequence[Any] = ()
-    """The requests for messages that `_answered` belongs to."""
-    _answered = threading.Event()
-
-    def poll(self, timeout_ms: int = 0, **options: Any) -> Any:
-        """See KafkaConsumer.poll."""
-        begun = time.monotonic()
-        if self._quiet and timeout_ms and self._is_waiting():
-            if not self._answered.wait(timeout_ms / 1000):
-                return {}
-            timeout_ms = max(SHORTEST, timeout_ms - int(1000 * (time.monotonic() - begun)))
-        polled = self._poll(timeout_ms, **options)
-        self._quiet = not polled
-        return polled
-
-    def _is_waiting(self) -> bool:
-        """Return whether there is nothing to do until the broker answers, which sets `_answered`."""
-        member, fetcher = self._coordinator, self._fetcher
-        if member is not None and (member._join_task is not None or member.need_rejoin()):  # noqa: SLF001
-            return False
-        asked, resetting = [*fetcher._fetch_futures], fetcher._reset_task  # noqa: SLF001
-        if fetcher._completed_fetches or (resetting is not None and not resetting.is_done):  # noqa: SLF001
-            return False
-        if not asked or any(one.is_done for one in asked):
-            return False
-        if asked != self._asked:
-            self._asked, self._answered = asked, threading.Event()
-            for one in asked:
-                one.add_both(_sets(self._answered))
-        return True
-
-    def _poll(self, timeout_ms: int, **options: Any) -> Any:
-        member = self._coordinator
-        if member is not None and member._join_task is not None:  # noqa: SLF001
-            if not member.need_rejoin():
-                member.request_rejoin()
-            self._net.run(self._take_up, member, max(timeout_ms, SHORTEST))
-            if member._join_task is not None:  # noqa: SLF001
-                # If the answer arrives just now, the poll of kafka-python would discard it.
-                return {}
-        return super().poll(timeout_ms, **options)
-
-    async def _take_up(self, member: Any, timeout_ms: int) -> None:
-        """Continue to wait for the group's answer to the last join, or use it if it has arrived."""
-        asked = member._join_task  # noqa: SLF001
-
-        async def answer() -> Any:
-            return await asked
-
-        # A join that has timed out itself is made again.
-        if asked.is_done and not isinstance(asked.exception, kafka_error.KafkaTimeoutError):
-            # Only unfinished requests are waited for, and this one is unfinished before we wait.
-            member._join_task = self._manager.call_soon(answer)  # noqa: SLF001
-        await member.join_group_async(timeout_ms=timeout_ms)
-
-    @property
-    def in_touch(self) -> bool:
-        """Return whether it is connected to any broker now."""
-        nodes = [broker.node_id for broker in self._client.cluster.brokers()]
-        if self._coordinator is not None:
-            # A group member without partitions is only connected to the coordinator.
-            nodes.append(self._coordinator.coordinator_id)
-        return any(self._client.connected(node) for node in nodes)
-
-
-def _sets(event: threading.Event) -> Callable[[object], None]:
-    return lambda _: event.set()
 
 
 def end_of(consumer: Consumer, partitions: Collection[TopicPartition]) -> Mapping[TopicPartition, int]:

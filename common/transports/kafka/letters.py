@@ -14,7 +14,8 @@ from kafka import TopicPartition
 
 from common.domain.errors import Unavailable, Unready
 from common.domain.messages import portions
-from common.transports.kafka.client import ANSWER_WITHIN, Consumer, KafkaLink, end_of
+from common.transports.kafka.client import ANSWER_WITHIN, KafkaLink, end_of
+from common.transports.kafka.consumer import Consumer
 from common.transports.kafka.refusals import kafka_errors
 
 log = logging.getLogger("dts.queue")

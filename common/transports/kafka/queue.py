@@ -11,7 +11,8 @@ from kafka import OffsetAndMetadata, TopicPartition
 
 from common.contracts import Message
 from common.domain.errors import BadMessage, Unavailable
-from common.transports.kafka.client import ANSWER_WITHIN, LARGEST, Consumer, KafkaLink, Topic, end_of
+from common.transports.kafka.client import ANSWER_WITHIN, LARGEST, KafkaLink, Topic, end_of
+from common.transports.kafka.consumer import Consumer
 from common.transports.kafka.letters import settled_beyond
 from common.transports.kafka.refusals import kafka_errors
 
