@@ -32,6 +32,15 @@ if __name__ == "__main__":
     main(sys.argv[1:], "by itself")
 """
 
+WORKS = """
+import time
+
+def main(words, prog_name):
+    while time.process_time() < 0.2:
+        pass
+    time.sleep(1000)
+"""
+
 ENDS_SOON = """
 import time
 
@@ -115,6 +124,18 @@ def test_if_members_will_be_killed_the_nursery_stays_and_forks_them_again(hurt: 
     assert second.pid != first.pid
     until(lambda: hurt.log("two").read_text() == 2 * line)
     assert command_line(second) == [shlex.join(second.argv)]
+
+
+def test_the_processor_time_of_an_ended_member_still_counts_for_its_owner(home: Path, package: Path) -> None:
+    (package / "__main__.py").write_text(WORKS)
+    with Cluster.owned(home, roles_of(package, "one", "two")) as cluster:
+        member = psutil.Process(cluster.member("one").pid)
+        until(lambda: sum(member.cpu_times()[:2]) >= 0.1)
+        (parent,) = nurseries()
+        before = sum(parent.cpu_times()[2:4])
+        cluster.fault("kill", "one")
+        # Otherwise `dts bench` takes its own agents for other programs, and calls a quiet machine busy.
+        until(lambda: sum(parent.cpu_times()[2:4]) >= before + 0.05)
 
 
 @pytest.mark.long

@@ -160,8 +160,7 @@ def decisive(env: Mapping[str, str]) -> dict[str, str]:
 
 def serve(line: socket.socket) -> dict[str, Any]:
     """Load modules and fork processes, as ordered. Returns the order in each new process, and never in the nursery."""
-    # The kernel reaps ended members, because nobody waits for them.
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    signal.signal(signal.SIGCHLD, reap)
     orders = line.makefile("rb")
     while text := orders.readline():
         order: dict[str, Any] = json.loads(text)
@@ -185,6 +184,13 @@ def serve(line: socket.socket) -> dict[str, Any]:
             line.sendall(b"%d\n" % os.getpid())
             return order
     os._exit(0)
+
+
+def reap(*_: object) -> None:
+    """Reap ended members. If the kernel did it, their processor time would be lost, which `dts bench` counts."""
+    with contextlib.suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
 
 
 def be(order: Mapping[str, Any]) -> None:
