@@ -1,11 +1,14 @@
-"""Finding the descendants of a process in /proc."""
+"""Finding the descendants of a process, and its mark, in /proc."""
 
 import os
 import signal
 import subprocess
 import threading
+from subprocess import PIPE
 
-from common.executors.containment.processes import below
+import pytest
+
+from common.executors.containment.processes import below, carries, look
 from common.lab.until import until
 
 
@@ -30,7 +33,7 @@ def test_all_descendants_are_found_whichever_thread_started_them() -> None:
     finally:
         over.set()
         os.killpg(child.pid, signal.SIGKILL)
-        child.wait()
+        child.communicate()
         thread.join()
 
 
@@ -38,3 +41,23 @@ def test_an_ended_process_has_no_descendants() -> None:
     gone = subprocess.Popen(["true"])
     gone.wait()
     assert below(gone.pid) == []
+
+
+def test_a_process_carries_its_mark_also_while_it_starts_another_program() -> None:
+    again = 'exec /bin/sh -c "$0" "$0"'
+    with subprocess.Popen(["/bin/sh", "-c", again, again], env={"MARK": "mine"}) as process:
+        try:
+            assert all(carries(process.pid, {"MARK": "mine"}) for _ in range(5000))
+        finally:
+            process.kill()
+
+
+def test_nobody_waits_for_the_mark_of_a_process_without_variables(monkeypatch: pytest.MonkeyPatch) -> None:
+    with subprocess.Popen(["/bin/sh", "-c", "echo; read line"], env={}, stdin=PIPE, stdout=PIPE) as process:
+        assert process.stdout
+        process.stdout.readline()
+        monkeypatch.setattr("common.executors.containment.processes.select", None)
+        assert not carries(process.pid, {"MARK": "mine"})
+        process.kill()
+        until(lambda: look(process.pid) is None)
+        assert not carries(process.pid, {"MARK": "mine"})

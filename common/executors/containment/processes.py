@@ -13,7 +13,9 @@ SHOW_PROCESSES = "mount /proc without hidepid, or with gid= of one of the agent'
 """What to do if /proc hides processes."""
 _CHUNK = 16_384
 _LOOK_EVERY = 0.001
-"""Seconds between two checks of killed processes."""
+"""Seconds between two checks of processes that are killed, or load a program."""
+_LOADED_WITHIN = 0.5
+"""How long to wait for the environment of a process that loads a program, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,10 +131,24 @@ def with_descendants(roots: Iterable[int], table: Mapping[int, Seen]) -> list[in
 
 def carries(pid: int, mark: Mapping[str, str]) -> bool:
     """Return whether a process was started with these variables. False if its environment can't be read."""
-    if not (found := proc_file(pid, "environ")):
-        return False
+    deadline = time.monotonic() + _LOADED_WITHIN
+    while not (found := proc_file(pid, "environ")):
+        if not _has_environment(pid) or time.monotonic() > deadline:
+            return False
+        select.select([], [], [], _LOOK_EVERY)
     environment = b"\0%b\0" % found
     return all(os.fsencode(f"\0{name}={value}\0") in environment for name, value in mark.items())
+
+
+def _has_environment(pid: int) -> bool:
+    """Return whether a process has variables that we may read, or is getting them: during `execve`, it shows none."""
+    fields = proc_file(pid, "stat").rpartition(b")")[2].split()
+    if len(fields) < 49:
+        return False
+    # Fields 23, 27, 50 and 51 in proc(5). The end of the code is 0 until a program is loaded, and 1 if it is secret.
+    size, code_end, start, end = (int(fields[number - 3]) for number in (23, 27, 50, 51))
+    expected = size > 0 and (code_end == 0 or (code_end > 1 and start != end))
+    return expected and (os.access(f"/proc/{pid}/environ", os.R_OK) or code_end == 0)
 
 
 def send(pids: Iterable[int], number: int) -> None:
