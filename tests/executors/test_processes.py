@@ -45,9 +45,9 @@ def test_an_ended_process_has_no_descendants() -> None:
 
 def test_a_process_carries_its_mark_also_while_it_starts_another_program() -> None:
     again = 'exec /bin/sh -c "$0" "$0"'
-    with subprocess.Popen(["/bin/sh", "-c", again, again], env={"MARK": "mine"}) as process:
+    with subprocess.Popen(["/bin/sh", "-c", again, again], env={"KEPT": "yes"}) as process:
         try:
-            assert all(carries(process.pid, {"MARK": "mine"}) for _ in range(5000))
+            assert all(carries(process.pid, {"KEPT": "yes"}) for _ in range(5000))
         finally:
             process.kill()
 
@@ -57,7 +57,7 @@ def test_nobody_waits_for_the_mark_of_a_process_without_variables(monkeypatch: p
         assert process.stdout
         process.stdout.readline()
         monkeypatch.setattr("common.executors.containment.processes.select", None)
-        assert not carries(process.pid, {"MARK": "mine"})
+        assert not carries(process.pid, {"KEPT": "yes"})
         process.kill()
         until(lambda: look(process.pid) is None)
-        assert not carries(process.pid, {"MARK": "mine"})
+        assert not carries(process.pid, {"KEPT": "yes"})

@@ -63,16 +63,19 @@ def test_a_name_with_spaces_and_parentheses_is_parsed(run: Run, tmp_path: Path) 
 
 
 def test_children_of_a_marked_process_are_found(run: Run, tmp_path: Path) -> None:
-    child = run("sh", "-c", "setsid sleep 1000 & echo $! > left; wait", TEST_MARK="mine")
+    mine = str(tmp_path)
+    child = run("sh", "-c", "setsid sleep 1000 & echo $! > left; wait", TEST_MARK=mine)
     until(lambda: (tmp_path / "left").is_file() and (tmp_path / "left").read_text())
     left = find(int((tmp_path / "left").read_text()))
     assert left
-    assert set(marked("TEST_MARK", "mine")) == {process_of(child), left}
-    child.kill()
-    child.wait()
-    assert marked("TEST_MARK", "mine") == [left]
-    assert marked("TEST_MARK", "min") == marked("TEST_MARK", "mine2") == marked("MARK", "mine") == []
-    assert end([left]) == []
+    try:
+        assert set(marked("TEST_MARK", mine)) == {process_of(child), left}
+        child.kill()
+        child.wait()
+        assert marked("TEST_MARK", mine) == [left]
+        assert marked("TEST_MARK", mine[:-1]) == marked("TEST_MARK", f"{mine}2") == marked("MARK", mine) == []
+    finally:
+        assert end([left]) == []
 
 
 def test_the_calling_process_is_not_found_by_the_mark(run: Run, tmp_path: Path) -> None:
