@@ -94,3 +94,9 @@ def _pairs(text: str) -> dict[str, str]:
     if wrong:
         raise BadSetting(f"{PREFIX}LABELS: {wrong[0]!r} is not name=value; write gpu=yes,zone=a")
     return {name.strip(): value.strip() for name, _, value in pairs}
+
+
+def without_settings(env: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that are no settings of dts. Another thread may change `os.environ` meanwhile."""
+    values = {name: env.get(name) for name in env if not name.startswith(PREFIX)}
+    return {name: value for name, value in values.items() if value is not None}

@@ -4,6 +4,7 @@ import os
 import shlex
 from pathlib import Path
 
+from common.environment import without_settings
 from common.lab.cluster.nursery import NURSERY
 from common.lab.errors import StartFailed
 from common.lab.home import MARK
@@ -13,7 +14,6 @@ from common.lab.until import NotYet, until
 from common.learn.processes import RUN
 from common.learn.servers import SESSION
 from common.learn.trial import Trial
-from common.settings import PREFIX
 
 MODULES = ("stage3_kafka.__main__", "common.registries.zookeeper.registry", "common.transports.kafka.bus")
 """What all of them use."""
@@ -71,7 +71,7 @@ def _settings(trial: Trial, name: str) -> dict[str, str]:
         # The first ones are shown in /proc, however long the others are.
         MARK: str(trial.servers.home),
         RUN: trial.run,
-        **{name: value for name, value in os.environ.items() if not name.startswith(PREFIX)},
+        **without_settings(os.environ),
         **addresses(trial),
         "DTS_HOME": str(trial.servers.notes / f"{name}.{trial.run}"),
         "DTS_LEASE": f"{SESSION:g}",

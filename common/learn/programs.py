@@ -12,11 +12,11 @@ from pathlib import Path
 
 import psutil
 
+from common.environment import without_settings
 from common.lab.cluster.cable import Cable
 from common.lab.patience import FairClock, patiently
 from common.lab.ports import LOOPBACK, listened
 from common.lab.processes import KILL, Process, end, find, spawn
-from common.settings import PREFIX
 
 IDLE = 4.0
 """A new program that uses no processor time for so many seconds is not being compiled."""
@@ -197,7 +197,7 @@ class Program:
             return False
 
     def _environment(self) -> dict[str, str]:
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith(PREFIX)}
+        inherited = without_settings(os.environ)
         path = inherited.get("PATH", os.defpath)
         if "VIRTUAL_ENV" not in inherited:
             # The Python that runs dts has clients for all the servers.

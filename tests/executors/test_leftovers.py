@@ -1,5 +1,6 @@
 """Processes that a task leaves behind: in the background, in its group, and outside of it."""
 
+import gc
 import os
 import signal
 import threading
@@ -103,6 +104,8 @@ def test_a_hundred_short_tasks_leave_no_processes(context: ExecutorContext) -> N
             token.close()
         return open_descriptors()
 
+    # Otherwise sockets that earlier tests have left could be closed between the two counts.
+    gc.collect()
     # The first task opens its control group, which is reused.
     assert run(1) == run(100)
     assert not [child for child in psutil.Process().children() if child.status() == psutil.STATUS_ZOMBIE]

@@ -25,7 +25,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from common.environment import PREFIX
+from common.environment import without_settings
 from common.failpoints import VARIABLE
 from common.process import memory
 
@@ -111,7 +111,7 @@ class Nursery:
         self._line = ours.makefile("rwb")
         ours.close()
         # It belongs to no cluster, so it has neither the mark nor the settings of one.
-        own = {name: value for name, value in env.items() if not name.startswith(PREFIX)}
+        own = without_settings(env)
         self._decisive = decisive(env)
         with theirs:
             self._process = subprocess.Popen(

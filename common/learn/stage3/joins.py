@@ -6,13 +6,13 @@ import sys
 
 from common.domain.errors import BadMessage
 from common.domain.messages import Heartbeat
+from common.environment import without_settings
 from common.learn.ours import addresses, start_ours
 from common.learn.sights import Sight
 from common.learn.stage3.orders import Leader, bus_of
 from common.learn.step import Place, Step
 from common.learn.tasks import WitnessTask
 from common.learn.trial import Trial
-from common.settings import PREFIX
 
 OURS = "agent-2"
 LEASE = "agent:agent-1"
@@ -117,7 +117,7 @@ def show(trial: Trial) -> None:
 def _agents(trial: Trial) -> str:
     """Return the output of `dts agent list`."""
     dts = [sys.executable, "-P", "-c", "from dts_start import command; command()"]
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith(PREFIX)}
+    inherited = without_settings(os.environ)
     environment = inherited | addresses(trial)
     return subprocess.run([*dts, "agent", "list"], env=environment, capture_output=True, text=True, check=False).stdout
 
