@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from typing import Any
 
 import pytest
 from kafka.errors import KafkaTimeoutError
@@ -95,14 +96,20 @@ def test_a_member_that_is_alive_but_stuck_holds_up_the_others_only_for_seconds(l
     stuck.close()
 
 
-def test_partitions_assigned_after_a_timeout_are_used_without_another_rebalance(link: KafkaLink) -> None:
-    queue = KafkaQueue(link, Topic("asked-once", 4, 60.0), "askers", FORM, shared=True)
+def _answered_after_its_poll(queue: KafkaQueue[str]) -> Any:
+    """Let the queue join its group again, and return its member when the answer is there but not used yet."""
     consumer = queue._opened()
     member = consumer._coordinator
     until(lambda: queue.take(1, 0.2) or consumer.assignment(), WITHIN, what="the first assignment of partitions")
     member.request_rejoin()
     consumer.poll(1)
     until(lambda: member._join_task.is_done, WITHIN, what="the group to answer")
+    return member
+
+
+def test_partitions_assigned_after_a_timeout_are_used_without_another_rebalance(link: KafkaLink) -> None:
+    queue = KafkaQueue(link, Topic("asked-once", 4, 60.0), "askers", FORM, shared=True)
+    member = _answered_after_its_poll(queue)
     answered = member._generation
     queue.take(1, 0)
     # Another request would cause another rebalance for all members, and a group under load would never be stable.
@@ -112,12 +119,7 @@ def test_partitions_assigned_after_a_timeout_are_used_without_another_rebalance(
 
 def test_an_answer_just_after_the_end_of_a_poll_is_used(link: KafkaLink, monkeypatch: pytest.MonkeyPatch) -> None:
     queue = KafkaQueue(link, Topic("just-late", 4, 60.0), "latecomers", FORM, shared=True)
-    consumer = queue._opened()
-    member = consumer._coordinator
-    until(lambda: queue.take(1, 0.2) or consumer.assignment(), WITHIN, what="the first assignment of partitions")
-    member.request_rejoin()
-    consumer.poll(1)
-    until(lambda: member._join_task.is_done, WITHIN, what="the group to answer")
+    member = _answered_after_its_poll(queue)
     answered = member._generation
 
     async def just_too_late(**_: int) -> bool:
