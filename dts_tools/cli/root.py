@@ -138,7 +138,7 @@ def _plugin_commands() -> Iterator[tuple[str, BuiltinCommand | click.Command]]:
     for package in plugin_packages():
         try:
             module = plugin_module(package, "commands")
-            yield from ((command.name, command) for command in (module.COMMANDS if module else ()))
+            yield from ((command.name, command) for command in getattr(module, "COMMANDS", ()))
         except Exception:  # noqa: BLE001  one broken plug-in must not break the other commands
             # A command with the plug-in's name loads it again, and prints the reason.
             name = package.rpartition(".")[2]

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 import click
 
 from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.cli.groups import ExtensibleGroup
 from dts_tools.cli.options import json_option, tasks_option
 
 if TYPE_CHECKING:
@@ -16,7 +17,7 @@ BY = "cli"
 COLUMNS = ("agent", "state", "holds", "slots", "host", "pid", "boot", "version")
 
 
-@click.group(short_help="Show agents; drain one before maintenance.")
+@click.group(cls=ExtensibleGroup, short_help="Show agents; drain one before maintenance.")
 def agent() -> None:
     """Show agents, stop giving them new tasks (drain), or start again (resume).
 

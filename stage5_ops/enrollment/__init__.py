@@ -1,0 +1,1 @@
+"""Join tokens, and the identities of the agents that have joined with them."""

@@ -1,0 +1,1 @@
+"""An agent that talks only to the API, over HTTPS, with its own credential."""

@@ -1,0 +1,1 @@
+"""Tasks with `onAgentLost: wait`, which keep running while their agent is unreachable."""
