@@ -13,7 +13,6 @@ from typing import Protocol, runtime_checkable
 from common.domain.errors import BadSetting, Unavailable
 from common.process import logs, memory
 from common.process.settings import Settings
-from common.transports.redis.client import check_server_safety, connect
 
 SWITCH_INTERVAL = 0.0005
 """Python's thread switch interval, in seconds. The default is ten times longer. A task passes through several threads
@@ -111,18 +110,26 @@ def setup_logging(settings: Settings, role: str, *, log_form: logs.Format = "tex
 
 def start(settings: Settings, log: logging.Logger, role: str = "", *, log_form: logs.Format = "text") -> Signals:
     """Start a process: set up logging and signals, and wait for a usable Redis. Raises UnsafeServer."""
+    signals = prepare(settings, log, role, log_form=log_form)
+    wait_for_redis(settings, signals, log)
+    return signals
+
+
+def prepare(settings: Settings, log: logging.Logger, role: str = "", *, log_form: logs.Format = "text") -> Signals:
+    """Set up logging and signals. A process without Redis calls this instead of `start`, and never imports redis."""
     setup_logging(settings, role, log_form=log_form)
     for warning in Settings.doubts():
         log.warning("%s", warning)
     sys.setswitchinterval(SWITCH_INTERVAL)
     signals = Signals()
     signals.obey()
-    wait_for_redis(settings, signals, log)
     return signals
 
 
 def check_redis(settings: Settings) -> None:
     """Raise BadSetting if the URL of Redis is missing or invalid."""
+    from common.transports.redis.client import connect
+
     if not settings.redis_url:
         raise BadSetting("no Redis is set; use DTS_REDIS_URL or --redis-url redis://127.0.0.1:6379/0")
     connect(settings.redis_url).close()
@@ -130,6 +137,8 @@ def check_redis(settings: Settings) -> None:
 
 def wait_for_redis(settings: Settings, signals: Signals, log: logging.Logger) -> None:
     """Wait until Redis can be reached. Raises UnsafeServer if its configuration could lose tasks."""
+    from common.transports.redis.client import check_server_safety, connect
+
     logged = False
     while not signals.stop.is_set():
         try:

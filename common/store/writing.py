@@ -11,6 +11,7 @@ from redis import Redis
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission, Task
+from common.store import BATCH as BATCH  # noqa: PLC0414
 from common.store.codec import encode_submission
 from common.store.keys import Keys
 from common.store.reading import TaskReader, decode_valid_tasks
@@ -20,8 +21,6 @@ T = TypeVar("T")
 ScriptObserver = Callable[[str, Sequence[Any]], object]
 """Called after each script with its name and its answers, one per item, as described in the script's header."""
 
-BATCH = 200
-"""Tasks per script call. It is limited because Redis serves no other client while a script runs."""
 
 NOTIFIES = ("linked", "1", "notifies")
 """The fields of a task whose end is noted (scripts/dependencies.lua). Then follows why: `default` or `workflow`."""

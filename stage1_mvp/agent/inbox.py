@@ -3,15 +3,18 @@
 import logging
 import threading
 from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
 
 from common.clock import Clock
 from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
-from common.store.tasks import TaskStore
-from common.store.writing import BATCH
+from common.store import BATCH
 from stage1_mvp.agent.reporter import Reporter, log_answers
+
+if TYPE_CHECKING:
+    from common.store.tasks import TaskStore
 
 log = logging.getLogger("dts.inbox")
 
@@ -37,7 +40,7 @@ class TaskInbox:
 
     def __init__(
         self,
-        store: TaskStore,
+        store: "TaskStore",
         agent: str,
         boot: str,
         *,
@@ -104,7 +107,7 @@ class TaskInbox:
         requeue_unknown(self._store, running, self._agent)
 
 
-def requeue_unknown(store: TaskStore, tasks: Sequence[Task], agent: str) -> None:
+def requeue_unknown(store: "TaskStore", tasks: Sequence[Task], agent: str) -> None:
     """Requeue tasks that Redis gave to this agent in an answer that never arrived.
 
     They get a new attempt. This one may have run already: Redis loses the last second of writes when it crashes, and

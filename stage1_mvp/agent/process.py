@@ -23,8 +23,7 @@ from common.process.release import release
 from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.service import Service, ServiceHost
-from common.store.leases import Leases
-from common.store.needed import NeededResults
+from stage1_mvp.agent.backend import Backend, RedisBackend
 from stage1_mvp.agent.readiness import Readiness
 from stage1_mvp.agent.reporter import Outbox, Reporter, Spooler
 from stage1_mvp.agent.runner import TaskRunner
@@ -41,10 +40,13 @@ DIED = 70
 class AgentProcess:
     """One life of an agent process. See running.Lifecycle for `begin`, `end` and `abandon`.
 
-    `lost` is set when the boot can't prove any more that it holds its lease.
+    `lost` is set when the boot can't prove any more that it holds its lease. `backend` is Redis by default.
     """
 
-    def __init__(self, resources: Resources, signals: Signals, fence_link: FenceLink) -> None:
+    def __init__(
+        self, resources: Resources, signals: Signals, fence_link: FenceLink, backend: Backend | None = None
+    ) -> None:
+        self._backend = backend = backend or RedisBackend(resources)
         settings = resources.settings
         self.resources, self.signals, self.fence_link = resources, signals, fence_link
         self.runs, self.lost = RunningTasks(), threading.Event()
@@ -63,15 +65,14 @@ class AgentProcess:
             preload=settings.preload,
             boot=resources.boot,
             enclosures=self.enclosures,
-            needed=NeededResults(resources.redis(), resources.keys).of,
+            needed=backend.needed,
         )
         executors = load_executors(settings.executors, context)
         self._call_executors = [one for one in executors.values() if isinstance(one, CallExecutor)]
         self._script_executors = [one for one in executors.values() if isinstance(one, PythonScriptExecutor)]
         self.executors = traced(executors, resources.member, resources.opened)
         self.info = registered_info(resources, list(self.executors), fence_link)
-        leases = Leases(resources.redis(), resources.keys)
-        self.readiness = Readiness(leases, resources.member, resources.boot, settings.slots)
+        self.readiness = Readiness(backend.leases, resources.member, resources.boot, settings.slots)
         self.readiness.checks.append(self.workplace.check)
         fence_link.send_boot(resources.boot)
         fence_link.on_disconnect(self._exit_without_fence)
@@ -84,18 +85,17 @@ class AgentProcess:
         Later stages also register their agents: `registered_until` returns until when the registry proves that this
         boot is alive. `on_deadline` is called with each new deadline instead of the fence.
         """
-        resources, seconds = self.resources, self.resources.settings.lease
-        answer_within = max(0.2, seconds / 10)
+        resources, timing = self.resources, self._backend.timing()
+        info = lease_info(resources, list(self.executors), self.fence_link)
         self._lease = LeaseKeeper(
-            Leases(resources.redis(repeats=0, answer_within=answer_within), resources.keys),
-            LeaseHolder(
-                resources.member, resources.boot, lease_info(resources, list(self.executors), self.fence_link), seconds
-            ),
+            self._backend.renewals,
+            LeaseHolder(resources.member, resources.boot, info, timing.seconds),
             resources.clock,
-            answer_within=answer_within,
+            answer_within=timing.answer_within,
             lost=self.end_tasks,
             on_deadline=on_deadline or self.fence_link.send_deadline,
             also=registered_until,
+            timing=self._backend.timing,
         )
         return self._lease
 

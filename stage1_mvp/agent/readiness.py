@@ -5,7 +5,7 @@ import threading
 from collections.abc import Callable
 
 from common.process.service import Service
-from common.store.leases import Leases
+from stage1_mvp.agent.safety.lease import LeaseStore
 
 log = logging.getLogger("dts.agent")
 
@@ -25,7 +25,7 @@ class Readiness(Service):
 
     name = "readiness"
 
-    def __init__(self, leases: Leases, agent: str, boot: str, slots: int) -> None:
+    def __init__(self, leases: LeaseStore, agent: str, boot: str, slots: int) -> None:
         self._leases, self._agent, self._boot, self._slots = leases, agent, boot, slots
         self.checks: list[Check] = []
         self.registered: Check = lambda: ""

@@ -6,7 +6,7 @@ A result goes from the Spooler, which writes it to disk, by way of the Outbox to
 import logging
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from common.clock import Clock
 from common.contracts import Report
@@ -18,10 +18,12 @@ from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome, task_fields
 from common.process.service import Service
-from common.store.tasks import TaskStore
-from common.store.writing import BATCH
+from common.store import BATCH
 from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
 from stage1_mvp.agent.safety.spool import Spool
+
+if TYPE_CHECKING:
+    from common.store.tasks import TaskStore
 
 log = logging.getLogger("dts.reporter")
 
@@ -292,7 +294,7 @@ class Reporter(Service):
 class StoreReport:
     """Report that writes to the store (stages 1 and 2)."""
 
-    def __init__(self, store: TaskStore, agent: str) -> None:
+    def __init__(self, store: "TaskStore", agent: str) -> None:
         self._store, self._agent = store, agent
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:

@@ -8,6 +8,7 @@ import threading
 import time
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any
 
 from common.clock import Clock
 from common.contracts import Queue, Report
@@ -18,12 +19,14 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.store.codec import decode_task
-from common.store.tasks import TaskStore
 from stage1_mvp.agent.inbox import POLL_INTERVAL, requeue_unknown
+
+if TYPE_CHECKING:
+    from common.store.tasks import TaskStore
 
 log = logging.getLogger("dts.inbox")
 
-Start = Callable[[Sequence[Attempt], str, str], Sequence[tuple[Answer, dict[str, str]]]]
+Start = Callable[[Sequence[Attempt], str, str], Sequence[tuple[Answer, dict[str, Any]]]]
 """Asks whether a boot of an agent may start attempts: the store, or a task-manager by RPC (task_service.Gate)."""
 REMEMBERED = 10_000
 """How many started and how many returned attempts to remember, so that a repeated message starts none of them."""
@@ -129,11 +132,19 @@ def _remember(known: OrderedDict[Attempt, None], attempts: Iterable[Attempt]) ->
 class AssignedInbox:
     """Inbox for agents that get their tasks from a leader. `take` is called from one thread.
 
-    Messages are only hints. Which attempts run, and what they run, is in the answers of `start`.
+    Messages are only hints. Which attempts run, and what they run, is in the answers of `start`. `decode` reads
+    the task in such an answer, and raises CorruptTask.
     """
 
-    def __init__(self, assigned: AssignedAttempts, start: Start, report: Report) -> None:
-        self._assigned, self._start, self._report = assigned, start, report
+    def __init__(
+        self,
+        assigned: AssignedAttempts,
+        start: Start,
+        report: Report,
+        *,
+        decode: Callable[[dict[str, Any]], Task] = decode_task,
+    ) -> None:
+        self._assigned, self._start, self._report, self._decode = assigned, start, report, decode
 
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
         requested = self._assigned.take(limit, timeout)
@@ -154,7 +165,7 @@ class AssignedInbox:
                 log.info("not started: %s", answer, extra=about)
                 continue
             try:
-                granted.append(decode_task(fields))
+                granted.append(self._decode(fields))
             except CorruptTask as error:
                 log.warning("failed, because its data is invalid: %s", error, extra=about)
                 failed.append(corrupt_task_result(attempt, error))
@@ -176,7 +187,7 @@ class QueuedAssignments(AssignedAttempts):
         agent: str,
         boot: str,
         queue: Queue[Dispatch],
-        store: TaskStore,
+        store: "TaskStore",
         *,
         held: Callable[[], set[Attempt]],
         clock: Clock,

@@ -3,13 +3,41 @@
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import Protocol
 
 from common.clock import Clock
 from common.domain.errors import DuplicateAgent, Unavailable
 from common.process.service import Service
-from common.store.leases import Leases
 
 log = logging.getLogger("dts.lease")
+
+
+class LeaseStore(Protocol):
+    """Where an agent keeps its lease. See common.store.leases.Leases, which keeps it in Redis."""
+
+    def take(self, agent: str, boot: str, seconds: float, info: Mapping[str, str | int]) -> bool: ...
+    def renew(self, agent: str, boot: str, seconds: float) -> bool: ...
+    def release(self, agent: str, boot: str) -> None: ...
+    def set_unready(self, agent: str, boot: str, reason: str) -> None: ...
+    def server(self) -> str: ...
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseTiming:
+    """The times of a lease, in seconds."""
+
+    seconds: float
+    answer_within: float
+    """The time limit of a request."""
+    renew_after: float
+    """The pause after a renewal, whether it succeeded or not."""
+    take_after: float = 0.2
+    """The pause after the lease could not be taken."""
+
+    @property
+    def margin(self) -> float:
+        """How long before the end of the lease all tasks must have ended."""
+        return min(max(0.5, self.seconds / 10), self.seconds / 3)
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,13 +60,15 @@ class LeaseKeeper(Service):
 
     `also` returns until when something else proves that this boot is alive, such as its registration. Schedulers check
     both. So tasks keep running if only the lease expires, and the lease is taken again.
+
+    If the store of the lease decides its duration, `timing` returns the times after each request.
     """
 
     name = "lease"
 
     def __init__(
         self,
-        leases: Leases,
+        leases: LeaseStore,
         holder: LeaseHolder,
         clock: Clock,
         *,
@@ -46,11 +76,11 @@ class LeaseKeeper(Service):
         lost: Callable[[], None],
         on_deadline: Callable[[float], None],
         also: Callable[[], float] = lambda: 0.0,
+        timing: Callable[[], LeaseTiming] | None = None,
     ) -> None:
-        self._leases, self._holder, self._seconds = leases, holder, holder.seconds
-        self._answer_within = answer_within
+        self._leases, self._holder = leases, holder
+        self._timing = timing or (lambda: LeaseTiming(holder.seconds, answer_within, holder.seconds / 5))
         self._clock, self._lost, self._on_deadline, self._also = clock, lost, on_deadline, also
-        self._margin = min(max(0.5, self._seconds / 10), self._seconds / 3)
         self._deadline = 0.0
         self._over = False
         self._server = ""
@@ -61,13 +91,13 @@ class LeaseKeeper(Service):
         Returns False if it gave up. The lease of a killed boot expires by itself. If another boot still holds it after
         that, another process has the same id, and this raises DuplicateAgent. If Redis is away, it waits.
         """
-        give_up_at = self._clock.monotonic() + self._seconds + self._margin
+        since = self._clock.monotonic()
         logged = ""
         while not self._taken():
-            waiting_for = self._waiting_for
+            waiting_for, timing = self._waiting_for, self._timing()
             if self._away:
-                give_up_at = self._clock.monotonic() + self._seconds + self._margin
-            elif self._clock.monotonic() > give_up_at:
+                since = self._clock.monotonic()
+            elif self._clock.monotonic() > since + timing.seconds + timing.margin:
                 raise DuplicateAgent(
                     f"another live process is agent {self._holder.agent!r}; "
                     "stop it, or give this one another id with --id"
@@ -75,7 +105,7 @@ class LeaseKeeper(Service):
             if waiting_for != logged:
                 logged = waiting_for
                 log.warning("waiting: %s", waiting_for)
-            if pause(0.2):
+            if pause(timing.take_after):
                 return False
         self._check_server()
         return True
@@ -85,7 +115,7 @@ class LeaseKeeper(Service):
             return 1.0
         sent = self._clock.monotonic()
         trusted = self._trusted()
-        if sent + self._answer_within > trusted:
+        if sent + self._timing().answer_within > trusted:
             # The answer to another request would come too late.
             self._give_up("it could not be renewed in time")
             return 1.0
@@ -93,14 +123,15 @@ class LeaseKeeper(Service):
             held = self._renewed(sent)
         except Unavailable:
             # Other services log that Redis is away. Try again, and return before the deadline.
-            return min(self._seconds / 5, max(0.0, trusted - self._answer_within - self._clock.monotonic()))
+            timing = self._timing()
+            return min(timing.renew_after, max(0.0, trusted - timing.answer_within - self._clock.monotonic()))
         if not held:
             self._give_up("it has expired, or another boot has it")
             self._check_server()
             return 1.0
         self._hold_from(sent)
         self._check_server()
-        return self._seconds / 5
+        return self._timing().renew_after
 
     def close(self) -> None:
         if not self._over:
@@ -113,24 +144,24 @@ class LeaseKeeper(Service):
         sent = self._clock.monotonic()
         self._away = False
         try:
-            taken = self._leases.take(self._holder.agent, self._holder.boot, self._seconds, self._holder.info)
+            taken = self._leases.take(self._holder.agent, self._holder.boot, self._holder.seconds, self._holder.info)
         except Unavailable as error:
             self._away, self._waiting_for = True, str(error)
             return False
         if taken:
             self._hold_from(sent)
         self._waiting_for = (
-            f"the lease of agent {self._holder.agent!r} is still held; it ends within {self._seconds:g} s"
+            f"the lease of agent {self._holder.agent!r} is still held; it ends within {self._timing().seconds:g} s"
         )
         return taken
 
     def _renewed(self, now: float) -> bool:
         holder = self._holder
-        if self._leases.renew(holder.agent, holder.boot, self._seconds):
+        if self._leases.renew(holder.agent, holder.boot, holder.seconds):
             return True
-        if self._also() <= now + self._answer_within:
+        if self._also() <= now + self._timing().answer_within:
             return False
-        taken = self._leases.take(holder.agent, holder.boot, self._seconds, holder.info)
+        taken = self._leases.take(holder.agent, holder.boot, holder.seconds, holder.info)
         if taken:
             log.warning("the lease had expired, and was taken again; meanwhile the registration was valid")
         return taken
@@ -146,7 +177,8 @@ class LeaseKeeper(Service):
         self._server = server
 
     def _hold_from(self, sent: float) -> None:
-        self._deadline = sent + self._seconds - self._margin
+        timing = self._timing()
+        self._deadline = sent + timing.seconds - timing.margin
         self._trusted()
 
     def _trusted(self) -> float:

@@ -1,0 +1,51 @@
+"""Backend: where an agent keeps its lease and reads the results that its tasks need. Internal."""
+
+from typing import Protocol
+
+from common.domain.needed import NeededResult
+from common.domain.task import Task
+from common.process.resources import Resources
+from stage1_mvp.agent.safety.lease import LeaseStore, LeaseTiming
+
+
+class Backend(Protocol):
+    """Redis, or for a joined agent (stage 5) its server."""
+
+    @property
+    def leases(self) -> LeaseStore:
+        """For all requests about the lease that are not urgent."""
+        ...
+
+    @property
+    def renewals(self) -> LeaseStore:
+        """For the LeaseKeeper alone, so that a renewal never waits for another request."""
+        ...
+
+    def timing(self) -> LeaseTiming:
+        """Return the current times of the lease."""
+        ...
+
+    def needed(self, task: Task) -> list[NeededResult]:
+        """Return a result for each need of the task. Raises Unavailable."""
+        ...
+
+
+class RedisBackend:
+    """The Backend of an agent that connects to Redis."""
+
+    def __init__(self, resources: Resources) -> None:
+        # Imported here, so that agents with another backend don't load the Redis library.
+        from common.store.leases import Leases
+        from common.store.needed import NeededResults
+
+        seconds, keys = resources.settings.lease, resources.keys
+        self._timing = LeaseTiming(seconds, answer_within=max(0.2, seconds / 10), renew_after=seconds / 5)
+        self.leases = Leases(resources.redis(), keys)
+        self.renewals = Leases(resources.redis(repeats=0, answer_within=self._timing.answer_within), keys)
+        self._needed = NeededResults(resources.redis(), keys)
+
+    def timing(self) -> LeaseTiming:
+        return self._timing
+
+    def needed(self, task: Task) -> list[NeededResult]:
+        return self._needed.of(task)
