@@ -84,6 +84,9 @@ class Settings(BaseModel):
     lease: float = Field(
         15.0, ge=0.5, le=600, description="how long an agent may be silent before it is considered lost"
     )
+    joined_lease: float = Field(
+        30.0, ge=1, le=600, description="the same for agents that have joined; the server decides it"
+    )
     zookeeper: str = Field(
         "", description="the ZooKeeper servers, like zk1:2181,zk2:2181/dts; if unset, Redis is the registry"
     )

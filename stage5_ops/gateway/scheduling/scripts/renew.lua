@@ -1,0 +1,36 @@
+-- renew: a joined agent's boot renews its lease, and stores its heartbeat. One script, because each write is synced.
+-- KEYS    8 the agent's lease  9 joined:leases  10 joined:boots  11 joined:heartbeats  12 agents:evicted  13 agents:seen
+-- ARGV    3 boot  4 for how many ms  5 '1' if the next one is given  6 why it is unready, or ''  7 its heartbeat, or ''
+-- Returns OK; FENCED: another boot has the lease, it has expired, or this boot was evicted
+local boot, ttl = ARGV[3], tonumber(ARGV[4])
+local lease = redis.call('HMGET', KEYS[8], 'boot', 'host', 'silent', 'unready')
+if lease[1] ~= boot or redis.call('ZSCORE', KEYS[12], boot) then
+  return 'FENCED'
+end
+-- First, because renewing must work while Redis is full, and it refuses nothing after a script's first write.
+redis.call('PEXPIRE', KEYS[8], ttl)
+if lease[3] then
+  redis.call('HDEL', KEYS[8], 'silent')
+end
+if ARGV[5] == '1' and ARGV[6] ~= (lease[4] or '') then
+  redis.call('HDEL', KEYS[8], 'unready', 'unreadyId')
+  if ARGV[6] ~= '' then
+    redis.call('HSET', KEYS[8], 'unready', ARGV[6])
+  end
+end
+-- Schedulers read an agent again when its score has changed.
+local expiry = now + ttl
+if tonumber(redis.call('ZSCORE', KEYS[9], by)) == expiry then
+  expiry = expiry + 1
+end
+redis.call('ZADD', KEYS[9], expiry, by)
+local entry_of_boot = boot .. ' ' .. ARGV[4]
+if redis.call('HGET', KEYS[10], by) ~= entry_of_boot then
+  redis.call('HSET', KEYS[10], by, entry_of_boot)
+  redis.call('HDEL', KEYS[11], by)
+end
+if ARGV[7] ~= '' then
+  redis.call('HSET', KEYS[11], by, ARGV[7])
+end
+redis.call('HSET', KEYS[13], by, cjson.encode({ at = stamp, host = lease[2] or '' }))
+return 'OK'

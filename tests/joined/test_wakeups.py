@@ -1,0 +1,19 @@
+"""Wake-ups of joined agents."""
+
+from redis import Redis
+
+from common.store.keys import Keys
+from stage5_ops.gateway.scheduling.wakeups import Wakeups
+
+
+def test_each_reader_gets_the_agents_that_were_rung_after_its_cursor(redis: Redis) -> None:
+    wakeups = Wakeups(redis, Keys())
+    empty, _ = wakeups.after("", 1)
+    wakeups.ring(["early"])
+    cursor, before = wakeups.after("", 1)
+    wakeups.ring(["b", "a"])
+    wakeups.ring(["a"])
+    newest, rung = wakeups.after(cursor, 1)
+    assert (before, rung) == ([], ["a", "b"])
+    assert wakeups.after(empty, 0) == (newest, ["a", "b", "early"])
+    assert wakeups.after(newest, 0.01) == (newest, [])
