@@ -33,6 +33,7 @@
     agent:<agentId>            hash     the agent's lease: boot, properties, how the previous boot ended; expires
     agents:known               set      ids of all agents that ever had a lease
     agents:seen                hash     agent -> JSON: when it last renewed its lease, its host, whether it stopped
+    agents:joined              hash     joined agent -> the hash of its credential; no direct agent can have its name
     agents:drained             set      ids of drained agents
     agents:quarantined         zset     ids of agents that get no tasks for a while, by when that ends (ms)
     agents:evicted             zset     boots that may not have a lease again, by when this entry can be deleted (ms)
@@ -89,6 +90,7 @@ class Keys:
         self.delayed = f"{namespace}queue:delayed"
         self.known_agents = f"{namespace}agents:known"
         self.seen_agents = f"{namespace}agents:seen"
+        self.joined_agents = f"{namespace}agents:joined"
         self.drained = f"{namespace}agents:drained"
         self.quarantined = f"{namespace}agents:quarantined"
         self.evicted = f"{namespace}agents:evicted"

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from redis import Redis
 from redis.exceptions import ResponseError
 
+from common.domain.errors import DuplicateAgent
 from common.domain.phrases import encode_phrases
 from common.domain.status import Answer
 from common.store.keys import Keys
@@ -20,7 +21,10 @@ class Leases:
         self._scripts = Scripts(redis, keys)
 
     def take(self, agent: str, boot: str, seconds: float, info: Mapping[str, str | int]) -> bool:
-        """Take a free lease. Also returns True if this boot holds it already. Never replaces another boot's lease."""
+        """Take a free lease. Also returns True if this boot holds it already. Never replaces another boot's lease.
+
+        Raises DuplicateAgent if a direct agent asks for the name of a joined one.
+        """
         members = [part for pair in info.items() for part in pair]
         return self._ask("lease", agent, [boot, int(seconds * 1000), "new", *members])
 
@@ -46,5 +50,7 @@ class Leases:
 
     def _ask(self, script: str, agent: str, args: list[str | int]) -> bool:
         keys = [self._keys.agent(agent), self._keys.known_agents, self._keys.evicted, self._keys.seen_agents]
-        answer = self._scripts.call(script, agent, keys, args)
+        answer = self._scripts.call(script, agent, [*keys, self._keys.joined_agents], args)
+        if Answer(answer) is Answer.CONFLICT:
+            raise DuplicateAgent(f"{agent!r} is the name of a joined agent; start this agent with another --id")
         return Answer(answer) is not Answer.FENCED

@@ -107,6 +107,7 @@ class KeySpace:
                 [keys.heartbeats, keys.applied, keys.refused, keys.schedule_outcomes, keys.seen_agents, keys.figures],
                 "hash",
             ),
+            keys.joined_agents: "hash",
             **dict.fromkeys([keys.epoch, keys.current_epoch], "string"),
             keys.announced_features: "hash",
             keys.hold: "hash",

@@ -53,6 +53,10 @@ ROUTES: Sequence[Route] = [
     *docs.ROUTES,
     *system.ROUTES,
 ]
+UNLISTED_ROUTES: Sequence[Route] = [
+    route for module in plugin_modules("routes") for route in getattr(module, "UNLISTED_ROUTES", ())
+]
+"""Routes for other programs of dts. The OpenAPI document leaves them out."""
 log = logging.getLogger("dts.api")
 
 REQUEST_ID = re.compile(r"[A-Za-z0-9._~+/=:-]{1,128}")
@@ -137,7 +141,7 @@ def create_app(
     )
     app.followers = [app.context.follower]
     app.url_map.strict_slashes, app.url_map.merge_slashes = True, False
-    for route in routes:
+    for route in [*routes, *UNLISTED_ROUTES]:
         _add(app, route, access, settings)
     add_middleware(app, access, ids, frozenset(settings.api_origins))
     register_error_handlers(app)

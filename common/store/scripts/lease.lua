@@ -1,9 +1,9 @@
 -- lease: an agent's boot takes or renews the right to run tasks, for a limited time.
--- KEYS    8 the agent's lease  9 agents:known  10 agents:evicted  11 agents:seen
+-- KEYS    8 the agent's lease  9 agents:known  10 agents:evicted  11 agents:seen  12 agents:joined (optional)
 -- ARGV    3 boot  4 for how many ms  5 'new': only if nobody has it, or 'renew': only if this boot has it
 --         then with 'new': field, value, ...
 -- Returns OK; SAME: 'new', but this boot has it already; FENCED: another boot has it, it has expired, or this boot was
---         evicted
+--         evicted; CONFLICT: the name is that of a joined agent, and the fields have no `joined`
 local boot, ttl = ARGV[3], tonumber(ARGV[4])
 local holder = redis.call('HGET', KEYS[8], 'boot')
 if redis.call('ZSCORE', KEYS[10], boot) then
@@ -11,6 +11,15 @@ if redis.call('ZSCORE', KEYS[10], boot) then
 end
 if holder and holder ~= boot or not holder and ARGV[5] == 'renew' then
   return 'FENCED'
+end
+if not holder and KEYS[12] and redis.call('HEXISTS', KEYS[12], by) == 1 then
+  local joined = false
+  for at = 6, #ARGV, 2 do
+    joined = joined or ARGV[at] == 'joined'
+  end
+  if not joined then
+    return 'CONFLICT'
+  end
 end
 -- Renewing must work while Redis is full, so it adds nothing that is there already.
 if redis.call('SISMEMBER', KEYS[9], by) == 0 then

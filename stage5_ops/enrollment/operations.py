@@ -1,0 +1,77 @@
+"""The operations on join tokens and joined agents. Only hashes of secrets are sent and stored."""
+
+from common.domain.status import Answer
+from common.domain.tracing import caller
+from common.process.tokens import Role
+from common.service.audit import Audited
+from common.service.codecs import ANSWER
+from common.service.operations import Document, Operations, changes, reads
+from stage5_ops.enrollment.identities import Identities
+from stage5_ops.enrollment.join_tokens import JoinTokens
+from stage5_ops.enrollment.models import NewJoinToken
+from stage5_ops.enrollment.token_format import ID_LENGTH
+
+_CREATED = Audited(
+    "join-token.create",
+    changed=lambda digest, result: [digest[:ID_LENGTH]] if result["answer"] == Answer.OK else [],
+    attempted=lambda digest: [digest[:ID_LENGTH]],
+)
+_JOINED = Audited(
+    "agent.join", changed=lambda agent, result: [agent, result["tokenId"]] if result["answer"] == Answer.OK else []
+)
+
+
+class Enrollment(Operations):
+    """The operations on join tokens and joined agents."""
+
+    @reads(Role.ADMIN, "GET /api/v1/join-tokens")
+    def list_join_tokens(self) -> list[Document]:
+        """List the join tokens, without their secrets. A token is listed until a day after it has expired."""
+        return self._join_tokens().all(self._store.now())
+
+    @changes(_CREATED, Role.ADMIN, "POST /api/v1/join-tokens")
+    def create_join_token(self, digest: str, asked: Document, by: str) -> Document:
+        """Store the hash of a join token. Returns the store's `answer`, the `token` or None, and the `server`."""
+        tokens, user = self._join_tokens(), caller.get().user
+        answer, token = tokens.create(digest, NewJoinToken.model_validate(asked), f"{by}/{user}" if user else by)
+        return {"answer": str(answer), "token": token, "server": tokens.server()}
+
+    @changes("join-token.revoke", Role.ADMIN, "DELETE /api/v1/join-tokens/{tokenId}", result=ANSWER)
+    def revoke_join_token(self, token_id: str, by: str) -> Answer:
+        """Revoke a join token. Agents that have joined with it stay."""
+        return self._join_tokens().revoke(token_id, by)
+
+    @changes(_JOINED, None)
+    def join_agent(self, agent: str, token_hash: str, credential_hash: str, by: str) -> Document:
+        """Enroll an agent. Returns the `answer` of join.lua; if the credential has joined, also its identity."""
+        answer, found = self._identities().join(agent, token_hash, credential_hash)
+        identity = {"agent": found.agent, "labels": dict(found.labels), "tokenId": found.token} if found else {}
+        return {"answer": answer, **identity}
+
+    @reads(Role.VIEWER, "GET /api/v1/joined-agents", fresh=1.0)
+    def list_joined_agents(self) -> list[Document]:
+        """List the agents that have joined, also those that are revoked or have never run."""
+        return [
+            {
+                "agent": one.agent,
+                "labels": dict(one.labels),
+                "joinedAt": one.joined_at,
+                "revokedAt": one.revoked_at or None,
+                "local": not one.token,
+            }
+            for one in self._identities().all()
+        ]
+
+    @changes("agent.revoke", Role.ADMIN, "POST /api/v1/agents/{agent}/revoke", result=ANSWER)
+    def revoke_agent(self, agent: str, by: str) -> Answer:
+        """Revoke a joined agent. Its requests are refused at once; its tasks start elsewhere after its lease."""
+        return self._identities().revoke(agent, by)
+
+    def _join_tokens(self) -> JoinTokens:
+        return JoinTokens(self._store.redis, self._store.keys)
+
+    def _identities(self) -> Identities:
+        return Identities(self._store.redis, self._store.keys)
+
+
+OPERATIONS = [Enrollment]
