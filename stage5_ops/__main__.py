@@ -14,6 +14,7 @@ from functools import partial
 from redis import Redis
 
 from common.domain.term import Term
+from common.domain.versions import STAGE_5_FIELDS
 from common.process.member import RegisteredProcess
 from common.process.options import KAFKA, RPC, SERVERS, ZOOKEEPER, process, stage
 from common.process.resources import Resources
@@ -77,7 +78,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
         )
         return [*bus_services(leader, orders, term, live, pulse), rebalance, seen.of_term(term, live.agents)]
 
-    return scheduler_process(resources, duties, *first)
+    return scheduler_process(resources, duties, *first).announcing(STAGE_5_FIELDS)
 
 
 def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
@@ -98,7 +99,8 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
         *plugin_services(resources, store),
         *rpc_services(resources, RpcMetrics(metrics).measured(methods(service))),
     ]
-    return RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")
+    manager = RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")
+    return manager.announcing(STAGE_5_FIELDS)
 
 
 def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:

@@ -1,258 +1,54 @@
 """The data types of a task: its fields (`TaskSpec`), a request to run it (`Submission`), and its state (`Task`)."""
 
-import hashlib
-import json
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
-from functools import cache
-from itertools import chain
-from operator import itemgetter
-from typing import Annotated, Any, Literal, Self, TypeVar
+from typing import Any, Self, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, ValidationInfo, field_validator, model_validator
+from pydantic import ValidationError, field_validator
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
 from common.domain.coercion import coerce, first_valid, parse_json
 from common.domain.errors import BadText, InvalidTask
-from common.domain.fields import HIGHEST, MAX_DELAY, USUAL, Directory, Encoding, Instant, Memory, text_encoding
 from common.domain.names import (
     WORKFLOW_FIELDS,
-    EnvName,
-    LabelName,
-    LabelValue,
-    Name,
     RequestId,
-    StrategyName,
-    TagName,
-    TagValue,
     TaskId,
-    TypeName,
     error_message,
 )
-from common.domain.notify import NotifyField, NotifyValue
+from common.domain.notify import NotifyValue
 from common.domain.notify_headers import check_not_hidden
-from common.domain.phrases import phrase
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.syntax.values import BadSyntax, DuplicateKey
-from common.domain.text import INVISIBLE, json_document
+from common.domain.task_spec import (
+    CALL,
+    LARGEST_OUTPUT,
+    MAX_ARGUMENTS,
+    MAX_CHARACTER_BYTES,
+    MAX_CONTENT,
+    MAX_TIMEOUT,
+    OUTPUT_LIMIT,
+    TOO_LARGE_HINT,
+    BadItem,
+    TaskSpec,
+    in_field,
+)
+from common.domain.text import json_document
 
-MAX_CONTENT = 1_000_000
-"""The largest size of content, arguments and environment together, in bytes. Put larger data into a file."""
-TOO_LARGE_HINT = "Put larger data into a file that the task reads"
-MAX_CHARACTER_BYTES = 4
-"""The largest size of a character, in bytes."""
-MAX_ARGUMENTS = 10_000
-CALL = "CALL"
-"""The type of tasks that call a Python function."""
-MAX_TIMEOUT = 30 * 86_400.0
-OUTPUT_LIMIT, LARGEST_OUTPUT = 8 * 1_048_576, 64 * 1_048_576
-"""Bytes of output that are kept for each attempt: the default and the maximum."""
+__all__ = [
+    "CALL", "LARGEST_OUTPUT", "MAX_ARGUMENTS", "MAX_CHARACTER_BYTES", "MAX_CONTENT", "MAX_ERROR_LENGTH", "MAX_NEEDS",
+    "MAX_TIMEOUT", "OUTPUT_LIMIT", "TOO_LARGE_HINT", "UNPLACEABLE", "DependencyResult", "Submission", "Task",
+    "TaskSpec",
+]  # fmt: skip
+
 MAX_ERROR_LENGTH = 200
 """The longest error message, in characters. Invalid values can be very long, and errors go into logs."""
 
 S = TypeVar("S")
-_set = object.__setattr__
 MAX_NEEDS = 100
 """How many names a task may list in `needs`. One of them can stand for many tasks."""
-_LATER = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs")
-"""Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
-_later = itemgetter(*_LATER)
-_USUALLY_LEFT_OUT = {"task_id", "request_id", "when", *_LATER}
-
-
-class _BadItem(ValueError):
-    """An item of a list is invalid."""
-
-    def __init__(self, number: int, why: str) -> None:
-        super().__init__(why)
-        self.number = number
-
-
-class TaskSpec(BaseModel):
-    """The fields of a task. Their JSON names are camelCase; unknown fields and wrong types are refused.
-
-    `content` is a command for `sh -c`, a list of arguments (run without a shell), the text of a script or, for a CALL
-    task, a function like `shop.billing:charge`. `args` are texts. For a CALL task `args` and `kwargs` are any JSON.
-    `timeout` and `retry_delay` are in seconds. `output_limit` is how many bytes of output are kept per attempt: the
-    first and last half, if there is more. `output_encoding` is the output's encoding, UTF-8 if empty. Only agents with
-    all of its `labels` run it; `strategy` chooses among them, the scheduler's default if empty. `tags` are for finding
-    tasks.
-
-    The wait before retry n is a random part of `retry_delay` * 2 ** (n - 1), but at most `max_retry_delay` or, without
-    it, the store's own limit. With a `fixed` backoff it is always `retry_delay`.
-
-    `memory` (in bytes) and `processes` (threads included) limit all processes of the task together. They can't exceed
-    the agent's own limits per task. An agent that can't enforce them does not run the task.
-
-    The task runs in the directory `cwd` on the agent's machine, by default in a new one. `script_encoding` is for
-    scripts that are not UTF-8: encoding `content` with it gives the original bytes.
-
-    The task starts at `start_at` at the earliest, or `delay` seconds after it was submitted. Tasks with a higher
-    `priority` start first, but their advantage is limited (common.domain.fields.STEP). If the task has not
-    started by `start_by`, or within `start_within` seconds after it could have, it is FAILED. Retries have
-    no such deadline.
-
-    `limits` maps keys to numbers: the task starts only while fewer than so many tasks with that key are with agents,
-    whoever submitted them.
-
-    A task with `needs`, the ids of other tasks, waits until all of them have ended. Then `when` decides whether it runs
-    or is skipped (common.domain.workflows.dependencies).
-
-    `notify` says who is notified when the task fails (common.domain.notify).
-    """
-
-    model_config = ConfigDict(
-        strict=True,
-        extra="forbid",
-        frozen=True,
-        alias_generator=to_camel,
-        validate_by_name=True,
-        validate_by_alias=True,
-        allow_inf_nan=False,
-    )
-
-    name: Name = "task"
-    type: TypeName = "SHELL"
-    content: str | Annotated[list[str], Field(max_length=MAX_ARGUMENTS)]
-    args: list[Any] = Field(default_factory=list, max_length=MAX_ARGUMENTS)
-    kwargs: dict[str, Any] = Field(default_factory=dict, max_length=1000)
-    env: dict[EnvName, str] = Field(default_factory=dict, max_length=1000)
-    timeout: float = Field(default=3600.0, gt=0, le=MAX_TIMEOUT)
-    retries: int = Field(default=0, ge=0, le=100)
-    retry_delay: float = Field(default=1.0, ge=0, le=86_400)
-    max_retry_delay: float | None = Field(default=None, ge=0, le=86_400)
-    backoff: Literal["exponential", "fixed"] = "exponential"
-    output_limit: int = Field(default=OUTPUT_LIMIT, ge=1024, le=LARGEST_OUTPUT)
-    output_encoding: Encoding = ""
-    on_agent_lost: Literal["requeue", "fail"] = "requeue"
-    labels: dict[LabelName, LabelValue] = Field(default_factory=dict, max_length=20)
-    strategy: StrategyName = ""
-    tags: dict[TagName, TagValue] = Field(default_factory=dict, max_length=20)
-    priority: int = Field(default=USUAL, ge=0, le=HIGHEST)
-    start_at: Instant | None = None
-    delay: float = Field(default=0.0, ge=0, le=MAX_DELAY)
-    start_by: Instant | None = None
-    start_within: float | None = Field(default=None, gt=0, le=MAX_DELAY)
-    memory: Memory | None = None
-    processes: int | None = Field(default=None, ge=1, le=1_000_000)
-    cwd: Directory | None = None
-    script_encoding: str = Field(default="", max_length=40)
-    limits: dict[TagName, Annotated[int, Field(ge=1, le=1_000_000)]] = Field(default_factory=dict, max_length=10)
-    needs: list[TaskId] = Field(default_factory=list, max_length=1000)
-    when: Literal["success", "failure", "always"] = "success"
-    notify: NotifyField | None = None
-
-    @field_validator("content")
-    @classmethod
-    def _runnable(cls, content: str | list[str]) -> str | list[str]:
-        if isinstance(content, list) and not content:
-            raise ValueError("must not be an empty list")
-        first = content[0] if isinstance(content, list) else content
-        if not first.strip().strip(INVISIBLE):
-            raise ValueError("must not be empty")
-        _check_texts([content] if isinstance(content, str) else content)
-        return content
-
-    @field_validator("args")
-    @classmethod
-    def _texts(cls, args: list[Any], info: ValidationInfo) -> list[Any]:
-        if info.data.get("type") == CALL:
-            return args
-        odd = next((number for number, value in enumerate(args) if not isinstance(value, str)), None)
-        if odd is not None:
-            raise _BadItem(odd, f"must be text; only {CALL} tasks take other values")
-        _check_texts(args)
-        return args
-
-    @field_validator("labels", "tags", "limits")
-    @classmethod
-    def _in_order(cls, labels: dict[str, Any]) -> dict[str, Any]:
-        return dict(sorted(labels.items()))
-
-    @field_validator("env")
-    @classmethod
-    def _sorted(cls, env: dict[str, str]) -> dict[str, str]:
-        _check_texts(env.values())
-        # Sorted, so that the same environment always gives the same digest.
-        return dict(sorted(env.items()))
-
-    @model_validator(mode="after")
-    def _consistent(self) -> Self:
-        # One validator for all: calling it takes pydantic longer than most of these checks.
-        self._check_size()
-        if self.script_encoding:
-            self._check_encoding()
-        if self.start_at or self.start_by:
-            self._check_times()
-        if self.needs or self.when == "failure":
-            self._check_needs()
-        return self
-
-    def _check_size(self) -> None:
-        if self.kwargs and self.type != CALL:
-            raise ValueError(f"kwargs: only {CALL} tasks take them")
-        args = [_call_json(self)] if self.type == CALL else self.args
-        texts = [*([self.content] if isinstance(self.content, str) else self.content), *args]
-        texts += chain.from_iterable(self.env.items())
-        # Encoding all text would cost more than all other checks.
-        if MAX_CHARACTER_BYTES * sum(map(len, texts)) > MAX_CONTENT:
-            size = sum(len(text.encode()) for text in texts)
-            if size > MAX_CONTENT:
-                raise ValueError(
-                    f"content, args and env are {size:,} bytes together; at most {MAX_CONTENT:,} are taken. "
-                    f"{TOO_LARGE_HINT}"
-                )
-
-    def _check_encoding(self) -> None:
-        # Not normalized, because stored digests include the original text.
-        text_encoding(self.script_encoding)
-        try:
-            "".join(self.content).encode(self.script_encoding)
-        except UnicodeError:
-            raise ValueError(f"scriptEncoding: {self.script_encoding} lacks characters of the content") from None
-
-    def _check_times(self) -> None:
-        if self.start_at and self.delay:
-            raise ValueError(phrase("field.two-starts", "startAt and delay can't be combined: give one of them"))
-        if self.start_by and self.start_within is not None:
-            raise ValueError(
-                phrase("field.two-deadlines", "startBy and startWithin can't be combined: give one of them")
-            )
-        if self.start_by and self.start_at and self.start_by <= self.start_at:
-            raise ValueError(phrase("field.never-starts", "startBy is not after startAt: it could never start"))
-
-    def _check_needs(self) -> None:
-        if not self.needs:
-            raise ValueError("when: `failure` goes with `needs`: name the tasks whose failure starts this one")
-        if len(set(self.needs)) < len(self.needs):
-            raise ValueError(_in_field("needs", phrase("field.needs-twice", "names a task more than once")))
-
-    @classmethod
-    def trusted(cls, fields: dict[str, Any] | None = None, /, **values: Any) -> Self:
-        """Create it from all fields, already validated. Faster than `model_construct`, and keeps `fields`."""
-        values = fields or values
-        spec = cls.__new__(cls)
-        _set(spec, "__dict__", values)
-        _set(spec, "__pydantic_fields_set__", _all_fields(cls))
-        _set(spec, "__pydantic_extra__", None)
-        _set(spec, "__pydantic_private__", None)
-        return spec
-
-    def digest(self) -> str:
-        """Return a short hash that is equal for equal requests, even if their JSON differs (F-MGR-03)."""
-        if self.when == "success" and not any(_later(self.__dict__)):
-            left_out = _USUALLY_LEFT_OUT
-        else:
-            left_out = {"task_id", "request_id", *(name for name in _LATER if not getattr(self, name))}
-            if self.when == "success":
-                left_out.add("when")
-        body = TaskSpec.__pydantic_serializer__.to_json(self, exclude=left_out)
-        # The old default of 1 MiB, so that the digests of requests stored then still match.
-        body = body.replace(b'"output_limit":%d' % OUTPUT_LIMIT, b'"output_limit":1048576', 1)
-        return hashlib.blake2b(body, digest_size=12).hexdigest()
 
 
 class Submission(TaskSpec):
@@ -352,40 +148,6 @@ class Task:
     """The data of tracing vendors that came with `traceparent`. Only agents get this."""
 
 
-@cache
-def _all_fields(model: type[BaseModel]) -> set[str]:
-    """Return one set for all instances. They are frozen, and copies get their own."""
-    return set(model.model_fields)
-
-
-def _call_json(spec: TaskSpec) -> str:
-    """Return the arguments of a CALL task as JSON. Raises ValueError if they can't be.
-
-    Its content is checked by its executor, as agents may have another one of that name.
-    """
-    if not spec.args and not spec.kwargs:
-        return "[[],{}]"
-    try:
-        text = json.dumps([spec.args, spec.kwargs], ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-        text.encode()
-    except (TypeError, ValueError, RecursionError) as error:
-        raise ValueError(f"args and kwargs must be JSON: {error}") from None
-    return text
-
-
-def _check_texts(texts: Iterable[str]) -> None:
-    size = 0
-    for text in texts:
-        if "\0" in text:
-            raise ValueError("must not contain NUL bytes: no program can be given them")
-        try:
-            size += len(text.encode())
-        except UnicodeEncodeError:
-            raise ValueError("must be valid Unicode (it has a lone surrogate)") from None
-    if size > MAX_CONTENT:
-        raise ValueError(f"is {size:,} bytes long; at most {MAX_CONTENT:,} are taken. {TOO_LARGE_HINT}")
-
-
 def _checked(build: Callable[[], S]) -> S:
     try:
         return build()
@@ -407,7 +169,7 @@ def _shortened(text: str) -> str:
 def _error_message(detail: ErrorDetails) -> str:
     where = _shortened(".".join(str(part) for part in detail["loc"] if part not in ("str", "list[str]")))
     cause = detail.get("ctx", {}).get("error")
-    if isinstance(cause, _BadItem):
+    if isinstance(cause, BadItem):
         where = f"{where}.{cause.number}"
     if where in WORKFLOW_FIELDS:
         return f"{where!r} is a field of tasks in workflows: submit a workflow with this task"
@@ -418,8 +180,4 @@ def _error_message(detail: ErrorDetails) -> str:
     message = error_message(detail)
     if detail["loc"][-1:] == ("[key]",):
         return f"{detail['loc'][0]}: the name {_shortened(str(detail['loc'][-2]))!r} {message}"
-    return _in_field(where, message) if where else message
-
-
-def _in_field(name: str, message: str) -> str:
-    return phrase("in-field", "{}: {}", name, message)
+    return in_field(where, message) if where else message

@@ -4,9 +4,12 @@ An agent ignores the fields of a task that it does not know, and would run the t
 another directory than `cwd`. So each agent lists its fields in its lease, and a task waits for one that has them all.
 
 Schedulers and task-managers all work on the same data, so each must have the FEATURES that are in use.
+
+STAGE_5_FIELDS use both ways. Each is a field that an agent lists only if it was built with it, and a feature that only
+schedulers and task-managers of stage 5 announce. So earlier stages refuse such tasks.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from operator import itemgetter
 
 from pydantic.alias_generators import to_camel
@@ -14,8 +17,14 @@ from pydantic.alias_generators import to_camel
 from common.domain.notify import NotifyValue, needs_0_3
 from common.domain.task import TaskSpec
 
-FIELDS = tuple(map(to_camel, TaskSpec.model_fields))
-"""The fields of a task that agents of this version understand."""
+WAIT, USER = "onAgentLost:wait", "user"
+STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
+    WAIT: lambda spec: spec.on_agent_lost == "wait",
+    USER: lambda spec: spec.user,
+}
+"""The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
+FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in STAGE_5_FIELDS)
+"""The fields of a task that all agents of this version understand."""
 _SINCE_0_2 = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify")
 _ADDED = _SINCE_0_2
 """The fields that version 0.1.0 lacks. Their defaults must be empty. `kwargs` comes only with the type CALL."""
@@ -28,17 +37,23 @@ FEATURES = {NOTIFY_0_3: "notify: several receivers, headers, the event `succeede
 """The features that a scheduler or task-manager of 0.2.0 would break, and how to name them to users."""
 
 
-def features_used(notify: Iterable[NotifyValue | None]) -> list[str]:
-    """Return the features that a submission needs, given all its `notify` fields."""
-    return [NOTIFY_0_3] if any(needs_0_3(value) for value in notify if value) else []
+def features_used(notify: Iterable[NotifyValue | None], tasks: Iterable[TaskSpec] = ()) -> list[str]:
+    """Return the features that a submission needs, given all its `notify` fields and all its tasks."""
+    features = sorted({name for task in tasks for name in stage_5_fields_used(task)})
+    return [*features, NOTIFY_0_3] if any(needs_0_3(value) for value in notify if value) else features
+
+
+def stage_5_fields_used(spec: TaskSpec) -> list[str]:
+    """Return the STAGE_5_FIELDS of this task."""
+    return [name for name, used in STAGE_5_FIELDS.items() if used(spec)]
 
 
 def fields_used(spec: TaskSpec) -> frozenset[str]:
     """Return the fields of this task that some agents don't understand."""
-    values = _added(spec.__dict__)
+    values, of_stage_5 = _added(spec.__dict__), frozenset(stage_5_fields_used(spec))
     if not any(values):
-        return frozenset()
-    return frozenset(to_camel(name) for name, value in zip(_ADDED, values, strict=True) if value)
+        return of_stage_5
+    return of_stage_5.union(to_camel(name) for name, value in zip(_ADDED, values, strict=True) if value)
 
 
 def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
@@ -47,7 +62,7 @@ def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
         known = set(lease["fields"].split(","))
     else:
         known = set(map(to_camel, _SINCE_0_2)) if version_of(lease) == "0.2.0" else set()
-    return frozenset(map(to_camel, _ADDED)) - known
+    return frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS)) - known
 
 
 def version_of(lease: Mapping[str, str]) -> str | None:

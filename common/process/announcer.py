@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from common.contracts import Registry
 from common.domain.errors import BadSetting, Outdated, Unavailable
-from common.domain.versions import FEATURES
+from common.domain.versions import FEATURES, STAGE_5_FIELDS
 from common.process.release import release
 from common.process.service import Service
 from common.store.features import UPGRADE, Features
@@ -33,6 +33,8 @@ class FeatureAnnouncer(Service):
         """`lost` is set if a feature comes into use that this process lacks."""
         self._store, self._registry, self._process, self._lost = store, registry, process, lost
         self._logged: list[str] = []
+        self.features = set(FEATURES)
+        """The features of this process. Add to them before `admit`."""
 
     def admit(self) -> None:
         """Raise Outdated if this process lacks a feature that is in use. If Redis is away, `step` checks it later.
@@ -44,8 +46,13 @@ class FeatureAnnouncer(Service):
                 if not hold.complete:
                     raise BadSetting(f"data is missing in Redis: {hold.reason}")
                 log.warning("%s", hold.reason)
-            if missing := self._store.announce(self._process, FEATURES, None, VALID_FOR) - FEATURES.keys():
+            if missing := self._store.announce(self._process, self.features, None, VALID_FOR) - self.features:
                 self.close()
+                if missing <= STAGE_5_FIELDS.keys():
+                    raise Outdated(
+                        f"this system uses fields that only stage 5 has: {', '.join(sorted(missing))}. "
+                        f"Start this process with `python -m stage5_ops`. {UPGRADE}"
+                    )
                 raise Outdated(
                     f"this system uses features that version {release()} lacks: {', '.join(sorted(missing))}. "
                     f"Upgrade this process. {UPGRADE}"
@@ -56,8 +63,8 @@ class FeatureAnnouncer(Service):
             silent = unannounced_processes(self._registry)
         except Unavailable:
             silent = None
-        used = self._store.announce(self._process, FEATURES, silent, VALID_FOR)
-        if used - FEATURES.keys():
+        used = self._store.announce(self._process, self.features, silent, VALID_FOR)
+        if used - self.features:
             self._lost.set()
         if used and silent and silent != self._logged:
             log.error("too old for the features in use; stop or upgrade: %s", ", ".join(silent))
@@ -66,4 +73,4 @@ class FeatureAnnouncer(Service):
 
     def close(self) -> None:
         with suppress(Unavailable):
-            self._store.announce(self._process, FEATURES, None, 0)
+            self._store.announce(self._process, self.features, None, 0)

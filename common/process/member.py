@@ -4,7 +4,8 @@ import logging
 import os
 import socket
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from typing import Self
 
 from common.process.announcer import ROLES, FeatureAnnouncer
 from common.process.release import release
@@ -30,6 +31,12 @@ class RegisteredProcess:
             )
             services = [self._announcer, *services]
         self.resources, self.host = resources, ServiceHost(services, resources.clock)
+
+    def announcing(self, features: Iterable[str]) -> Self:
+        """Add features that not every stage has (common.domain.versions). Call it before `begin`."""
+        if self._announcer:
+            self._announcer.features.update(features)
+        return self
 
     def begin(self, pause: Callable[[float], bool]) -> bool:
         resources = self.resources

@@ -38,7 +38,11 @@ _OF_A_FAILURE = ("taskId", "name", "reason", "exitCode", "updatedAt")
 def _require_features(store: TaskStore, _schedule_id: str, schedule: Schedule, *_: object) -> None:
     fields = [schedule.notify, schedule.task.notify if schedule.task else None]
     inner = notify_fields(schedule.workflow) if schedule.workflow else []
-    store.require(features_used([*fields, *inner]), InvalidSchedule)
+    tasks = [
+        *([schedule.task] if schedule.task else []),
+        *(schedule.workflow.tasks.values() if schedule.workflow else []),
+    ]
+    store.require(features_used([*fields, *inner], tasks), InvalidSchedule)
 
 
 def _has_time(arguments: Document) -> bool:

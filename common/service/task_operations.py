@@ -42,7 +42,7 @@ def _each_task(verb: str) -> Audited:
 
 
 def _require_features(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
-    store.require(features_used(one.notify for one in submissions), InvalidTask)
+    store.require(features_used((one.notify for one in submissions), submissions), InvalidTask)
 
 
 def _have_ids(arguments: Document) -> bool:

@@ -28,7 +28,7 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
 
 
 def _require_features(store: TaskStore, _workflow_id: str, workflow: Workflow, _by: str) -> None:
-    store.require(features_used(notify_fields(workflow)), InvalidWorkflow)
+    store.require(features_used(notify_fields(workflow), workflow.tasks.values()), InvalidWorkflow)
 
 
 class StoreWorkflows(Operations):

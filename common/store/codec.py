@@ -122,7 +122,10 @@ def _waiting_reason(fields: dict[str, str]) -> str:
         return ""
 
 
-_ASKED = ("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost", "labels", "strategy")
+_ASKED = (
+    *("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
+    *("labels", "strategy", "user"),
+)
 BRIEF = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent", *_ASKED)
 """The fields that can affect the choice of an agent: all except the task's content and result."""
 
@@ -247,7 +250,7 @@ def _number(value: float) -> str:
 _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify"), _json),
     **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when"), str),
-    **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding"), str),
+    **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user"), str),
     **dict.fromkeys(("max_retry_delay", "delay", "start_within"), _number),
 }
 _DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}

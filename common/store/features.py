@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.domain.versions import FEATURES
+from common.domain.versions import FEATURES, STAGE_5_FIELDS
 from common.store.writing import TaskWriter, milliseconds
 from common.transports.redis.client import redis_errors
 
@@ -27,12 +27,16 @@ class Features(TaskWriter):
     def require(self, features: Iterable[str], refusal: type[Rejected]) -> None:
         """Mark features as used, before anything that needs them is stored. Raises `refusal` if a process lacks one."""
         for feature in features:
-            answer, *lacking = self._scripts.call("enable", "", self._feature_keys(), [feature])
+            of_stage_5 = feature in STAGE_5_FIELDS
+            answer, *lacking = self._scripts.call("enable", "", self._feature_keys(), [feature, int(of_stage_5)])
+            if Answer(answer).done:
+                continue
+            if of_stage_5:
+                raise refusal(_needs_stage_5(feature, lacking))
             needs = f"{FEATURES[feature]} can only be used when all schedulers and task-managers are upgraded"
             if answer == Answer.CONFLICT:
                 raise refusal(f"{needs}; too old: {', '.join(sorted(set(lacking)))}. {UPGRADE}")
-            if answer == Answer.NOT_FOUND:
-                raise refusal(f"{needs}, and no upgraded one is running. Start one, then try again. {UPGRADE}")
+            raise refusal(f"{needs}, and no upgraded one is running. Start one, then try again. {UPGRADE}")
 
     def used_features(self) -> set[str]:
         """Return the features that are in use."""
@@ -41,3 +45,12 @@ class Features(TaskWriter):
 
     def _feature_keys(self) -> list[str]:
         return [self.keys.announced_features, self.keys.used_features, self.keys.epoch]
+
+
+def _needs_stage_5(field: str, lacking: Sequence[str]) -> str:
+    needs = f"`{field.replace(':', ': ')}` needs stage 5 (`dts server` or `dts up 5`)"
+    if lacking:
+        why = f"these are of an earlier stage or release: {', '.join(sorted(set(lacking)))}. Replace them"
+    else:
+        why = "no scheduler or task-manager of it is running. Start one"
+    return f"{needs}, but {why}, or leave the field out. {UPGRADE}"

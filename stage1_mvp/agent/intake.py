@@ -65,7 +65,7 @@ class Intake(Service):
 
     def _submit(self, messages: Sequence[Message[Submission]]) -> list[Message[Submission]]:
         """Submit the tasks. Returns the messages that have to wait, because the task queue is full."""
-        messages = [message for message in messages if not message.body.notify or self._supported(message)]
+        messages = [message for message in messages if self._supported(message)]
         submissions = [_with_id(message) for message in messages]
         failpoint("push-received")
         answers = self._store.submit(submissions, f"{self._agent}/intake", self._ids)
@@ -82,7 +82,7 @@ class Intake(Service):
     def _supported(self, message: Message[Submission]) -> bool:
         """Return whether all processes have the features that the task needs. If not, it becomes a dead letter."""
         try:
-            self._store.require(features_used([message.body.notify]), InvalidTask)
+            self._store.require(features_used([message.body.notify], [message.body]), InvalidTask)
         except InvalidTask as error:
             self._queue.reject(message, str(error))
             return False

@@ -18,7 +18,7 @@ from common.clock import Clock
 from common.contracts import Candidate, Strategy
 from common.domain.phrases import Phrase, id_of, phrase, phrases_in, values_of
 from common.domain.task import UNPLACEABLE, Task
-from common.domain.versions import fields_used
+from common.domain.versions import STAGE_5_FIELDS, fields_used
 from common.store.attempts import Assignment, Deferral
 from common.store.reading import TaskReader
 from common.store.reasons import load_phrase
@@ -91,7 +91,8 @@ class Placement:
         if live is not self._live:
             self._live = live
             self._pool.update(live)
-            self.mixed = any(one.lacks for one in live)
+            # The fields of stage 5 are known without reading whole tasks (codec.BRIEF).
+            self.mixed = any(one.lacks.difference(STAGE_5_FIELDS) for one in live)
             unready = {one.agent: one.unready for one in live if one.unready}
             if unready != self._unready:
                 self._unready, self._look_at_shut = unready, 0.0

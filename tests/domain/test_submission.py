@@ -164,7 +164,7 @@ def test_an_invalid_submission_is_refused(raw: bytes | str, message: str) -> Non
         ("processes", 0, "processes: Input should be greater than or equal to 1"),
         ("outputLimit", 0, "outputLimit: Input should be greater"),
         ("outputLimit", 2**40, "outputLimit: Input should be less"),
-        ("onAgentLost", "retry", "onAgentLost: Input should be 'requeue' or 'fail'"),
+        ("onAgentLost", "retry", "onAgentLost: Input should be 'requeue', 'fail' or 'wait'"),
         ("priority", 10, "priority: Input should be less than or equal to 9"),
         ("priority", -1, "priority: Input should be greater than or equal to 0"),
         ("priority", 4.5, "priority: Input should be a valid integer"),
@@ -423,6 +423,7 @@ def test_the_digest_includes_every_field_of_a_request() -> None:
             "needs",
             "when",
             "notify",
+            "user",
         )
     }
     assert set(Submission.model_fields) - set(TaskSpec.model_fields) == {"task_id", "request_id"}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from common.domain.task import TaskSpec
-from common.domain.versions import FIELDS, STORED_BY_AGENT, fields_lacking, fields_used
+from common.domain.versions import FIELDS, STAGE_5_FIELDS, STORED_BY_AGENT, fields_lacking, fields_used
 from common.service.documents import agent_documents
 from dts_tools.lab.until import until
 from stage1_mvp.agent.readiness import Readiness
@@ -36,7 +36,7 @@ def why(harness: LeaderHarness, task_id: str) -> dict[str, Any]:
 
 def test_each_field_that_was_added_is_checked() -> None:
     # `kwargs` comes only with the type CALL, and `when` only with `needs`.
-    assert fields_lacking({}) == set(FIELDS) - {*FIELDS_OF_0_1, "kwargs", "when"}
+    assert fields_lacking({}) == {*FIELDS, *STAGE_5_FIELDS} - {*FIELDS_OF_0_1, "kwargs", "when"}
     assert fields_used(TaskSpec(content="true")) == set()
 
 
@@ -45,7 +45,7 @@ def test_the_version_of_each_release_is_recognised(harness: LeaderHarness) -> No
         arrive(harness, release)
     found = agent_documents(harness.store)
     assert [one["version"] for one in found] == list(LEASES)
-    assert [bool(one["lacks"]) for one in found] == [True, False, False]
+    assert [bool(set(one["lacks"]) - set(STAGE_5_FIELDS)) for one in found] == [True, False, False]
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_a_task_waits_for_an_agent_that_understands_it_and_holds_up_no_other(
 def test_an_agent_that_reports_to_a_manager_needs_no_fields_that_only_the_store_uses(harness: LeaderHarness) -> None:
     harness.live = LiveAgents(harness.registry, harness.store.leases, harness.clock, STORED_BY_AGENT)
     arrive(harness, "0.1.0")
-    assert harness.live.agents()[0].lacks == {"cwd", "scriptEncoding", "outputEncoding", "needs"}
+    assert harness.live.agents()[0].lacks == {"cwd", "scriptEncoding", "outputEncoding", "needs", *STAGE_5_FIELDS}
 
 
 def test_an_unready_agent_gets_no_task_until_it_is_ready(harness: LeaderHarness) -> None:

@@ -115,7 +115,8 @@ def _names(name: str, task: WorkflowTaskSpec, each: AgentSelection | None) -> It
 def _own(task: WorkflowTaskSpec, number: int, each: AgentSelection | None) -> dict[str, Any]:
     """Return the fields in which a shard, or the task of an agent, differs from the others."""
     if each:
-        return {"labels": {AGENT_LABEL: each.agents[number], **task.labels}, "on_agent_lost": "fail"}
+        on_lost = "wait" if task.on_agent_lost == "wait" else "fail"
+        return {"labels": {AGENT_LABEL: each.agents[number], **task.labels}, "on_agent_lost": on_lost}
     if task.shards:
         return {"env": {**task.env, SHARD: str(number), SHARDS: str(task.shards)}}
     return {}

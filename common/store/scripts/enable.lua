@@ -1,8 +1,8 @@
 -- enable: marks a feature as used, if all schedulers and task-managers have it. Others are kept out from then on.
 -- KEYS    8 features:processes  9 features:used  10 leader:epoch
--- ARGV    3 the feature
+-- ARGV    3 the feature  4 '1' if only stage 5 has it: then a process that has it must be running
 -- Returns {'OK'}; {'SAME'}: it is in use already; {'CONFLICT', name, ...}: these processes lack it;
---         {'NOT_FOUND'}: schedulers have run here, and no process can say now which ones run
+--         {'NOT_FOUND'}: no process can say now which ones run, and schedulers have run here or must run
 if redis.call('SISMEMBER', KEYS[9], ARGV[3]) == 1 then
   return { 'SAME' }
 end
@@ -23,7 +23,7 @@ end
 local led = redis.call('EXISTS', KEYS[10]) == 1
 if #lacking > 1 then
   return lacking
-elseif led and not witnessed then
+elseif (led or ARGV[4] == '1') and not witnessed then
   return { 'NOT_FOUND' }
 end
 redis.call('SADD', KEYS[9], ARGV[3])

@@ -43,6 +43,7 @@ BY = "cli"
     help="Wait longer before each retry, with random variation (default), or always the same time.",
 )
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
+@click.option("--user", metavar="NAME", help="Run it as this user, on an agent that lists it in DTS_USERS (stage 5).")
 @click.option("-e", "--env", type=PairType(), multiple=True, help="Set an environment variable (repeatable).")
 @click.option("-a", "--arg", "args", metavar="ARG", multiple=True, help="An argument for the script (repeatable).")
 @click.option(
@@ -67,8 +68,8 @@ BY = "cli"
 @click.option("--processes", type=int, metavar="N", help="The most processes and threads it may have at once.")
 @click.option(
     "--on-agent-lost",
-    type=click.Choice(["requeue", "fail"], case_sensitive=False),
-    help="What to do if its agent is lost.",
+    type=click.Choice(["requeue", "fail", "wait"], case_sensitive=False),
+    help="If its agent is lost: run it again (default), fail, or let it go on and wait for the agent (stage 5).",
 )
 @click.option(
     "--label", "labels", type=PairType(), multiple=True, help="Run it only on agents with this label (repeatable)."
