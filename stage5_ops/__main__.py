@@ -32,13 +32,13 @@ from stage2_zk.scheduler.leader import Leader, scheduler_process
 from stage2_zk.scheduler.scans.rebalance import RebalanceScan
 from stage3_kafka.agent.process import bus_agent
 from stage3_kafka.manager.manager import LogWriter, Manager
-from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 from stage3_kafka.scheduler.services import bus_services
 from stage4_api.ask import ask
 from stage4_api.gate_check import GateCheck
 from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
+from stage5_ops.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
 from stage5_ops.metrics.endpoint import process_metrics
 from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
@@ -68,15 +68,20 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     """Create one boot of a scheduler. For `client` see above."""
     resources = Resources(settings, client, settings.scheduler)
     metrics, first = process_metrics(resources, "scheduler")
-    orders, seen = resources.bus.orders(), LeaderMetrics(metrics)
-    leader = Leader(resources, orders, StoreMetrics(metrics))
+    joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
+    leader = Leader(resources, joined.orders, StoreMetrics(metrics))
 
     def duties(term: Term) -> Sequence[Service]:
-        live, pulse = leader.live(), HeartbeatReader(resources.bus, leader.store, term.leader, resources.clock)
+        live, pulse = joined.live(), joined.heartbeats(term)
         rebalance = leader.resting(
             RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.take_back), 0.4
         )
-        return [*bus_services(leader, orders, term, live, pulse), rebalance, seen.of_term(term, live.agents)]
+        return [
+            *joined.scans(leader.store, term),
+            *bus_services(leader, joined.orders, term, live, pulse),
+            rebalance,
+            seen.of_term(term, live.agents),
+        ]
 
     return scheduler_process(resources, duties, *first).announcing(STAGE_5_FIELDS)
 

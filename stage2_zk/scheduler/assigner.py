@@ -9,6 +9,7 @@ from common.clock import Clock
 from common.contracts import Dispatches
 from common.domain.attempt import Attempt
 from common.domain.messages import Dispatch
+from common.domain.status import Answer
 from common.domain.term import Term
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
@@ -99,7 +100,10 @@ class Assigner(Service):
         finally:
             self._assigned()
         failpoint("assignment-stored")
-        self._term.check(answer for answer, _ in answers)
+        fenced = any(answer is Answer.FENCED for answer, _ in answers)
+        if fenced:
+            # It may only mean that an agent's lease has just ended. A command without tasks checks the epoch alone.
+            self._term.check([self._store.defer([], self._term.leader, self._term.epoch)])
         self._unsent = [
             Attempt(one.task_id, attempt, one.agent, one.boot)
             for one, (answer, attempt) in zip(chosen, answers, strict=True)
@@ -109,7 +113,7 @@ class Assigner(Service):
         self._publish()
         if len(ready) < most:
             self._mark_all()
-        return 0
+        return LOOK_AGAIN if fenced else 0
 
     def _store_reasons(self, waiting: Sequence[Deferral]) -> None:
         """Store why tasks wait, if the reason has changed."""

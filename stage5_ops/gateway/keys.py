@@ -4,7 +4,7 @@ from common.store.keys import Keys
 
 KEYS = {
     "joined:leases": ("zset", "joined agents that are not lost or stopped, by when their leases end (ms)"),
-    "joined:boots": ("hash", 'joined agent -> "<boot> <length of its lease in ms>"'),
+    "joined:boots": ("hash", "joined agent -> JSON: its boot, the length of its lease (ms), its properties"),
     "joined:heartbeats": ("hash", "joined agent -> its newest heartbeat as JSON"),
     "joined:gateway": ("hash", "from when (since) until when (until) agents could reach the server without a gap (ms)"),
     "joined:wakeups": ("stream", "ids of joined agents whose long polls should look again; only a hint"),

@@ -24,9 +24,12 @@ if tonumber(redis.call('ZSCORE', KEYS[9], by)) == expiry then
   expiry = expiry + 1
 end
 redis.call('ZADD', KEYS[9], expiry, by)
-local entry_of_boot = boot .. ' ' .. ARGV[4]
-if redis.call('HGET', KEYS[10], by) ~= entry_of_boot then
-  redis.call('HSET', KEYS[10], by, entry_of_boot)
+local listed = decoded(redis.call('HGET', KEYS[10], by) or '{}')
+if listed.boot ~= boot or listed.lease ~= ttl then
+  -- A copy, because schedulers need it after an outage, when the lease has ended.
+  local about = redis.call('HMGET', KEYS[8], 'info', 'fields', 'users')
+  redis.call('HSET', KEYS[10], by, cjson.encode({ boot = boot, lease = ttl, info = about[1] or '',
+    abilities = { fields = about[2] or '', users = about[3] or nil } }))
   redis.call('HDEL', KEYS[11], by)
 end
 if ARGV[7] ~= '' then
