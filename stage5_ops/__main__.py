@@ -14,7 +14,7 @@ from functools import partial
 from redis import Redis
 
 from common.domain.term import Term
-from common.domain.versions import STAGE_5_FIELDS
+from common.domain.versions import STAGE_5_FEATURES
 from common.process.member import RegisteredProcess
 from common.process.options import KAFKA, RPC, SERVERS, ZOOKEEPER, process, stage
 from common.process.resources import Resources
@@ -83,7 +83,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
             seen.of_term(term, live.agents),
         ]
 
-    return scheduler_process(resources, duties, *first).announcing(STAGE_5_FIELDS)
+    return scheduler_process(resources, duties, *first).announcing(STAGE_5_FEATURES)
 
 
 def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
@@ -105,7 +105,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
         *rpc_services(resources, RpcMetrics(metrics).measured(methods(service))),
     ]
     manager = RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")
-    return manager.announcing(STAGE_5_FIELDS)
+    return manager.announcing(STAGE_5_FEATURES)
 
 
 def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:

@@ -23,6 +23,9 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     USER: lambda spec: spec.user,
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
+JOINED_AGENTS = "joined-agents"
+STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, JOINED_AGENTS})
+"""The features that only schedulers and task-managers of stage 5 announce."""
 FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in STAGE_5_FIELDS)
 """The fields of a task that all agents of this version understand."""
 _SINCE_0_2 = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify")
@@ -31,6 +34,7 @@ _ADDED = _SINCE_0_2
 STORED_BY_AGENT = frozenset({"limits", "notify"})
 """Fields that take effect when the result is stored. An agent that reports to a task-manager does not need them."""
 _added = itemgetter(*_ADDED)
+_NOT_EVERYWHERE = frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS))
 
 NOTIFY_0_3 = "notify-0.3"
 FEATURES = {NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0"}
@@ -62,7 +66,7 @@ def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
         known = set(lease["fields"].split(","))
     else:
         known = set(map(to_camel, _SINCE_0_2)) if version_of(lease) == "0.2.0" else set()
-    return frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS)) - known
+    return _NOT_EVERYWHERE - known
 
 
 def version_of(lease: Mapping[str, str]) -> str | None:

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from common.contracts import Registry
 from common.domain.errors import BadSetting, Outdated, Unavailable
-from common.domain.versions import FEATURES, STAGE_5_FIELDS
+from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.process.release import release
 from common.process.service import Service
 from common.store.features import UPGRADE, Features
@@ -48,9 +48,9 @@ class FeatureAnnouncer(Service):
                 log.warning("%s", hold.reason)
             if missing := self._store.announce(self._process, self.features, None, VALID_FOR) - self.features:
                 self.close()
-                if missing <= STAGE_5_FIELDS.keys():
+                if missing <= STAGE_5_FEATURES:
                     raise Outdated(
-                        f"this system uses fields that only stage 5 has: {', '.join(sorted(missing))}. "
+                        f"this system uses features that only stage 5 has: {', '.join(sorted(missing))}. "
                         f"Start this process with `python -m stage5_ops`. {UPGRADE}"
                     )
                 raise Outdated(

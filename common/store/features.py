@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.domain.versions import FEATURES, STAGE_5_FIELDS
+from common.domain.versions import FEATURES, JOINED_AGENTS, STAGE_5_FEATURES
 from common.store.writing import TaskWriter, milliseconds
 from common.transports.redis.client import redis_errors
 
@@ -27,7 +27,7 @@ class Features(TaskWriter):
     def require(self, features: Iterable[str], refusal: type[Rejected]) -> None:
         """Mark features as used, before anything that needs them is stored. Raises `refusal` if a process lacks one."""
         for feature in features:
-            of_stage_5 = feature in STAGE_5_FIELDS
+            of_stage_5 = feature in STAGE_5_FEATURES
             answer, *lacking = self._scripts.call("enable", "", self._feature_keys(), [feature, int(of_stage_5)])
             if Answer(answer).done:
                 continue
@@ -47,10 +47,12 @@ class Features(TaskWriter):
         return [self.keys.announced_features, self.keys.used_features, self.keys.epoch]
 
 
-def _needs_stage_5(field: str, lacking: Sequence[str]) -> str:
-    needs = f"`{field.replace(':', ': ')}` needs stage 5 (`dts server` or `dts up 5`)"
+def _needs_stage_5(feature: str, lacking: Sequence[str]) -> str:
+    joining = feature == JOINED_AGENTS
+    what = "an agent that joins" if joining else f"`{feature.replace(':', ': ')}`"
+    needs = f"{what} needs stage 5 (`dts server` or `dts up 5`)"
     if lacking:
         why = f"these are of an earlier stage or release: {', '.join(sorted(set(lacking)))}. Replace them"
     else:
         why = "no scheduler or task-manager of it is running. Start one"
-    return f"{needs}, but {why}, or leave the field out. {UPGRADE}"
+    return f"{needs}, but {why}{'' if joining else ', or leave the field out'}. {UPGRADE}"

@@ -65,7 +65,9 @@ class AbsenceScan(Service):
             self._presence.lost(one.agent, one.boot, one.expiry)
             log.warning("%s is lost: its lease has ended", one.agent, extra={"boot": one.boot})
         unmarked = [one for one in absent if one.lease and one.lease.keys().isdisjoint(("silent", "revoked"))]
-        for one in [one for one in unmarked if view.absent_for(one) > one.silent_after and view.now < one.expiry][:BATCH]:
+        for one in [one for one in unmarked if view.absent_for(one) > one.silent_after and view.now < one.expiry][
+            :BATCH
+        ]:
             self._presence.silent(one.agent, one.boot, one.expiry)
             seconds = (view.now - one.renewed) / 1000
             log.warning("%s gets no tasks: it has not renewed its lease for %.0f s", one.agent, seconds)

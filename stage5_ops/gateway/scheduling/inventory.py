@@ -53,7 +53,9 @@ class InventoryScan(Service):
 
     def step(self) -> float:
         boots = self._roster.view.boots
-        self._seen = {name: seen for name, seen in self._seen.items() if name in boots and boots[name].boot == seen.boot}
+        self._seen = {
+            name: seen for name, seen in self._seen.items() if name in boots and boots[name].boot == seen.boot
+        }
         if not boots:
             return 2 * EVERY
         drained = {agent for agent, why in self._store.shut().items() if why == "drained" and agent in boots}
@@ -77,7 +79,9 @@ class InventoryScan(Service):
                 missing[attempt] = since, beats + 1
         # Counted until the heartbeat came, so that several quick ones prove nothing.
         settled = one.renewed - 1000 * SETTLE
-        lost = [tasks[attempt] for attempt, (since, beats) in missing.items() if beats >= MISSING_IN and since <= settled]
+        lost = [
+            tasks[attempt] for attempt, (since, beats) in missing.items() if beats >= MISSING_IN and since <= settled
+        ]
         self._take_back(lost[:BATCH])
         strays = beat.held - tasks.keys()
         # An attempt that is in one heartbeat only has just ended.
