@@ -100,10 +100,7 @@ class Assigner(Service):
         finally:
             self._assigned()
         failpoint("assignment-stored")
-        fenced = any(answer is Answer.FENCED for answer, _ in answers)
-        if fenced:
-            # It may only mean that an agent's lease has just ended. A command without tasks checks the epoch alone.
-            self._term.check([self._store.defer([], self._term.leader, self._term.epoch)])
+        fenced = self._fenced(answer for answer, _ in answers)
         self._unsent = [
             Attempt(one.task_id, attempt, one.agent, one.boot)
             for one, (answer, attempt) in zip(chosen, answers, strict=True)
@@ -114,6 +111,14 @@ class Assigner(Service):
         if len(ready) < most:
             self._mark_all()
         return LOOK_AGAIN if fenced else 0
+
+    def _fenced(self, answers: Iterable[Answer]) -> bool:
+        """Return whether an assignment was fenced. The term goes on if only an agent's lease has just ended."""
+        if Answer.FENCED not in answers:
+            return False
+        # A command without tasks checks the epoch alone.
+        self._term.check([self._store.defer([], self._term.leader, self._term.epoch)])
+        return True
 
     def _store_reasons(self, waiting: Sequence[Deferral]) -> None:
         """Store why tasks wait, if the reason has changed."""

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from redis import Redis
 
 from common.domain.messages import Heartbeat
+from common.domain.phrases import encode_phrases, phrase
 from common.domain.status import Answer
 from common.store.keys import Keys
 from common.store.scripts import Scripts
@@ -17,6 +18,8 @@ REACHABLE_EVERY = 1.0
 """The most seconds between two calls of `reachable` by a task-api that works."""
 OUTAGE = 2.5
 """A gap of so many seconds between two such calls counts as an outage of the server."""
+REVOKED = phrase("revoked", "is revoked")
+SILENT = phrase("silent", "does not renew its lease; check the machine and its connection to the server")
 
 
 def renew_every(lease: float) -> float:
@@ -55,7 +58,7 @@ class Presence:
 
     def revoked(self, agent: str) -> None:
         """Let schedulers give this agent no more tasks. Its lease runs out as usual."""
-        self._scripts.call("note", agent, self._keys_of(agent), ["", "", "revoked", "1"])
+        self._scripts.call("note", agent, self._keys_of(agent), ["", "", "revoked", "1", *_unready(REVOKED)])
 
     def reachable(self) -> None:
         """Note that agents can reach the server now. Call it for each request of a task-api for wake-ups.
@@ -71,7 +74,7 @@ class Presence:
 
     def silent(self, agent: str, boot: str, expiry: int) -> None:
         """Mark a boot as silent until its next renewal, unless its lease does not end at `expiry` (ms) any more."""
-        self._scripts.call("note", agent, self._keys_of(agent), [boot, expiry, "silent", "1"])
+        self._scripts.call("note", agent, self._keys_of(agent), [boot, expiry, "silent", "1", *_unready(SILENT)])
 
     def strays(self, agent: str, boot: str, attempts: Iterable[tuple[str, int]]) -> None:
         """Store what `stray_attempts` returns for this boot."""
@@ -79,3 +82,7 @@ class Presence:
 
     def _keys_of(self, agent: str) -> list[str]:
         return [self._keys.agent(agent), self._own.leases, self._own.boots, self._own.heartbeats]
+
+
+def _unready(why: str) -> list[str]:
+    return ["unready", why, "unreadyId", encode_phrases([why])]

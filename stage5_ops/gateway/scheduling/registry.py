@@ -4,14 +4,12 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 
 from common.contracts import Closing, Info, Registration, Registry
-from common.domain.phrases import phrase
 from common.domain.term import Term
 from stage2_zk.scheduler.live_agents import GROUP, Leases
+from stage5_ops.gateway.scheduling.presence import REVOKED, SILENT
 from stage5_ops.gateway.scheduling.roster import JoinedBoot, Roster, RosterView
 
 Changed = Callable[[Mapping[str, Info]], None]
-REVOKED = phrase("revoked", "is revoked")
-SILENT = phrase("silent", "does not renew its lease; check the machine and its connection to the server")
 
 
 def why_unready(view: RosterView, one: JoinedBoot) -> str:
@@ -55,7 +53,7 @@ class RegistryWithJoined:
                 watch.call()
 
     def leases(self, agents: Iterable[str]) -> Mapping[str, Mapping[str, str]]:
-        """Return what LiveAgents needs of leases. A joined agent without one is unready, and not gone, until it is lost."""
+        """Return what LiveAgents needs of leases. A joined agent without one is unready until it is lost."""
         view, names = self._roster.view, list(agents)
         found = dict(self._leases([name for name in names if name not in view.boots]))
         for name in names:

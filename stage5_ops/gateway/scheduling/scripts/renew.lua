@@ -9,11 +9,8 @@ if lease[1] ~= boot or redis.call('ZSCORE', KEYS[12], boot) then
 end
 -- First, because renewing must work while Redis is full, and it refuses nothing after a script's first write.
 redis.call('PEXPIRE', KEYS[8], ttl)
-if lease[3] then
-  redis.call('HDEL', KEYS[8], 'silent')
-end
-if ARGV[5] == '1' and ARGV[6] ~= (lease[4] or '') then
-  redis.call('HDEL', KEYS[8], 'unready', 'unreadyId')
+if lease[3] or ARGV[5] == '1' and ARGV[6] ~= (lease[4] or '') then
+  redis.call('HDEL', KEYS[8], 'silent', 'unready', 'unreadyId')
   if ARGV[6] ~= '' then
     redis.call('HSET', KEYS[8], 'unready', ARGV[6])
   end
