@@ -29,7 +29,7 @@ from stage1_mvp.agent.reporter import Outbox, Reporter, Spooler
 from stage1_mvp.agent.runner import TaskRunner
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage1_mvp.agent.safety.fence_link import FenceLink
-from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
+from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper, Survivor
 from stage1_mvp.agent.safety.spool import Spool
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 
@@ -74,6 +74,10 @@ class AgentProcess:
         self.info = registered_info(resources, list(self.executors), fence_link)
         self.readiness = Readiness(backend.leases, resources.member, resources.boot, settings.slots)
         self.readiness.checks.append(self.workplace.check)
+        self.fields = list(FIELDS)
+        """The fields of tasks that this agent understands. Stage 5 adds to this and the next two, before `lease`."""
+        self.lease_fields: dict[str, str | int] = {}
+        self.survivor: Survivor | None = None
         fence_link.send_boot(resources.boot)
         fence_link.on_disconnect(self._exit_without_fence)
 
@@ -86,7 +90,8 @@ class AgentProcess:
         boot is alive. `on_deadline` is called with each new deadline instead of the fence.
         """
         resources, timing = self.resources, self._backend.timing()
-        info = lease_info(resources, list(self.executors), self.fence_link)
+        info = dict(lease_info(resources, list(self.executors), self.fence_link))
+        info |= {"fields": ",".join(self.fields), **self.lease_fields}
         self._lease = LeaseKeeper(
             self._backend.renewals,
             LeaseHolder(resources.member, resources.boot, info, timing.seconds),
@@ -97,7 +102,12 @@ class AgentProcess:
             also=registered_until,
             timing=self._backend.timing,
         )
+        self._lease.survivor = self.survivor
         return self._lease
+
+    def lease_deadline(self) -> float:
+        """Return the monotonic time until which the lease lets tasks run."""
+        return self._lease.deadline()
 
     def task_runner(self, inbox: Inbox) -> TaskRunner:
         """Return the service that runs the tasks from this inbox."""

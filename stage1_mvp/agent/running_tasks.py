@@ -92,6 +92,10 @@ class RunningTasks:
         """Reports what has ended. The thread that ran an attempt calls it, because waking another one takes longer."""
         self.wait_begun: Callable[[float], None] = lambda _: None
         """Waits up to so many seconds until all attempts that were added have begun."""
+        self.on_added: Callable[[list[RunningTask]], None] = lambda _: None
+        """Called before attempts begin. Those that it cancels don't run."""
+        self.on_ended: Callable[[RunningTask, Result], Result] = lambda _, result: result
+        """Called when an attempt has ended. Returns the result to report."""
         self._lock = threading.Lock()
         # One condition for each event, so that an event wakes only the threads that wait for it.
         self._room, self._idle, self._some_held = (threading.Condition(self._lock) for _ in range(3))
@@ -115,10 +119,12 @@ class RunningTasks:
                     run.cancelled.set(self._ending)
                 self._held[Attempt.of(run.task)] = run
             self._executing += len(runs)
+        self.on_added(runs)
         return runs
 
     def ended(self, run: RunningTask, result: Result) -> None:
         """Set the result of an attempt, free its slot, and deliver the result."""
+        result = self.on_ended(run, result)
         with self._lock:
             run.result, run.ended = result, time.monotonic()
             self._executing -= 1

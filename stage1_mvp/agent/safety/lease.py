@@ -22,6 +22,18 @@ class LeaseStore(Protocol):
     def server(self) -> str: ...
 
 
+class Survivor(Protocol):
+    """Lets a boot outlive its lease. Only stage 5 has one, for tasks with `onAgentLost: wait`."""
+
+    def survives(self) -> bool:
+        """Called when the lease is over. If it returns True, the boot goes on, and tries to take the lease again."""
+        ...
+
+    def renewed(self) -> None:
+        """Called each time the lease was renewed, or taken again."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class LeaseTiming:
     """The times of a lease, in seconds."""
@@ -79,6 +91,7 @@ class LeaseKeeper(Service):
         timing: Callable[[], LeaseTiming] | None = None,
     ) -> None:
         self._leases, self._holder = leases, holder
+        self.survivor: Survivor | None = None
         self._timing = timing or (lambda: LeaseTiming(holder.seconds, answer_within, holder.seconds / 5))
         self._clock, self._lost, self._on_deadline, self._also = clock, lost, on_deadline, also
         self._deadline = 0.0
@@ -115,7 +128,8 @@ class LeaseKeeper(Service):
             return 1.0
         sent = self._clock.monotonic()
         trusted = self._trusted()
-        if sent + self._timing().answer_within > trusted:
+        late = sent + self._timing().answer_within > trusted
+        if late and not self._survives():
             # The answer to another request would come too late.
             self._give_up("it could not be renewed in time")
             return 1.0
@@ -124,14 +138,21 @@ class LeaseKeeper(Service):
         except Unavailable:
             # Other services log that Redis is away. Try again, and return before the deadline.
             timing = self._timing()
-            return min(timing.renew_after, max(0.0, trusted - timing.answer_within - self._clock.monotonic()))
+            left = max(0.0, trusted - timing.answer_within - self._clock.monotonic())
+            return timing.renew_after if late else min(timing.renew_after, left)
         if not held:
             self._give_up("it has expired, or another boot has it")
             self._check_server()
             return 1.0
         self._hold_from(sent)
+        if self.survivor:
+            self.survivor.renewed()
         self._check_server()
         return self._timing().renew_after
+
+    def deadline(self) -> float:
+        """Return the monotonic time until which tasks may run. Thread-safe."""
+        return max(self._deadline, self._also())
 
     def close(self) -> None:
         if not self._over:
@@ -159,12 +180,15 @@ class LeaseKeeper(Service):
         holder = self._holder
         if self._leases.renew(holder.agent, holder.boot, holder.seconds):
             return True
-        if self._also() <= now + self._timing().answer_within:
+        if self._also() <= now + self._timing().answer_within and not self._survives():
             return False
         taken = self._leases.take(holder.agent, holder.boot, holder.seconds, holder.info)
         if taken:
-            log.warning("the lease had expired, and was taken again; meanwhile the registration was valid")
+            log.warning("the lease had expired, and was taken again")
         return taken
+
+    def _survives(self) -> bool:
+        return self.survivor is not None and self.survivor.survives()
 
     def _check_server(self) -> None:
         """Log if Redis was restarted or replaced since the last call."""
@@ -183,7 +207,7 @@ class LeaseKeeper(Service):
 
     def _trusted(self) -> float:
         """Return until when tasks may run, and send it to `on_deadline`."""
-        until = max(self._deadline, self._also())
+        until = self.deadline()
         self._on_deadline(until)
         return until
 

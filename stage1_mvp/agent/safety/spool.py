@@ -111,6 +111,14 @@ class Spool:
                 known = task_fields((end.task.task_id, end.task.attempt) for end in ends)
                 log.warning("%d results of an earlier boot are reported now", len(ends), extra=known)
 
+    def unreported(self) -> list[FinishedAttempt]:
+        """Return the results that earlier boots have left for `replay`. Raises OSError."""
+        ends: list[FinishedAttempt] = []
+        for path in self._left():
+            with path.open("rb") as file:
+                ends += _unstored(file, path)
+        return ends
+
     def _left(self) -> list[Path]:
         try:
             return sorted(path for path in self._directory.iterdir() if path != self._path)
