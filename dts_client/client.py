@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Protocol, Self, TypeVar
 
+from dts_client.agents import Agents
 from dts_client.api import Api, path_of
 from dts_client.audit import Audit
 from dts_client.clock import Clock, SystemClock
@@ -207,7 +208,7 @@ class Tasks(Api[T]):
                 return found
 
 
-class Client(Tasks[Task], Schedules, Workflows, Notifications, Audit):
+class Client(Tasks[Task], Schedules, Workflows, Notifications, Audit, Agents):
     """A client of the API at `url`, or of several, like "http://a:8080,http://b:8080". Also a context manager.
 
     `ca` is a PEM file of the CAs to trust. The defaults are DTS_API_URL, DTS_API_TOKEN and DTS_API_CA, and then what

@@ -94,6 +94,7 @@ class Http:
         context = trusting(os.fspath(ca)) if ca else None
         self._pool = urllib3.PoolManager(maxsize=16, block=False, retries=False, timeout=timeout, ssl_context=context)
         self._first = 0
+        self.urls = urls
 
     def ask(
         self,

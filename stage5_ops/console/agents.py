@@ -1,11 +1,12 @@
-"""The pages of agents: their load, state and tasks, with buttons to drain and resume them."""
+"""The pages of agents: their load, state and tasks, with buttons to drain, resume and revoke them."""
 
 from flask import Response, request
 
+from common.domain.errors import DtsError
 from common.domain.query import Query
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.service.documents import task_document
-from common.service.operations import role_of
+from common.service.operations import Document, role_of
 from common.service.store_service import StoreService
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
@@ -13,14 +14,23 @@ from stage4_api.api.routes import retry_once
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
 from stage5_ops.console.task_summary import last_line, reason
+from stage5_ops.enrollment.operations import Enrollment
 
 SHOWN, FAILURES = 50, 10
 """How many of its tasks and failures an agent's page shows."""
+_NEVER_RAN: Document = {
+    **dict.fromkeys(("labels", "load", "unready", "slots", "host", "seenOn", "pid", "version", "seenAt", "startedAt")),
+    "state": "gone",
+    "stopped": False,
+    "holds": 0,
+    "types": (),
+    "lacks": (),
+}
 
 
 def list_agents(visit: PageRequest) -> Response:
-    """List all agents that ever ran, offline ones last."""
-    seen = visit.overview()["agents"]
+    """List all agents that ever ran or joined, offline ones last."""
+    seen = _agents(visit)
     ordered = sorted(seen, key=lambda one: (one["state"] == "gone", one["agent"]))
     return visit.page("agents.html", live=True, agents=ordered)
 
@@ -28,7 +38,7 @@ def list_agents(visit: PageRequest) -> Response:
 def show_agent(visit: PageRequest) -> Response:
     """Show an agent with its tasks and recent failures."""
     name = _agent(visit)
-    one = next((one for one in visit.overview()["agents"] if one["agent"] == name), None)
+    one = next((one for one in _agents(visit) if one["agent"] == name), None)
     if one is None:
         raise Problem(NOT_FOUND, f"there has never been an agent {name!r}")
     find = visit.context.service.find
@@ -64,6 +74,20 @@ def _action_response(visit: PageRequest, verb: str, agent: str, answer: Answer) 
     return visit.then(
         safe_return_path(request.form.get("back", "/agents")), FlashMessage(f"{verb}.{answer}", kind, {"agent": agent})
     )
+
+
+def _agents(visit: PageRequest) -> list[Document]:
+    """Return all agents, each with its `identity` if it has joined; also those that have joined but never run."""
+    seen = {one["agent"]: one for one in visit.overview()["agents"]}
+    try:
+        joined = {one["agent"]: one for one in Enrollment.on(visit.context.service).list_joined_agents()}
+    except DtsError:
+        # Task-managers of an earlier version don't know joined agents.
+        joined = {}
+    for name, identity in joined.items():
+        one = seen.get(name) or _NEVER_RAN | {"agent": name}
+        seen[name] = one | {"labels": one["labels"] or identity["labels"]}
+    return [one | {"identity": joined.get(name)} for name, one in seen.items()]
 
 
 def _agent(visit: PageRequest) -> str:

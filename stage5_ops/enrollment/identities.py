@@ -66,13 +66,14 @@ class Identities:
         )
 
     def revoke(self, agent: str, by: str) -> Answer:
-        """Revoke an agent's credential, and give it no more tasks. Returns OK, SAME or NOT_FOUND."""
+        """Revoke an agent's credential. Returns OK, SAME or NOT_FOUND."""
         return Answer(self._call("revoke_agent", by, agent))
 
     def _call(self, script: str, by: str, agent: str, *arguments: str) -> Any:
         keys, own = self._keys, self._own
-        shared = [keys.joined_agents, own.credentials, keys.drained, own.tokens, keys.known_agents]
-        return self._scripts.call(script, by, [*shared, keys.agent(agent), keys.held_tasks(agent)], [agent, *arguments])
+        shared = [keys.joined_agents, own.credentials, own.tokens, keys.known_agents]
+        of_agent = [keys.agent(agent), keys.held_tasks(agent), keys.seen_agents]
+        return self._scripts.call(script, by, [*shared, *of_agent], [agent, *arguments])
 
 
 def _identity(record: Any) -> Identity | None:

@@ -2,9 +2,10 @@
 
 from typing import Annotated, Self
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
 
 from common.domain.names import LabelName, LabelValue
+from common.domain.workflows.expansion import AGENT_LABEL
 
 AGENT_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
 MAX_SECONDS = 366 * 86_400
@@ -25,6 +26,13 @@ class NewJoinToken(BaseModel):
     reuse: Annotated[str, Field(pattern=AGENT_ID)] | None = Field(
         None, description="the name of a revoked agent, or of a stopped direct one, that the new agent takes"
     )
+
+    @field_validator("labels")
+    @classmethod
+    def _not_reserved(cls, labels: dict[str, str]) -> dict[str, str]:
+        if AGENT_LABEL in labels:
+            raise ValueError(f"{AGENT_LABEL} is reserved: every agent has this label, with its name")
+        return labels
 
     @model_validator(mode="after")
     def _one_agent_per_name(self) -> Self:

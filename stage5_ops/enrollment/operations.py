@@ -1,15 +1,19 @@
 """The operations on join tokens and joined agents. Only hashes of secrets are sent and stored."""
 
+from dataclasses import replace
+
+from common.domain.errors import Rejected
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.process.tokens import Role
 from common.service.audit import Audited
 from common.service.codecs import ANSWER
-from common.service.operations import Document, Operations, changes, reads
+from common.service.operations import Document, Operations, changes, reads, retry_once
 from stage5_ops.enrollment.identities import Identities
-from stage5_ops.enrollment.join_tokens import JoinTokens
+from stage5_ops.enrollment.join_tokens import MAX_TOKENS, JoinTokens
 from stage5_ops.enrollment.models import NewJoinToken
-from stage5_ops.enrollment.token_format import ID_LENGTH
+from stage5_ops.enrollment.token_format import ID_LENGTH, JoinToken
+from stage5_ops.gateway.scheduling.presence import Presence
 
 _CREATED = Audited(
     "join-token.create",
@@ -65,7 +69,10 @@ class Enrollment(Operations):
     @changes("agent.revoke", Role.ADMIN, "POST /api/v1/agents/{agent}/revoke", result=ANSWER)
     def revoke_agent(self, agent: str, by: str) -> Answer:
         """Revoke a joined agent. Its requests are refused at once; its tasks start elsewhere after its lease."""
-        return self._identities().revoke(agent, by)
+        answer = self._identities().revoke(agent, by)
+        if answer is not Answer.NOT_FOUND:
+            Presence(self._store.redis, self._store.keys).revoked(agent)
+        return answer
 
     def _join_tokens(self) -> JoinTokens:
         return JoinTokens(self._store.redis, self._store.keys)
@@ -75,3 +82,20 @@ class Enrollment(Operations):
 
 
 OPERATIONS = [Enrollment]
+
+
+class TooManyTokens(Rejected):
+    """The store has as many valid join tokens as it may."""
+
+
+def issue(service: object, asked: NewJoinToken, by: str) -> Document:
+    """Create a join token, and return it with its text as `token` and the server's `url` or None.
+
+    Raises TooManyTokens, Unavailable and Unanswered.
+    """
+    token = JoinToken.new()
+    result = retry_once(lambda: Enrollment.on(service).create_join_token(token.digest, asked.model_dump(), by))
+    if not result["token"]:
+        raise TooManyTokens(f"{MAX_TOKENS} join tokens are valid, which is the limit; see `dts agent tokens`")
+    text = replace(token, fingerprint=result["server"]["fingerprint"]).text
+    return {"token": text, "url": result["server"]["url"] or None, **result["token"]}

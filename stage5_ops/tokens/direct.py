@@ -42,9 +42,16 @@ class RedisTokens:
 @contextmanager
 def tokens_of_directory(data: Path) -> Iterator[RedisTokens]:
     """Yield the tokens of a server's data directory. Raises BadSetting and Unavailable."""
+    with service_of_directory(data) as service:
+        yield RedisTokens(service, guarded=True)
+
+
+@contextmanager
+def service_of_directory(data: Path) -> Iterator[StoreService]:
+    """Yield the operations on the store of a server's data directory. Raises BadSetting and Unavailable."""
     # Imported here, because it needs Linux.
     from stage5_ops.server.data_directory import DataDirectory
 
     with DataDirectory(data).store() as settings, closing(connect(settings.redis_url)) as redis:
         store = TaskStore(redis, Keys(settings.namespace), limits_of(settings))
-        yield RedisTokens(StoreService(store, IdGenerator(SystemClock())), guarded=True)
+        yield StoreService(store, IdGenerator(SystemClock()))

@@ -11,11 +11,8 @@ end
 local held_by = redis.call('HGET', KEYS[8], agent)
 if held_by and held_by ~= credential then
   local owner = cjson.decode(redis.call('HGET', KEYS[9], held_by) or '{}')
-  if owner.token ~= '' and (not owner.revokedAt or redis.call('EXISTS', KEYS[13], KEYS[14]) > 0) then
+  if owner.token ~= '' and (not owner.revokedAt or redis.call('EXISTS', KEYS[12], KEYS[13]) > 0) then
     return { 'TAKEN' }
-  end
-  if owner.drainedByRevoke then
-    redis.call('SREM', KEYS[10], agent)
   end
   owner.revokedAt = owner.revokedAt or stamp
   redis.call('HSET', KEYS[9], held_by, cjson.encode(owner))

@@ -1,6 +1,6 @@
 -- join: gives a name to a credential, and uses the join token once. A refusal changes nothing.
--- KEYS    8 agents:joined  9 agents:credentials  10 agents:drained  11 join:tokens  12 agents:known
---         13 the agent's lease  14 the agent's list of tasks
+-- KEYS    8 agents:joined  9 agents:credentials  10 join:tokens  11 agents:known  12 the agent's lease
+--         13 the agent's list of tasks  14 agents:seen (not used)
 -- ARGV    3 agent  4 the credential's hash  5 the token's id  6 the token's hash
 -- Returns {OK, the identity}; {SAME, the identity}: it has joined before, whatever became of the token since
 --         {CREDENTIAL_REVOKED}; {OTHER_NAME, the identity}: the credential has joined with another name
@@ -16,7 +16,7 @@ if before then
   return { identity.agent == agent and 'SAME' or 'OTHER_NAME', before }
 end
 
-local token = cjson.decode(redis.call('HGET', KEYS[11], ARGV[5]) or '{}')
+local token = cjson.decode(redis.call('HGET', KEYS[10], ARGV[5]) or '{}')
 if token.digest ~= ARGV[6] then
   return { 'UNKNOWN' }
 elseif token.revokedAt then
@@ -32,12 +32,12 @@ end
 local owner = redis.call('HGET', KEYS[8], agent)
 owner = owner and cjson.decode(redis.call('HGET', KEYS[9], owner) or '{}')
 -- While attempts of the last owner may still run, a new one could report them, or claim that they have ended.
-local busy = redis.call('EXISTS', KEYS[13], KEYS[14]) > 0
+local busy = redis.call('EXISTS', KEYS[12], KEYS[13]) > 0
 if owner and not owner.revokedAt then
   return { 'TAKEN' }
 elseif not token.reuse and owner then
   return { 'TAKEN_REVOKED' }
-elseif not token.reuse and (busy or redis.call('SISMEMBER', KEYS[12], agent) == 1) then
+elseif not token.reuse and (busy or redis.call('SISMEMBER', KEYS[11], agent) == 1) then
   return { 'TAKEN_DIRECT' }
 elseif busy then
   return { 'BUSY' }
@@ -45,10 +45,7 @@ end
 
 local identity = cjson.encode({ agent = agent, labels = token.labels, joinedAt = stamp, token = ARGV[5] })
 token.used = token.used + 1
-redis.call('HSET', KEYS[11], ARGV[5], cjson.encode(token))
+redis.call('HSET', KEYS[10], ARGV[5], cjson.encode(token))
 redis.call('HSET', KEYS[9], credential, identity)
 redis.call('HSET', KEYS[8], agent, credential)
-if owner and owner.drainedByRevoke then
-  redis.call('SREM', KEYS[10], agent)
-end
 return { 'OK', identity }

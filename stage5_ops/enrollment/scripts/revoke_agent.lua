@@ -1,4 +1,4 @@
--- revoke_agent: ends an agent's credential, and drains it. Its lease stays, because its tasks may run until that ends.
+-- revoke_agent: ends an agent's credential. Its lease stays, because its tasks may run until that ends.
 -- KEYS    as in `join`
 -- ARGV    3 agent
 -- Returns OK; SAME: it was revoked before; NOT_FOUND: no agent has joined with this name
@@ -13,6 +13,11 @@ end
 -- A full Redis refuses only the first write of a script, and never a deletion. So revoking works then, too.
 redis.call('HDEL', KEYS[9], credential)
 identity.revokedAt = stamp
-identity.drainedByRevoke = redis.call('SADD', KEYS[10], ARGV[3]) == 1
 redis.call('HSET', KEYS[9], credential, cjson.encode(identity))
+-- It is gone on purpose, so no banner or alert should call it lost.
+local readable, seen = pcall(cjson.decode, redis.call('HGET', KEYS[14], ARGV[3]) or '')
+if readable and type(seen) == 'table' then
+  seen.stopped = true
+  redis.call('HSET', KEYS[14], ARGV[3], cjson.encode(seen))
+end
 return 'OK'

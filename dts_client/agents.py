@@ -1,0 +1,56 @@
+"""Join tokens and joined agents, by the REST API. docs/agents.md explains them."""
+
+from collections.abc import Mapping
+from math import ceil
+
+from dts_client.http import Document, Http, Misdirected, Refused
+from dts_client.resources import item_path
+from dts_client.times import Duration, seconds
+
+TOKENS = "/api/v1/join-tokens"
+
+
+class Agents:
+    """The machines that join a server; results are dicts as in the API's JSON. Thread-safe.
+
+    All but `joined_agents` need the role admin. Raises NotAllowed, Refused, Unavailable and Unanswered.
+    """
+
+    _http: Http
+
+    def create_join_token(
+        self, labels: Mapping[str, str] | None = None, *, expires: Duration = 3600, uses: int = 1, reuse: str = ""
+    ) -> Document:
+        """Create a token for `dts agent join`, and return it with its secret as `token`. Never sent twice.
+
+        Agents that join with it get `labels`. `reuse` is the name of a revoked agent that the new one takes.
+        """
+        body = {"labels": dict(labels or {}), "seconds": ceil(seconds(expires)), "uses": uses, "reuse": reuse or None}
+        return self._http.ask("POST", TOKENS, body, again=False)
+
+    def join_tokens(self) -> list[Document]:
+        """Return the join tokens without their secrets. Their `state` is valid, used, expired or revoked."""
+        return list(self._http.ask("GET", TOKENS)["joinTokens"])
+
+    def revoke_join_token(self, token_id: str) -> bool:
+        """Revoke a join token, and return whether it exists. Agents that have joined with it stay."""
+        return self._revoke("DELETE", item_path(TOKENS, token_id))
+
+    def joined_agents(self) -> list[Document]:
+        """Return the agents that have joined, also revoked ones."""
+        return list(self._http.ask("GET", "/api/v1/joined-agents")["joinedAgents"])
+
+    def revoke_agent(self, agent: str) -> bool:
+        """End the access of a joined agent at once. Returns whether an agent has joined with this name."""
+        return self._revoke("POST", f"{item_path('/api/v1/agents', agent)}/revoke")
+
+    def _revoke(self, method: str, path: str) -> bool:
+        try:
+            self._http.ask(method, path)
+        except Refused as error:
+            if error.status != 404 or isinstance(error, Misdirected):
+                raise
+            # Raises if the 404 was for the route, because the API is older.
+            self.joined_agents()
+            return False
+        return True

@@ -1,0 +1,42 @@
+"""The command that joins a machine: which address it names, and why that may not work. Internal."""
+
+import ipaddress
+import re
+import shlex
+from urllib.parse import urlsplit
+
+
+def choose_url(used: str, announced: str) -> str:
+    """Return the server's address for another machine; '' if none is known.
+
+    `used` is the address by which the admin has reached the API. It comes first, because it may be that of a proxy,
+    which the server doesn't know. `announced` is the one that `dts server` prints.
+    """
+    known = [url.strip().rstrip("/") for url in (*used.split(","), announced) if url.strip()]
+    return next((url for url in known if not url_problem(url)), known[0] if known else "")
+
+
+def url_problem(url: str) -> str:
+    """Return why other machines can't join at this address: 'invalid', 'loopback' or 'plain' (HTTP); else ''."""
+    try:
+        parts = urlsplit(url)
+        host, port = parts.hostname, parts.port
+    except ValueError:
+        return "invalid"
+    if parts.scheme not in ("http", "https") or not host or port == 0 or re.search(r"[@?#\\\s]", url):
+        return "invalid"
+    if _is_loopback(host):
+        return "loopback"
+    return "plain" if parts.scheme == "http" else ""
+
+
+def join_command(url: str, token: str, reuse: str | None) -> str:
+    """Return the command, quoted for a shell."""
+    return shlex.join(["dts", "agent", "join", url, token, *(["--id", reuse] if reuse else [])])
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost" or host.endswith(".localhost")
