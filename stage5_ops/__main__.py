@@ -115,6 +115,7 @@ def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredP
     from stage4_api.api.process import ApiProcess, why_not_ready
     from stage4_api.api.server import ApiServer
     from stage5_ops.console.blueprint import add_to as add_console
+    from stage5_ops.gateway.api.wiring import add_agent_api
     from stage5_ops.metrics.api import RequestMetrics, routes
 
     resources = Resources(settings, client, settings.api)
@@ -122,7 +123,9 @@ def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredP
     service = RemoteService(resources.opened(ManagerClient(settings, resources.registry, resources.clock)))
     ready, more = partial(why_not_ready, service), routes(metrics, resources.registry)
     app = create_app(service, settings, resources.clock, resources.ids, ready=ready, more=more)
-    RequestMetrics(metrics).watch(app)
+    measured = RequestMetrics(metrics)
+    measured.watch(app)
+    first = [*first, add_agent_api(app, settings, measured.posted)]
     alerts = add_console(app, settings).alerts
     return ApiProcess(resources, ApiServer(app, settings), *first, app.refusals, *([alerts] if alerts else []))
 

@@ -318,13 +318,9 @@ class AttemptOperations(TaskWriter):
 
     def hand_back(self, attempts: Sequence[Task | Attempt], by: str) -> list[tuple[Task, Answer, Status | None]]:
         """Return attempts that their agent did not start to PENDING. Tasks that changed meanwhile are left out."""
-        wanted = {(one.task_id, one.attempt, one.boot) for one in attempts}
+        wanted = {Attempt(one.task_id, one.attempt, one.agent, one.boot) for one in attempts}
         found = decode_valid_tasks(self._hashes([one.task_id for one in attempts])) if attempts else []
-        left = [
-            task
-            for task in found
-            if (task.task_id, task.attempt, task.boot) in wanted and task.status in IN_PROGRESS - {Status.RUNNING}
-        ]
+        left = [task for task in found if Attempt.of(task) in wanted and task.status in IN_PROGRESS - {Status.RUNNING}]
         answers = self.requeue(left, "HANDED_BACK", by)
         return [(task, answer, after) for task, (answer, after) in zip(left, answers, strict=True)]
 

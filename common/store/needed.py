@@ -1,5 +1,6 @@
 """Reads the whole results of the tasks that a task needs, for its agent. Internal."""
 
+from collections.abc import Sequence
 from functools import partial
 
 from redis import Redis
@@ -27,14 +28,18 @@ class NeededResults:
 
     def of(self, task: Task) -> list[NeededResult]:
         """Return a result for each need of the task. No output is read yet."""
-        needs, results = task.spec.needs, list[NeededResult]()
+        return self.by_id(task.spec.needs, task.workflow)
+
+    def by_id(self, needs: Sequence[str], workflow_id: str) -> list[NeededResult]:
+        """Like `of`, for some of the needs of a task in this workflow, or in none."""
+        results: list[NeededResult] = []
         for first in range(0, len(needs), AT_ONCE):
             task_ids = needs[first : first + AT_ONCE]
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
                 for task_id in task_ids:
                     pipe.hmget(self._keys.task(task_id), "status", "exitCode", "returned", "attempt", "reason")
                 answers = pipe.execute()
-            results += map(partial(self._result, task.workflow), task_ids, answers)
+            results += map(partial(self._result, workflow_id), task_ids, answers)
         return results
 
     def _result(self, workflow_id: str, task_id: str, fields: list[str | None]) -> NeededResult:

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Collection, Sequence
 from contextlib import nullcontext
 from functools import cache, partial
-from typing import Any
+from typing import Any, Protocol
 
 import flask
 from flask import Flask, Response, g, request
@@ -87,6 +87,10 @@ class _Rule(Rule):
         return build
 
 
+class _Stoppable(Protocol):
+    def stop(self) -> None: ...
+
+
 class Api(Flask):
     """The application."""
 
@@ -95,8 +99,10 @@ class Api(Flask):
     access: AccessControl
     refusals: DenialLog
     """A service that has to run beside the server."""
-    followers: list[TaskWatcher[Any]]
+    followers: list[_Stoppable]
     """What requests wait for. `stop` ends them."""
+    more_threads = more_connections = 0
+    """What the server needs beyond its own, for requests that a later stage serves in front of this application."""
 
     def leave(self) -> None:
         """Report that this process is not ready any more. It still serves requests."""

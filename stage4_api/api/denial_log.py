@@ -45,16 +45,20 @@ class DenialLog(Service):
         """Note that the current request is refused. `token` is the name of its token, if that is known."""
         if not has_request_context():
             return
-        by = f"{self._api}/{token}" if token else self._api
         # The rule, not the path: what a stranger writes there does not belong into the log.
         tried = f"{request.method} {request.url_rule.rule if request.url_rule else '(unknown)'}"
-        entry = AuditEntry(REFUSED, (), by, request.remote_addr or "", problem=code, tried=tried)
+        self.add(code, request.remote_addr or "", tried, token, g.get("request_id", ""))
+
+    def add(self, code: str, address: str, tried: str, token: str = "", request_id: str = "") -> None:
+        """Note a refused request that Flask does not handle. `tried` is its method and route."""
+        by = f"{self._api}/{token}" if token else self._api
+        entry = AuditEntry(REFUSED, (), by, address, problem=code, tried=tried)
         with self._lock:
             if entry not in self._kinds and len(self._kinds) >= MOST:
                 entry = AuditEntry(REFUSED, (), self._api, problem=code)
             kind = self._kinds.setdefault(entry, _Kind())
             kind.count += 1
-            kind.request_id = g.get("request_id", "")
+            kind.request_id = request_id
 
     def step(self) -> float:
         self._write(self._clock.monotonic())

@@ -54,7 +54,7 @@ class ApiServer(Service):
 
     def __init__(self, app: Api, settings: Settings) -> None:
         self._app = app
-        self._threads = settings.api_threads * (1 + STREAMS_FOR_THREAD)
+        self._threads = settings.api_threads * (1 + STREAMS_FOR_THREAD) + app.more_threads
         self._keepalive = settings.api_keepalive
         self._certificate = ServerCertificate.of(settings)
         self._listener = listen(settings)
@@ -208,7 +208,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         if certificate:
             config.set("sendfile", False)
         config.set("threads", threads)
-        config.set("worker_connections", max(CONNECTIONS, 2 * threads))
+        config.set("worker_connections", max(CONNECTIONS, 2 * threads) + getattr(app, "more_connections", 0))
         config.set("keepalive", keepalive)
         config.set("graceful_timeout", int(stop_within))
         super().__init__(0, os.getppid(), [listener], _Served(app), 0, config, _Logger(config))

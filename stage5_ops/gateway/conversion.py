@@ -16,6 +16,7 @@ from common.domain.output import as_text
 from common.domain.result import Reason, Result, TerminationProof
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
+from common.domain.text import UNSAFE
 from common.domain.tracing import remember_trace, trace_id_of
 from stage5_ops.gateway.protocol import MAX_HELD, MAX_SLOTS, MAX_TEXT, AttemptId, Beat, Chunk, End, Log, Proof
 
@@ -90,8 +91,12 @@ def chunk_from_wire(chunk: Chunk, agent: str) -> LogChunk:
 
 def gap_filler(size: int) -> str:
     """Return `size` bytes that stand in a log for output that neither side has any more."""
-    note = f"\n... {size:,} bytes did not reach dts ..."
-    return note[: size - 1].ljust(size - 1) + "\n" if size > 0 else ""
+    return gap_note(size)[: size - 1].ljust(size - 1) + "\n" if size > 0 else ""
+
+
+def gap_note(size: int) -> str:
+    """Return the line that says so, without its end."""
+    return f"\n... {size:,} bytes did not reach dts ..."
 
 
 def proof_to_wire(proof: TerminationProof) -> Proof:
@@ -138,8 +143,10 @@ def end_from_wire(end: End, agent: str) -> FinishedAttempt:
     """Raises ValueError for invalid Base64."""
     log = chunk_from_wire(end, agent)
     proof = proof_from_wire(end.proof) if end.proof else None
+    # Terminals, mails and logs show the error. Output is escaped where it is shown.
+    error = UNSAFE.sub(lambda found: found[0] if found[0] in "\n\t" else "\ufffd", end.error)
     result = Result(
-        Status(end.status), end.reason, end.exit_code, end.error, end.result, end.output_bytes, proof,
+        Status(end.status), end.reason, end.exit_code, error, end.result, end.output_bytes, proof,
         end.background_ended, returned_json=end.returned_json, retryable=end.retryable,
     )  # fmt: skip
     return FinishedAttempt(log.task, result, log, end.seconds)

@@ -27,13 +27,15 @@ MAX_SLOTS = 10_000
 MAX_HELD = 3 * MAX_SLOTS
 """The most attempts in each list of a heartbeat."""
 MAX_BODY = 2 * 1_048_576
-"""The largest body of `output`, `report` and `renew`, in bytes."""
+"""The largest body of `lease`, `renew`, `output` and `report`, in bytes."""
 SMALL_BODY = 65_536
 """The largest body of all other requests."""
 MAX_TEXT = 8192
 """The most characters in `error` and `result` of an end."""
 NEEDS_PAGE = 50
 """How many needed tasks one answer describes."""
+DRAINED = "drained-"
+"""How the server begins the versions of desired states with `drain`. Agents need not know."""
 
 ERRORS = {
     "NOT_JSON": (400, "The body is not JSON"),
@@ -76,7 +78,7 @@ def _line(longest: int) -> tuple[StringConstraints, AfterValidator]:
     return StringConstraints(max_length=longest), AfterValidator(_one_line)
 
 
-Word = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_][A-Za-z0-9._+$@-]{0,63}$")]
+Word = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9_][A-Za-z0-9._+$@:-]{0,63}$")]
 Boot = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{7,63}$")]
 Count = Annotated[int, Field(ge=0, lt=2**53)]
 Seconds = Annotated[float, Field(ge=0, le=1e10)]
@@ -138,7 +140,9 @@ class EndedBoot(Model):
     """An earlier boot of this agent, none of whose processes runs any more."""
 
     boot: Boot
-    proof: Proof
+    how: Literal["fence", "recovery", "reboot", "agent"] = "fence"
+    proof: Proof | None = None
+    """What the fence saw. If it is not `certain`, the boot does not count as ended."""
 
 
 class AgentInfo(Model):
@@ -147,7 +151,8 @@ class AgentInfo(Model):
     slots: int = Field(ge=1, le=MAX_SLOTS)
     types: list[TypeName] = Field(min_length=1, max_length=100)
     fields: list[Word] = Field(default=[], max_length=200)
-    users: list[Word] = Field(default=[], max_length=200)
+    users: list[Word] = Field(default=[], max_length=256)
+    grace: float | None = Field(default=None, ge=0, le=300)
     weight: float = Field(default=1.0, ge=0.001, le=1000)
     host: Annotated[str, *_line(255)] = ""
     pid: Count = 0
@@ -159,8 +164,10 @@ class LeaseRequest(Model):
 
     boot: Boot
     info: AgentInfo
-    ended: list[EndedBoot] = Field(default=[], max_length=20)
+    ended: list[EndedBoot] = Field(default=[], max_length=50)
     """The newest comes last."""
+    spooled: list[TaskId] = Field(default=[], max_length=MAX_HELD, fail_fast=True)
+    """The tasks whose results earlier boots left on disk, and that this boot is about to report."""
     unready: Annotated[str, *_line(1000)] = ""
 
 
@@ -179,8 +186,8 @@ class Beat(Model):
     number: Count
     running: int = Field(ge=0, le=MAX_HELD)
     free: int = Field(ge=0, le=MAX_SLOTS)
-    waiting: list[AttemptId] = Field(max_length=MAX_HELD)
-    held: list[AttemptId] = Field(max_length=MAX_HELD)
+    waiting: list[AttemptId] = Field(max_length=MAX_HELD, fail_fast=True)
+    held: list[AttemptId] = Field(max_length=MAX_HELD, fail_fast=True)
     cpu: Share = 0.0
     own: float = Field(default=0.0, ge=0, le=100_000)
     memory: Share = 0.0
@@ -237,6 +244,13 @@ class StartRequest(Model):
 
     boot: Boot
     attempts: list[AttemptId] = Field(max_length=MAX_BATCH)
+
+    @model_validator(mode="after")
+    def _each_once(self) -> Self:
+        # Otherwise a short request could ask for 200 copies of a large task.
+        if len(set(self.attempts)) < len(self.attempts):
+            raise ValueError("attempts: names an attempt twice")
+        return self
 
 
 class Grant(Model):
@@ -393,7 +407,7 @@ class Call(Generic[Q, A]):
 
 
 JOIN = Call("join", JoinRequest, JoinAnswer)
-LEASE = Call("lease", LeaseRequest, LeaseAnswer)
+LEASE = Call("lease", LeaseRequest, LeaseAnswer, MAX_BODY)
 RENEW = Call("renew", RenewRequest, RenewAnswer, MAX_BODY)
 RELEASE = Call("release", ReleaseRequest, ReleaseAnswer)
 POLL = Call("poll", PollRequest, PollAnswer)

@@ -45,6 +45,12 @@ class RequestMetrics:
         )
         self._open = Gauge("dts_api_open_requests", "Open requests, including streams and waiting ones.", registry=own)
 
+    def posted(self, route: str, status: int, seconds: float | None) -> None:
+        """Count a request that Flask does not handle. `seconds` is None if it may have waited."""
+        self._requests.labels("POST" if route else "", route, status).inc()
+        if seconds is not None:
+            self._seconds.labels("POST" if route else "", route).observe(seconds)
+
     def watch(self, app: Flask) -> None:
         """Count the requests of this application from now on."""
 

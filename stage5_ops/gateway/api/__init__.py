@@ -1,0 +1,1 @@
+"""How a task-api serves joined agents over HTTP. Internal."""

@@ -1,0 +1,116 @@
+"""AgentLimits: no agent can use up the threads, connections or time that others need. Internal."""
+
+import resource
+import threading
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from typing import Any
+from weakref import WeakSet
+
+from common.clock import Clock
+from common.domain.errors import Unavailable
+from stage5_ops.gateway import protocol
+from stage5_ops.gateway.protocol import Call, Refused
+
+MOST_AGENTS = 2000
+"""How many agents one task-api serves, if it may open enough files."""
+FILES_FOR_AGENT = 4
+"""How many connections an agent usually keeps open."""
+FILES_FOR_OTHERS = 3000
+"""The connections of people, and those to task-managers."""
+KEPT_CONNECTIONS = 8
+"""How many connections of an agent stay open. Further ones are closed after their answer."""
+
+
+@dataclass(frozen=True, slots=True)
+class Lane:
+    """Requests that share their limits. Lanes never wait for each other."""
+
+    name: str
+    at_once: int
+    """How many requests of one agent are served at the same time."""
+    rate: float
+    """How many it may send in a second, on average."""
+    burst: float
+    unit: int
+    """A body counts as one more request for each so many bytes."""
+    of_all: int
+    """How many requests of all agents are served at the same time."""
+
+
+LEASES = Lane("leases", 4, 20, 200, 16_384, 512)
+POLLS = Lane("polls", 4, 500, 500, 16_384, MOST_AGENTS + 128)
+TASKS = Lane("starts and reports", 8, 1000, 1000, 65_536, 256)
+OUTPUT = Lane("output and needs", 8, 500, 500, 131_072, 64)
+LANES = (LEASES, POLLS, TASKS, OUTPUT)
+_LANE_OF: dict[Call[Any, Any], Lane] = {
+    protocol.LEASE: LEASES,
+    protocol.RENEW: LEASES,
+    protocol.RELEASE: LEASES,
+    protocol.POLL: POLLS,
+    protocol.START: TASKS,
+    protocol.REPORT: TASKS,
+}
+
+
+def room_for_agents() -> int:
+    """Raise this process's limit of open files as far as needed and allowed. Returns how many agents fit."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = FILES_FOR_OTHERS + MOST_AGENTS * FILES_FOR_AGENT
+    if soft == resource.RLIM_INFINITY or soft >= wanted:
+        return MOST_AGENTS
+    with suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted if hard < 0 else min(wanted, hard), hard))
+    return MOST_AGENTS * resource.getrlimit(resource.RLIMIT_NOFILE)[0] // wanted
+
+
+class AgentLimits:
+    """Thread-safe; never blocks."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock, self._lock = clock, threading.Lock()
+        self._open: Counter[tuple[str, str]] = Counter()
+        """Running requests by lane and agent; '' for all agents."""
+        self._budgets: dict[tuple[str, str], tuple[float, float]] = {}
+        """By lane and agent: how many requests it had left, and when."""
+        self._connections: defaultdict[str, WeakSet[Any]] = defaultdict(WeakSet)
+
+    @contextmanager
+    def serving(self, agent: str, call: Call[Any, Any], size: int) -> Iterator[None]:
+        """Count a request with a body of `size` bytes while the block runs. Raises Refused and Unavailable."""
+        lane = _LANE_OF.get(call, OUTPUT)
+        own, every = (lane.name, agent), (lane.name, "")
+        with self._lock:
+            if self._open[own] >= lane.at_once:
+                raise Refused("RATE_LIMITED", f"{lane.name}: an agent may send {lane.at_once} requests at once")
+            if self._open[every] >= lane.of_all:
+                raise Unavailable(f"{lane.name}: this task-api serves too many requests of agents")
+            self._spend(lane, own, 1 + size / lane.unit)
+            self._open[own] += 1
+            self._open[every] += 1
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._open[own] -= 1
+                self._open[every] -= 1
+
+    def may_keep(self, agent: str, connection: Any) -> bool:
+        """Return whether this connection of the agent may stay open after its answer."""
+        with self._lock:
+            kept = self._connections[agent]
+            if connection not in kept:
+                kept -= [one for one in kept if one.fileno() < 0]
+                if len(kept) < KEPT_CONNECTIONS:
+                    kept.add(connection)
+            return connection in kept
+
+    def _spend(self, lane: Lane, own: tuple[str, str], cost: float) -> None:
+        now = self._clock.monotonic()
+        left, since = self._budgets.get(own, (lane.burst, now))
+        left = min(lane.burst, left + (now - since) * lane.rate)
+        if left < cost:
+            raise Refused("RATE_LIMITED", f"{lane.name}: an agent may send {lane.rate:g} requests a second")
+        self._budgets[own] = left - cost, now
