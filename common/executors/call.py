@@ -38,7 +38,10 @@ class CallExecutor:
         self._commands = CommandRunner(context)
         path = context.environ.get("PYTHONPATH")
         self._preload = list(context.preload)
-        warm = replace(interpreter_spec(context, {"PYTHONPATH": path} if path else {}), directory=str(Path.cwd()))
+        directory = str(Path.cwd())
+        if context.user and not context.user.can_enter(directory):
+            directory = ""
+        warm = replace(interpreter_spec(context, {"PYTHONPATH": path} if path else {}), directory=directory)
         self._interpreters = InterpreterManager(warm, context.preload)
 
     def open(self) -> None:

@@ -95,11 +95,10 @@ class CommandRunner:
         start: Start | None = None,
     ) -> Result:
         """Run `argv` for this attempt to its end. `files` (name to content) are scripts for its directory."""
-        cwd = task.spec.cwd
-        if cwd and not (Path(cwd).is_dir() and os.access(cwd, os.X_OK)):
-            return failure(
-                Reason.SPAWN_ERROR, f"cwd: this agent can't use {cwd!r} as a directory; does it exist there?"
-            )
+        cwd, user = task.spec.cwd, self._context.user
+        if cwd and not (user.can_enter(cwd) if user else Path(cwd).is_dir() and os.access(cwd, os.X_OK)):
+            why = "does it exist there, and may the task's user enter it?" if user else "does it exist there?"
+            return failure(Reason.SPAWN_ERROR, f"cwd: this agent can't use {cwd!r} as a directory; {why}")
         needs, warnings = None, list[str]()
         try:
             if task.needed or task.spec.needs:
@@ -116,7 +115,8 @@ class CommandRunner:
             command = self._command(task, argv, self._directories.short(directory))
             if needs:
                 command = replace(command, env={**command.env, NEEDS: self._directories.short(needs)})
-            result = run_process(command, cancelled, output, self._context.enclosures, start)
+            refused = self._give(directory, needs) if user else None
+            result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
             return with_warning(result, warnings)
         finally:
             if result and result.proof and result.proof.certain:
@@ -157,10 +157,22 @@ class CommandRunner:
             return machine_failure(error)
         try:
             _make_executable(file.parent, [file.name])
+            if refused := self._give(file.parent):
+                return refused
             argv = [*interpreter, self._directories.short(file), *task.spec.args]
             return self.run(task, argv, cancelled, output, start=start)
         finally:
             remove_directory(file.parent)
+
+    def _give(self, *directories: str | Path | None) -> Result | None:
+        """Give finished directories to the task's user, if it has one. Returns a failure if that is impossible."""
+        if user := self._context.user:
+            try:
+                for directory in filter(None, directories):
+                    user.give(directory)
+            except OSError as error:
+                return machine_failure(error)
+        return None
 
     def _command(self, task: Task, argv: Sequence[str], directory: str) -> Command:
         memory, processes = task.spec.memory, task.spec.processes
@@ -173,6 +185,8 @@ class CommandRunner:
             grace=self._context.grace,
             linger=self._context.linger,
             limits=TaskLimits(memory, processes) if memory or processes else NO_LIMITS,
+            user=self._context.user,
+            own_cwd=bool(task.spec.cwd),
         )
 
 

@@ -11,6 +11,7 @@ from common.domain.task import Task
 from common.executors.containment.enclosure import Enclosures
 from common.executors.containment.process_trees import ProcessTrees
 from common.executors.needs import granted_results
+from common.executors.user import TaskUser
 
 
 def _own_environment() -> Mapping[str, str]:
@@ -43,3 +44,5 @@ class ExecutorContext:
     """Tracks the processes of each attempt."""
     needed: Callable[[Task], Sequence[NeededResult]] = granted_results
     """Internal. Returns the results for a task's $TASK_NEEDS; may raise Unavailable."""
+    user: TaskUser | None = None
+    """Internal. The user of all its tasks, if that is not the agent's."""

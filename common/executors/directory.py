@@ -11,7 +11,6 @@ import ctypes
 import itertools
 import logging
 import os
-import shutil
 import tempfile
 from collections.abc import Iterable, Mapping
 from hashlib import blake2b
@@ -32,6 +31,7 @@ FREE = "free."
 """The beginning of the names of directories that wait for the next attempt."""
 _NEW = 0o40700
 """The mode of a new directory."""
+_ONLY_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
 _AT_FDCWD, _NOREPLACE = -100, 1
 _rename = getattr(ctypes.CDLL(None), "renameat2", None)
 _numbers = itertools.count()
@@ -172,24 +172,40 @@ def remove_directory(directory: str | Path) -> None:
 
 def _remove_tree(directory: Path) -> None:
     try:
-        try:
-            shutil.rmtree(directory)
-        except PermissionError:
-            _make_writable(directory)
-            shutil.rmtree(directory)
+        _remove_in(None, str(directory))
     except FileNotFoundError:
         pass
     except (OSError, RecursionError) as error:
         log.warning("a task's directory stays behind: %s can't be removed: %s", directory, error)
 
 
-def _make_writable(directory: Path) -> None:
-    """Give the owner all permissions for this directory and its subdirectories, without following links."""
-    directory.chmod(0o700)
-    with os.scandir(directory) as entries:
-        below = [Path(entry) for entry in entries if entry.is_dir(follow_symlinks=False)]
-    for entry in below:
-        _make_writable(entry)
+def _remove_in(parent: int | None, name: str) -> None:
+    """Delete a directory by descriptors. It follows no link and opens only directories, even if names change meanwhile.
+
+    The agent may be root, and the directory another user's.
+    """
+    try:
+        directory = os.open(name, _ONLY_DIRECTORY, dir_fd=parent)
+    except PermissionError:
+        if os.geteuid() == 0:
+            # chmod would follow a link, and gives root no more rights.
+            raise
+        os.chmod(name, 0o700, dir_fd=parent)
+        directory = os.open(name, _ONLY_DIRECTORY, dir_fd=parent)
+    try:
+        with contextlib.suppress(PermissionError):
+            os.fchmod(directory, 0o700)
+        with os.scandir(directory) as entries:
+            found = [(entry.name, entry.is_dir(follow_symlinks=False)) for entry in entries]
+        for entry, is_directory in found:
+            with contextlib.suppress(FileNotFoundError):
+                if is_directory:
+                    _remove_in(directory, entry)
+                else:
+                    os.unlink(entry, dir_fd=directory)
+    finally:
+        os.close(directory)
+    os.rmdir(name, dir_fd=parent)
 
 
 class ShortPathLink:

@@ -9,7 +9,7 @@ import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, partial
 from typing import Protocol
 
 from common.contracts import Cancellation, Output
@@ -25,6 +25,7 @@ from common.executors.containment.enclosure import (
 )
 from common.executors.containment.stale_groups import GONE_WITHIN
 from common.executors.failures import limit_failure, spawn_failure
+from common.executors.user import TaskUser
 
 log = logging.getLogger("dts.executors")
 
@@ -53,6 +54,10 @@ class Command:
     linger: float
     limits: TaskLimits = NO_LIMITS
     """The task's own limits, in addition to those of the agent."""
+    user: TaskUser | None = None
+    """Who runs it, if not the agent's user."""
+    own_cwd: bool = False
+    """Whether the task chose `cwd`."""
 
 
 class Process(Protocol):
@@ -122,8 +127,9 @@ class Spawned(Child):
 
 def spawn(command: Command, output: int) -> Process:
     """Start a process in a new session, with its output to the descriptor `output`. Raises OSError or ValueError."""
+    popen = partial(command.user.popen, enter=command.own_cwd) if command.user else subprocess.Popen
     return Spawned(
-        subprocess.Popen(
+        popen(
             command.argv,
             stdin=subprocess.DEVNULL,
             stdout=output,
@@ -199,6 +205,9 @@ def _started(command: Command, enclosure: Enclosure, start: Start) -> tuple[int,
     """Start the process. Returns the reading end of its output, and the process."""
     reading, writing = os.pipe()
     try:
+        if command.user:
+            # Only the owner of a pipe can open it again, as /dev/stdout.
+            os.fchown(writing, command.user.uid, -1)
         process = enclosure.start(lambda: start(command, writing))
         process.begin()
         return reading, process

@@ -143,6 +143,12 @@ class Settings(BaseModel):
     env_passthrough: tuple[str, ...] = Field(
         (), description="environment variables that tasks inherit, comma-separated"
     )
+    users: tuple[str, ...] = Field(
+        (), description="stage 5: the users that tasks may name in `user` on this agent, comma-separated"
+    )
+    task_user: str = Field(
+        "", description="stage 5: the user of tasks that name none, if the agent is root; dts-task or nobody if unset"
+    )
     python: str = Field("", description="the interpreter for PYTHON and CALL tasks; the agent's own if unset")
     python_start: Literal["warm", "new"] = Field(
         "warm", description="warm runs PYTHON scripts in copies of a running Python, new starts one for each"

@@ -8,6 +8,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
+from common.executors.user import TaskUser
+
 
 class Spawned(Protocol):
     """A process that was started."""
@@ -34,6 +36,8 @@ class Program(Protocol):
     def env(self) -> Mapping[str, str]: ...
     @property
     def cwd(self) -> str: ...
+    @property
+    def user(self) -> TaskUser | None: ...
     @property
     def timeout(self) -> float:
         """Seconds."""

@@ -50,8 +50,12 @@ class PosixSpawn:
         _cancelled: int,
         _within: int,
         it: ctypes.Array[ctypes.c_int],
+        user: bytes | None = None,
     ) -> int:
         """Return the pid, or a negative errno if the program did not begin."""
+        if user:
+            # posix_spawn can't change the user.
+            return -errno.EPERM
         words = texts.split(b"\0")[:-1]
         argv, env = _array(words[:argc]), _array(words[argc:])
         output, writing = os.pipe()

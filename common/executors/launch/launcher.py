@@ -55,7 +55,8 @@ class Launcher:
         within = int(1000 * min(program.timeout, _LONGEST_WAIT))
         it = _Run()
         cwd = os.fsencode(program.cwd)
-        pid = self._run(path, texts, len(argv), len(env), cwd, group, events, cancelled, within, it)
+        user = program.user.ids if program.user else None
+        pid = self._run(path, texts, len(argv), len(env), cwd, group, events, cancelled, within, it, user)
         if pid <= 0:
             raise OSError(-pid, os.strerror(-pid))
         output, exit_fd, ended, status, waited = it

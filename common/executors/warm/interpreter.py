@@ -9,15 +9,18 @@ import subprocess
 import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from common.executors.containment.enclosure import PausedProcess
 from common.executors.containment.processes import read_process
+from common.executors.user import TaskUser
 
 PROGRAM = str(Path(__file__).with_name("start.py"))
 ANSWER_WITHIN = 30.0
 """Seconds for an answer. A fork takes about a millisecond, but the machine may be busy."""
 _POLL_INTERVAL = 0.02
+_LONGEST_ANSWER = 16 << 20
 
 
 class InterpreterGone(Exception):
@@ -34,6 +37,8 @@ class InterpreterSpec:
     """Modules of the standard library that each interpreter loads first."""
     directory: str = ""
     """The directory that is searched first for modules, if there is one."""
+    user: TaskUser | None = None
+    """Who runs it from its start, and so all its forks, if not the agent's user."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,10 +70,14 @@ class Interpreter:
         self._lock = threading.Lock()
         self._running = 0
         self._retired = False
+        self._user = user = recipe.user
+        program = str(user.readable(Path(PROGRAM).parent) / Path(PROGRAM).name) if user else PROGRAM
+        # The agent's own directory may be one that the user must not see.
+        popen = partial(user.popen, cwd=recipe.directory or "/") if user else subprocess.Popen
         self._control, theirs = socket.socketpair()
         with theirs:
-            self._process = subprocess.Popen(
-                [recipe.python, "-u", "-X", "utf8", PROGRAM, str(theirs.fileno()), *arguments],
+            self._process = popen(
+                [recipe.python, "-u", "-X", "utf8", program, str(theirs.fileno()), *arguments],
                 env=recipe.env,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
@@ -103,6 +112,8 @@ class Interpreter:
                 pid = int(self._request(b"%d" % os.fstat(call).st_size, [output, call, waiting]))
                 if pid < 0:
                     raise OSError(-pid, os.strerror(-pid))
+                if self._user:
+                    self._check_child(pid)
                 self._running += 1
                 return ForkedProcess(self, pid, begin)
         except (OSError, InterpreterGone):
@@ -135,6 +146,13 @@ class Interpreter:
         self._process.kill()
         self._process.wait()
 
+    def _check_child(self, pid: int) -> None:
+        """Tasks can change an interpreter of their user. It must not make the agent kill another user's process."""
+        seen = read_process(pid)
+        if seen is None or seen.parent != self._process.pid:
+            self.kill()
+            raise InterpreterGone(f"pid {pid} is not its child")
+
     def _reaped(self, pid: int) -> str:
         with self._lock:
             return self._request(b"%d" % pid)
@@ -164,6 +182,8 @@ class Interpreter:
             if not part:
                 raise InterpreterGone("it has ended")
             data += part
+            if len(data) > _LONGEST_ANSWER:
+                raise InterpreterGone("its answer is too long")
         return data.decode().strip()
 
 

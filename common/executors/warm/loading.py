@@ -126,7 +126,7 @@ def import_in_call(modules: list[str], directory: str) -> dict[str, BaseExceptio
     os.dup2(nowhere, 2)
     for module in modules:
         try:
-            os.chdir(directory)
+            os.chdir(directory or "/")
             importlib.import_module(module)
         except BaseException as error:
             errors[module] = error

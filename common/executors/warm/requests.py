@@ -26,7 +26,8 @@ def interpreter_spec(context: ExecutorContext, env: Mapping[str, str]) -> Interp
     common = inherited_environment(context)
     # Use the agent's PATH, because a task's PATH may have other programs.
     python = shutil.which(context.python, path=common["PATH"]) or context.python
-    return InterpreterSpec(python, {**common, **_LINKED, "DTS_BOOT": context.boot, ROOM: "." * _LONGEST_MARK, **env})
+    variables = {**common, **_LINKED, "DTS_BOOT": context.boot, ROOM: "." * _LONGEST_MARK, **env}
+    return InterpreterSpec(python, variables, user=context.user)
 
 
 def needs_new_python(env: Mapping[str, str]) -> bool:
