@@ -157,6 +157,8 @@ class Candidate:
     """The fields of a task that it does not understand."""
     unready: str = ""
     """Why it can't start tasks, as it reported when this object was created; empty if it can."""
+    users: frozenset[str] = frozenset()
+    """The users that a task may name in `user`."""
 
     @property
     def room(self) -> int:

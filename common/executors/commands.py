@@ -168,8 +168,9 @@ class CommandRunner:
         """Give finished directories to the task's user, if it has one. Returns a failure if that is impossible."""
         if user := self._context.user:
             try:
-                for directory in filter(None, directories):
-                    user.give(directory)
+                for directory in directories:
+                    if directory:
+                        user.give(directory)
             except OSError as error:
                 return machine_failure(error)
         return None

@@ -15,8 +15,8 @@ MOST_VIEWS = 64
 MOST_RULES = 4
 """For how many functions a view caches a `LazyHeap`."""
 
-Requirements = tuple[str, tuple[tuple[str, str], ...], frozenset[str]]
-"""The requirements of a task: its type, its labels, and those of its fields that some agents don't understand."""
+Requirements = tuple[str, tuple[tuple[str, str], ...], frozenset[str], str]
+"""The requirements of a task: its type, its labels, its fields that some agents don't understand, and its user."""
 SLACK = 64
 """How many outdated entries are kept before the heap is cleaned up, even with few candidates."""
 
@@ -200,9 +200,11 @@ class CandidateView:
 
 
 def fits(candidate: Candidate, asked: Requirements) -> bool:
-    """Return whether the agent runs tasks of this type, has the required labels, and understands the fields."""
-    type_, labels, *fields = asked
-    if not all(map(candidate.lacks.isdisjoint, fields)):
+    """Return whether the agent runs tasks of this type, has the labels and the user, and understands the fields."""
+    # Programs for earlier versions give only the first two or three.
+    parts: tuple[Any, ...] = (*asked, *(frozenset(), "")[len(asked) - 2 :])
+    type_, labels, fields, user = parts
+    if not candidate.lacks.isdisjoint(fields) or (user and user not in candidate.users):
         return False
     return (not candidate.types or type_ in candidate.types) and all(
         candidate.labels.get(name) == value for name, value in labels
@@ -211,7 +213,7 @@ def fits(candidate: Candidate, asked: Requirements) -> bool:
 
 def requirements_of(task: Task) -> Requirements:
     """Return the requirements of a task."""
-    return task.spec.type, tuple(task.spec.labels.items()), fields_used(task.spec)
+    return task.spec.type, tuple(task.spec.labels.items()), fields_used(task.spec), task.spec.user
 
 
 def _id(candidate: Candidate) -> str:

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 
 from common.contracts import Inbox, Info, Report
 from common.domain.result import Reason
-from common.domain.versions import FIELDS
+from common.domain.versions import FIELDS, USER
 from common.executors.call import CallExecutor
 from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.enclosure import TaskLimits
@@ -19,6 +19,7 @@ from common.executors.context import ExecutorContext
 from common.executors.lookup import load_executors
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.tracing import traced
+from common.executors.user import TaskUsers
 from common.process.release import release
 from common.process.resources import Resources
 from common.process.running import Signals
@@ -41,16 +42,25 @@ class AgentProcess:
     """One life of an agent process. See running.Lifecycle for `begin`, `end` and `abandon`.
 
     `lost` is set when the boot can't prove any more that it holds its lease. `backend` is Redis by default.
+    Without `users`, tasks run as the user of this process.
     """
 
     def __init__(
-        self, resources: Resources, signals: Signals, fence_link: FenceLink, backend: Backend | None = None
+        self,
+        resources: Resources,
+        signals: Signals,
+        fence_link: FenceLink,
+        backend: Backend | None = None,
+        *,
+        users: TaskUsers | None = None,
     ) -> None:
         self._backend = backend = backend or RedisBackend(resources)
         settings = resources.settings
         self.resources, self.signals, self.fence_link = resources, signals, fence_link
         self.runs, self.lost = RunningTasks(), threading.Event()
-        self.workplace = WorkDirectory((settings.work_dir or settings.home / "work") / resources.member, resources.boot)
+        self._users = users
+        work_dir = (users and users.work_dir) or settings.work_dir or settings.home / "work"
+        self.workplace = WorkDirectory(work_dir / resources.member, resources.boot)
         self.spool = Spool(settings.home / "spool" / resources.member, resources.boot)
         limits, groups = TaskLimits(settings.task_memory, settings.task_processes), settings.cgroups == "auto"
         self.enclosures = AutoEnclosures(
@@ -68,16 +78,22 @@ class AgentProcess:
             needed=backend.needed,
         )
         executors = load_executors(settings.executors, context)
+        if users:
+            executors = dict(users.around(executors, context))
         self._call_executors = [one for one in executors.values() if isinstance(one, CallExecutor)]
         self._script_executors = [one for one in executors.values() if isinstance(one, PythonScriptExecutor)]
         self.executors = traced(executors, resources.member, resources.opened)
         self.info = registered_info(resources, list(self.executors), fence_link)
         self.readiness = Readiness(backend.leases, resources.member, resources.boot, settings.slots)
-        self.readiness.checks.append(self.workplace.check)
+        self.readiness.checks.append(lambda: (users and users.check()) or self.workplace.check())
         self.fields = list(FIELDS)
         """The fields of tasks that this agent understands. Stage 5 adds to this and the next two, before `lease`."""
         self.lease_fields: dict[str, str | int] = {}
         self.survivor: Survivor | None = None
+        if users:
+            self.fields.append(USER)
+            self.lease_fields["users"] = ",".join(users.names)
+            self.info = {**self.info, "users": users.names} if users.names else self.info
         fence_link.send_boot(resources.boot)
         fence_link.on_disconnect(self._exit_without_fence)
 
@@ -134,6 +150,8 @@ class AgentProcess:
             return False
         self.enclosures.open()
         self.workplace.open(self.enclosures.bases)
+        if self._users:
+            self._users.open()
         for executor in self._call_executors:
             executor.open()
         self.host.start()
@@ -144,6 +162,8 @@ class AgentProcess:
         self._end_warm()
         self.enclosures.close()
         self.workplace.remove()
+        if self._users:
+            self._users.remove()
         self.resources.close()
 
     def abandon(self) -> None:
@@ -171,6 +191,8 @@ class AgentProcess:
             calls.close()
         for scripts in self._script_executors:
             scripts.close()
+        if self._users:
+            self._users.close()
 
     def _exit_without_fence(self) -> None:
         # Without the fence, nobody could end the tasks if this process froze. So end them, and then die as if killed:

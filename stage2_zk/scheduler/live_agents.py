@@ -77,6 +77,7 @@ class LiveAgents(Service):
         live = [agent for agent in registered if leases[agent.agent].get("boot") == agent.boot]
         for agent in live:
             agent.lacks = fields_lacking(leases[agent.agent]) - self._unneeded
+            agent.users = frozenset(filter(None, leases[agent.agent].get("users", "").split(",")))
             agent.unready = leases[agent.agent].get("unready", "")
             agent.shut = UNREADY if agent.unready else ""
         self._agents = live

@@ -258,6 +258,13 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
     if lacks := " and ".join(sorted(one.lacks & fields_used(task.spec))):
         short = phrase("agents.old", "are too old for {}", lacks)
         return short, phrase("agent.old", "too old for {}; upgrade it", lacks)
+    if (user := task.spec.user) and user not in one.users:
+        short = phrase("agents.user", "don't allow the user {}", user)
+        return short, phrase("agent.user", "does not list {} in DTS_USERS", user)
+    return _why_no_room(one)
+
+
+def _why_no_room(one: Candidate) -> tuple[str, str]:
     if one.shut == UNREADY:
         return phrase("agents.unready", "are unready"), phrase("agent.unready", "unready: {}", one.unready)
     if one.shut:

@@ -32,7 +32,7 @@ class Account:
 
     def popen(self, argv: Sequence[str], *, enter: bool = False, **options: Any) -> subprocess.Popen[bytes]:
         # Popen enters `cwd` before it changes the user, and calls `preexec_fn` afterwards.
-        cwd = options.pop("cwd") if enter else None
+        cwd = options.pop("cwd") if enter else ""
         change = partial(os.chdir, cwd) if enter else None
         try:
             return subprocess.Popen(
@@ -48,7 +48,7 @@ class Account:
 
     def can_run(self, *argv: str) -> bool:
         """Return whether this program succeeds as the user."""
-        quiet = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.DEVNULL)
+        quiet: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.DEVNULL)
         try:
             process = self.popen(argv, cwd="/", env={}, start_new_session=True, **quiet)
         except (OSError, ValueError):

@@ -66,6 +66,7 @@ class AgentUsers:
         return f"tasks can't have their directories (DTS_WORK_DIR): {problem}" if problem else ""
 
     def open(self) -> None:
+        self.check()
         default = self._policy.default
         if default is None:
             for executor in self._loaded.values():
