@@ -43,6 +43,7 @@ MADE = (
     "run.",
     "notifications.",
     "board.",
+    "join.",
     "severity.",
 )
 """The beginnings of ids that are completed by statuses, roles, errors or answers."""

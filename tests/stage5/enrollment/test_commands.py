@@ -46,7 +46,8 @@ def test_the_command_names_an_address_that_other_machines_can_use(used: str, ann
 )
 def test_a_wrong_option_is_named(options: str) -> None:
     result = CliRunner().invoke(agent, ["token", *options.split()])
-    assert (result.exit_code, options.split()[0] in result.output.partition("Invalid value")[2]) == (2, True)
+    message = result.output.partition("Invalid value")[2]
+    assert (result.exit_code, options.partition(" ")[0] in message) == (2, True)
 
 
 @pytest.mark.long
