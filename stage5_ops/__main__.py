@@ -44,6 +44,7 @@ from stage5_ops.metrics.endpoint import process_metrics
 from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.metrics.scheduler import LeaderMetrics
 from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
+from stage5_ops.unreachable.agent.wiring import support_wait
 
 
 def compose_agent(
@@ -58,10 +59,11 @@ def compose_agent(
         AssignedAttempts(resources.member, resources.boot),
     )
     agent_process.readiness.checks.append(GateCheck(managers, resources))
-    start = RemoteService(managers).start
+    wait = support_wait(agent_process, RemoteService(managers).start)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)
-    metered, on_deadline = partial(MeteredReport, seen=seen), seen.recording(fence_link.send_deadline)
-    return bus_agent(agent_process, assigned, start, metered=metered, on_deadline=on_deadline, first=first)
+    metered, on_deadline = partial(MeteredReport, seen=seen), seen.recording(wait.on_deadline)
+    first = [*first, *wait.services]
+    return bus_agent(agent_process, assigned, wait.start, metered=metered, on_deadline=on_deadline, first=first)
 
 
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:

@@ -77,7 +77,7 @@ GUARDS = (
     _needed(
         "an agent that can't renew its lease ends its tasks",
         "stage1_mvp/agent/safety/lease.py",
-        ("if sent + self._answer_within > trusted:", "if False:"),
+        ("if late and not self._survives():", "if False:"),
         ("self._on_deadline(until)", "pass"),
         stage=2,
     ),

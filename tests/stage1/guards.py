@@ -130,7 +130,7 @@ GUARDS = (
     Guard(
         "an agent that can't renew its lease ends its tasks by itself",
         "stage1_mvp/agent/safety/lease.py",
-        (("if sent + self._timing().answer_within > trusted:", "if False:"),),
+        (("if late and not self._survives():", "if False:"),),
         ("tests/stage1/test_fence.py",),
     ),
 )

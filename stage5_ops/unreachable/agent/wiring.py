@@ -1,0 +1,76 @@
+"""Adds `onAgentLost: wait` to a boot of an agent. Internal."""
+
+import json
+import logging
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from common.domain.versions import WAIT
+from common.process.service import Service
+from stage1_mvp.agent.process import AgentProcess
+from stage2_zk.agent.inbox import Start
+from stage5_ops.unreachable.agent.boots import BootRecords
+from stage5_ops.unreachable.agent.machine import machine_identity, seconds_suspended
+from stage5_ops.unreachable.agent.outage import OutageGuard
+from stage5_ops.unreachable.agent.reconnect import Reconnection
+
+log = logging.getLogger("dts.outage")
+
+
+@dataclass(frozen=True, slots=True)
+class WaitSupport:
+    """What the boot must use from now on."""
+
+    start: Start
+    """For its inbox."""
+    on_deadline: Callable[[float], None]
+    """For `AgentProcess.lease`."""
+    services: Sequence[Service]
+    """To start before all others, so that they stop after the last task."""
+
+
+def support_wait(process: AgentProcess, start: Start) -> WaitSupport:
+    """Let this boot run `wait` tasks. Call it before `process.lease`. Two threads call `start`.
+
+    Kills what dead boots have left running, which may block for seconds.
+    """
+    resources, settings = process.resources, process.resources.settings
+    guard = OutageGuard(process, start, seconds_suspended)
+    process.survivor, process.runs.on_added, process.runs.on_ended = guard, guard.added, guard.ended
+    records = BootRecords(settings.home / "boots" / resources.member, resources.boot, machine_identity())
+    process.fields.append(WAIT)
+    process.lease_fields |= {"grace": str(settings.grace), **_earlier_boots(process, records)}
+    reconnection = Reconnection(guard, start, resources.member, resources.boot)
+    return WaitSupport(guard.start, guard.on_deadline, [_Recorder(process, records), guard, reconnection])
+
+
+def _earlier_boots(process: AgentProcess, records: BootRecords) -> dict[str, str]:
+    """Return the fields of the lease that say which boots have ended, and which of their tasks have a result."""
+    ended = records.proofs(process.fence_link.ended)
+    try:
+        # Without this list, the proof could release a finished task before its result arrives, and it would run again.
+        spooled = sorted({end.task.task_id for end in process.spool.unreported()})
+    except OSError as error:
+        log.warning("the results of earlier boots can't be read: %s", error)
+        return {}
+    return {name: json.dumps(value) for name, value in {"ended": ended, "spooled": spooled}.items() if value}
+
+
+class _Recorder(Service):
+    """Writes the record of the boot, which has its lease and its control groups by now."""
+
+    name = "boot-record"
+
+    def __init__(self, process: AgentProcess, records: BootRecords) -> None:
+        self._process, self._records = process, records
+        self._opened = False
+
+    def step(self) -> float:
+        if not self._opened:
+            self._opened = True
+            self._records.open(self._process.enclosures.bases)
+        return 3600.0
+
+    def close(self) -> None:
+        if not self._process.runs.busy():
+            self._records.close()
