@@ -122,7 +122,8 @@ class Listener(socket.socket):
 
     def accept(self) -> tuple[socket.socket, Any]:
         given, address = super().accept()
-        given.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if given.family != socket.AF_UNIX:
+            given.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connection = Connection(given.family, given.type, given.proto, given.detach())
         socket.socket.setblocking(connection, False)
         self._open.add(connection)

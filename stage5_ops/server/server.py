@@ -24,6 +24,7 @@ from common.transports.redis.client import check_server_safety, connect, redis_e
 from common.transports.redis.safety import risks
 from stage1_mvp.agent.safety.fence import make_undumpable, set_process_name
 from stage1_mvp.agent.safety.init import fork_from_init
+from stage5_ops.enrollment.join_tokens import JoinTokens
 from stage5_ops.server.addresses import Address, rpc_host
 from stage5_ops.server.admission import Admission, check_store_kind
 from stage5_ops.server.cgroups import vacate_own_group
@@ -32,6 +33,7 @@ from stage5_ops.server.endpoint import Endpoint
 from stage5_ops.server.files import write_private
 from stage5_ops.server.parts import roles
 from stage5_ops.server.shared_keys import SharedKeys
+from stage5_ops.server.succession import end_own_term
 from stage5_ops.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
 from stage5_ops.server.valkey import Valkey
 from stage5_ops.tokens.store import create_admin_token, new_secret
@@ -77,13 +79,17 @@ class Server:
             self._endpoint.reserve()
             stack.enter_context(redirect_stderr(sys.stdout))
             running.setup_logging(self._settings, "server")
-            store = "the embedded Valkey" if self._embedded else "the Redis in DTS_REDIS_URL"
-            log.info("dts %s starts, with %s as its store", release(), store)
+            kind = "the embedded Valkey" if self._embedded else "the Redis in DTS_REDIS_URL"
+            log.info("dts %s starts, with %s as its store", release(), kind)
             supervisor = Supervisor([lock])
             if self._embedded:
                 self._start_valkey(supervisor, stack.enter_context(Valkey(self._directory.valkey, lock)))
             if name := self._join_store(supervisor):
                 self._complete_settings(name)
+                with connect(self._settings.redis_url) as redis:
+                    store = TaskStore(redis, Keys(self._settings.namespace))
+                    end_own_term(store, self._settings)
+                    JoinTokens(redis, store.keys).announce(self._endpoint.url, self._endpoint.fingerprint)
                 stack.callback(self._stop, supervisor)
                 self._serve(supervisor, cgroup)
 
