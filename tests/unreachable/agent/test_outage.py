@@ -13,7 +13,7 @@ from common.domain.errors import Unavailable
 from common.domain.result import Reason, stopped_result, success
 from common.domain.run_limit import run_limit
 from common.domain.status import Answer, Status
-from common.domain.task import Task, TaskSpec
+from common.domain.task import Submission, Task
 from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
 from stage5_ops.unreachable.agent.outage import OutageGuard
 from stage5_ops.unreachable.agent.reconnect import Reconnection
@@ -67,7 +67,7 @@ class Boot:
 
 
 def _task(name: str, policy: str) -> Task:
-    spec = TaskSpec.of(content="true", timeout=TIMEOUT, on_agent_lost=policy)
+    spec = Submission.of(content="true", timeout=TIMEOUT, on_agent_lost=policy)
     return Task(name, spec, Status.RUNNING, 1, "db1", "outage-test")
 
 
