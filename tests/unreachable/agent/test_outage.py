@@ -80,7 +80,7 @@ def boot() -> Boot:
 
 
 def test_a_boot_without_wait_tasks_ends_with_its_lease(boot: Boot) -> None:
-    boot.start("other", "retry")
+    boot.start("other", "requeue")
     boot.wait(LEASE - 1)
     assert not boot.guard.survives()
     assert boot.fence == LEASE
@@ -89,7 +89,7 @@ def test_a_boot_without_wait_tasks_ends_with_its_lease(boot: Boot) -> None:
 def test_the_fence_has_the_deadline_of_the_lease_while_another_task_runs(boot: Boot) -> None:
     boot.start("backup", "wait")
     assert boot.fence == LIMIT
-    other = boot.start("other", "retry")
+    other = boot.start("other", "requeue")
     assert boot.fence == LEASE
     boot.runs.ended(other, success())
     assert boot.fence == LIMIT
@@ -109,9 +109,9 @@ def test_no_task_starts_in_an_outage_and_the_next_one_after_it(boot: Boot) -> No
     boot.wait(10 * LEASE)
     boot.renew()
     with pytest.raises(Unavailable):
-        boot.start("early", "retry")
+        boot.start("early", "requeue")
     boot.reconnect()
-    assert not boot.start("next", "retry").cancelled.is_set()
+    assert not boot.start("next", "requeue").cancelled.is_set()
     assert boot.fence == 11 * LEASE
 
 
@@ -124,10 +124,10 @@ def test_a_grant_is_asked_for_again_if_an_outage_came_before_its_answer(boot: Bo
 
     boot.before_answer = outage
     with pytest.raises(Unavailable):
-        boot.start("late", "retry")
+        boot.start("late", "requeue")
 
 
-@pytest.mark.parametrize("policy", ["retry", "wait"])
+@pytest.mark.parametrize("policy", ["requeue", "wait"])
 def test_a_granted_task_does_not_start_if_the_agent_froze_past_its_lease(boot: Boot, policy: str) -> None:
     boot.start("backup", "wait")
     late = boot.start("late", policy, meanwhile=lambda: setattr(boot, "now", 2 * LEASE))
@@ -151,7 +151,7 @@ def test_a_result_keeps_the_boot_alive_until_it_is_delivered(boot: Boot) -> None
 
 
 def test_the_time_of_a_suspension_counts(boot: Boot) -> None:
-    backup, other = boot.start("backup", "wait"), boot.start("other", "retry")
+    backup, other = boot.start("backup", "wait"), boot.start("other", "requeue")
     boot.slept = 100.0
     boot.wait(0.1)
     assert (backup.cancelled.reason, other.cancelled.reason) == ("", Reason.FENCED)
