@@ -1,0 +1,166 @@
+"""Measures what joined agents cost, with a real `dts server` that speaks HTTPS.
+
+    python -m benchmarks.joined idle        processor time of the server with 500 idle agents
+    python -m benchmarks.joined commands    commands a second through a joined agent and a direct one, in turns
+    python -m benchmarks.joined memory      memory of one joined agent
+
+Run it as root: the processes of dts don't let other processes of their user read their memory figures.
+"""
+
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+import click
+import psutil
+
+from benchmarks.joined_stand_ins import StandIns
+from benchmarks.server import MIB
+from common.clock import SystemClock
+from common.domain.ids import IdGenerator
+from common.domain.status import Status
+from common.domain.task import Submission
+from common.process.environment import without_settings
+from common.store.tasks import TaskStore
+from dts_tools.lab.until import until
+from stage5_ops.server.children import die_with
+from stage5_ops.server.data_directory import DataDirectory
+from stage5_ops.server.shared_keys import SharedKeys
+from tests.certificates import create_certificate
+from tests.joined.servers import Site
+
+DEFAULTS = {"DTS_JOINED_LEASE": "30", "DTS_LEASE": "15"}
+"""Those of the product, in place of the short leases of tests."""
+
+
+class SecureSite(Site):
+    """A site with HTTPS on loopback."""
+
+    def __init__(self, home: Path) -> None:
+        self._files = create_certificate(home)
+        super().__init__(home, DEFAULTS)
+
+    @property
+    def ca(self) -> str:
+        return str(self._files.ca)
+
+    def start(self, *_: str) -> "SecureSite":
+        return super().start("--certificate", str(self._files.certificate), "--key", str(self._files.key))
+
+
+@contextmanager
+def _site() -> Iterator[SecureSite]:
+    with tempfile.TemporaryDirectory() as home, SecureSite(Path(home)) as site:
+        yield site.start()
+
+
+def _processor_seconds(process: psutil.Process) -> float:
+    """From the process's own clock, which is exact, and includes threads that have ended."""
+    return time.clock_gettime((~process.pid << 3) | 2)
+
+
+@click.group(help=__doc__)
+def main() -> None:
+    pass
+
+
+@main.command()
+@click.option("--agents", default=500, show_default=True)
+@click.option("--seconds", default=60.0, show_default=True, help="For how long to watch the server.")
+def idle(agents: int, seconds: float) -> None:
+    """Measure the server with idle agents."""
+    with _site() as site:
+        token = json.loads(site.dts("agent", "token", "--json", "--uses", str(agents)).stdout)["token"]
+        fleet = StandIns(site.url, site.ca, token)
+        assert site.server.process
+        with fleet.running(agents):
+            threading.Event().wait(5)
+            processes = [psutil.Process(site.server.process.pid), *site.server.descendants()]
+            before, requests, connections = list(map(_processor_seconds, processes)), fleet.requests, fleet.connections
+            threading.Event().wait(seconds)
+            rows = [
+                (one.name(), one.memory_full_info().pss / MIB, 100 * (_processor_seconds(one) - used) / seconds)
+                for one, used in zip(processes, before, strict=True)
+            ]
+            rates = (fleet.requests - requests) / seconds, (fleet.connections - connections) / seconds
+            live = sum(one["state"] == "live" for one in site.request("GET", "/api/v1/agents").json()["agents"])
+    click.echo(f"{live} of {agents} agents live; {rates[0]:.0f} requests and {rates[1]:.0f} new connections a second")
+    rows.append(("total", sum(row[1] for row in rows), sum(row[2] for row in rows)))
+    for name, mib, percent in rows:
+        click.echo(f"{name:15} {mib:6.1f} MiB (Pss) {percent:5.1f} % of a core")
+    click.echo("aim: less than 25 % with 500 agents")
+
+
+@main.command()
+@click.option("--tasks", default=3000, show_default=True, help="Commands in each turn.")
+@click.option("--turns", default=5, show_default=True)
+@click.option("--slots", default=16, show_default=True)
+def commands(tasks: int, turns: int, slots: int) -> None:
+    """Run /bin/true through both kinds of agent."""
+    with _site() as site, site.store() as store, _direct_agent(site, slots):
+        site.join("joined", env={"DTS_SLOTS": str(slots), "SSL_CERT_FILE": site.ca})
+        rates: dict[str, list[float]] = {"direct": [], "joined": []}
+        for agent in rates:
+            _rate(store, agent, 100)
+        for _ in range(turns):
+            for agent, found in rates.items():
+                found.append(_rate(store, agent, tasks))
+    for agent, found in rates.items():
+        each = " ".join(f"{one:.0f}" for one in found)
+        click.echo(f"{agent}: {statistics.median(found):.0f} commands a second ({each})")
+    ratio = statistics.median(joined / direct for direct, joined in zip(*rates.values(), strict=True))
+    click.echo(f"joined / direct: {ratio:.2f} (aim 0.7)")
+
+
+def _rate(store: TaskStore, agent: str, tasks: int) -> float:
+    goal, began = store.counts()[Status.SUCCESS] + tasks, time.monotonic()
+    task = Submission.of(content=["/bin/true"], labels={"dts.agent": agent})
+    store.submit([task] * tasks, "bench", IdGenerator(SystemClock()))
+    until(lambda: store.counts()[Status.SUCCESS] >= goal, within=300, every=0.02, what=f"the tasks of {agent}")
+    return tasks / (time.monotonic() - began)
+
+
+@contextmanager
+def _direct_agent(site: Site, slots: int) -> Iterator[None]:
+    directory = DataDirectory(site.server.data)
+    with directory.store() as settings, (site.home / "direct.log").open("wb") as log:
+        env = without_settings(os.environ) | {
+            "DTS_REDIS_URL": settings.redis_url,
+            "DTS_RPC_SECRET": SharedKeys(directory.keys).rpc_secret(),
+            "DTS_HOME": str(site.home / "direct"),
+            "DTS_AGENT": "direct",
+            "DTS_SLOTS": str(slots),
+        }
+        command = [sys.executable, "-m", "stage5_ops", "agent"]
+        with subprocess.Popen(command, env=env, stderr=log, preexec_fn=partial(die_with, os.getpid())) as agent:  # noqa: PLW1509
+            try:
+                yield
+            finally:
+                agent.terminate()
+
+
+@main.command()
+def memory() -> None:
+    """Measure an idle agent that has run a few commands."""
+    with _site() as site, site.store() as store:
+        agent = site.join("joined", env={"SSL_CERT_FILE": site.ca})
+        _rate(store, "joined", 100)
+        processes = agent.processes()
+        # On an agent's own machine, no server shares the pages of Python and its libraries.
+        site.server.stop()
+        rows = [(one.name(), one.memory_full_info().pss / MIB) for one in processes]
+    for name, mib in [*rows, ("total", sum(mib for _, mib in rows)), ("aim", 45)]:
+        click.echo(f"{name:15} {mib:6.1f} MiB (Pss)")
+
+
+if __name__ == "__main__":
+    main()
