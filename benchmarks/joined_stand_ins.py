@@ -111,11 +111,11 @@ class StandIns:
 
 async def _renew(connection: Connection, boot: str, every: float) -> None:
     # Real agents don't start at the same moment.
-    await asyncio.sleep(random.uniform(0, every))
+    await asyncio.sleep(random.uniform(0, every))  # noqa: TID251  the pause is what is simulated
     for number in count(1):
         beat = {"number": number, "running": 0, "free": 4, "waiting": [], "held": [], "cpu": 0.02, "memory": 0.3}
         await connection.post("renew", {"boot": boot, "heartbeat": beat})
-        await asyncio.sleep(every)
+        await asyncio.sleep(every)  # noqa: TID251  the pause is what is simulated
 
 
 async def _poll(connection: Connection, boot: str) -> None:

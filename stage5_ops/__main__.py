@@ -39,8 +39,10 @@ from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
 from stage5_ops.gateway.scheduling.duties import JoinedScheduling
+from stage5_ops.gateway.scheduling.roster import Roster
 from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
 from stage5_ops.metrics.endpoint import process_metrics
+from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
 from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.metrics.scheduler import LeaderMetrics
 from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
@@ -71,6 +73,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     resources = Resources(settings, client, settings.scheduler)
     metrics, first = process_metrics(resources, "scheduler")
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
+    export_joined_load(metrics, joined.loads)
     leader = Leader(resources, joined.orders, StoreMetrics(metrics))
 
     def duties(term: Term) -> Sequence[Service]:
@@ -92,9 +95,10 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
     """Create one boot of a task-manager. For `client` see above."""
     resources, name = Resources(settings, client, settings.manager), settings.manager
     metrics, first = process_metrics(resources, "manager")
-    store = resources.store(witness=TaskLatencyMetrics(metrics, StoreMetrics(metrics)))
+    store = resources.store(witness=JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics))))
     letters = partial(open_dead_letters, resources.redis(), resources.keys, settings.kafka, kafka_access(settings))
-    cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings), resources.clock)
+    joined = Roster(store.redis, resources.keys).heartbeats
+    cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)
     service = StoreService(store, resources.ids, cluster.latest, name, letters)
     services = [
         *first,

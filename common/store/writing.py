@@ -65,6 +65,11 @@ class TaskWriter(TaskReader):
         self._limits = limits or Limits()
         self._jitter = jitter
 
+    def observe(self, name: str, items: Sequence[Any]) -> None:
+        """Pass something to the witness that the answers of scripts don't show."""
+        if self._observer:
+            self._observer(name, items)
+
     def submit(self, submissions: Iterable[Submission], by: str, ids: IdGenerator) -> list[Submitted]:
         """Create tasks. Those without a task_id get one from `ids`.
 

@@ -5,6 +5,7 @@ from contextlib import suppress
 
 from common.contracts import Registry
 from common.domain.errors import Unavailable
+from common.domain.versions import JOINED_AGENTS
 from common.process.announcer import unannounced_processes
 from common.store.features import Features
 from common.store.hold import Hold
@@ -59,20 +60,26 @@ def _manager(store: TaskReader, registry: Registry, _: str) -> CheckResult:
     found = sorted(registry.members(MANAGERS))
     if found:
         return ok(NAMES[1], f"running: {_some(found)}")
-    if not store.last_applied():
+    if not store.last_applied() and not _has_joined_agents(store):
         return ok(NAMES[1], "not needed: no task-manager ever ran here")
     advice = "start one: systemctl start dts-manager@manager-1, or `dts up` on one machine"
     return bad(NAMES[1], "no task-manager runs: results are not stored", advice)
 
 
-def _api(_: TaskReader, registry: Registry, api_url: str) -> CheckResult:
+def _api(store: TaskReader, registry: Registry, api_url: str) -> CheckResult:
     found = sorted(registry.members(APIS))
     if found:
         return ok(NAMES[2], f"running: {_some(found)}")
+    advice = "start one: systemctl start dts-api@api-1, or `dts up` on one machine"
+    if _has_joined_agents(store):
+        return bad(NAMES[2], "no task-api runs: joined agents can't reach the server", advice)
     if not api_url:
         return ok(NAMES[2], "not needed: DTS_API_URL is not set")
-    advice = "start one: systemctl start dts-api@api-1, or `dts up` on one machine"
     return bad(NAMES[2], f"no task-api runs, but DTS_API_URL is {api_url}", advice)
+
+
+def _has_joined_agents(store: TaskReader) -> bool:
+    return isinstance(store, Features) and JOINED_AGENTS in store.used_features()
 
 
 def _versions(store: TaskReader, old: Sequence[str]) -> CheckResult:

@@ -33,6 +33,8 @@ class Sources:
     letters: Callable[[], Sequence[DeadLetters]]
     """Opens the dead-letter lists. They are closed after each read."""
     settings: Settings
+    more_heartbeats: Callable[[], Mapping[str, tuple[Heartbeat, float]]] = dict
+    """Reads those that don't come over the bus, with their ages."""
 
     @property
     def kinds(self) -> Mapping[str, str]:
@@ -89,7 +91,8 @@ class ClusterState:
     def _heartbeats(self) -> dict[str, Document]:
         if self._beats is None:
             self._beats = self._sources.bus.beats()
-        return {agent: _load(beat, age) for agent, (beat, age) in self._beats.look(0.2).items()}
+        beats = {**self._beats.look(0.2), **self._sources.more_heartbeats()}
+        return {agent: _load(beat, age) for agent, (beat, age) in beats.items()}
 
     def _dead_letters(self) -> list[Document]:
         with ExitStack() as opened:

@@ -14,22 +14,18 @@ from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.metrics.base import SECONDS
 
+GAUGES = {
+    "dts_agent_slots": "Slots of the agent.",
+    "dts_agent_running": "Running tasks.",
+    "dts_agent_waiting": "Assigned attempts that have not started yet.",
+}
+"""The gauges that schedulers export for joined agents, too."""
 
-class AgentMetrics:
-    """The metrics of one boot. Gauges are computed when Prometheus reads them."""
 
-    def __init__(
-        self, own: CollectorRegistry, clock: Clock, runs: RunningTasks, assigned: AssignedAttempts, settings: Settings
-    ) -> None:
-        self._clock, self._until = clock, 0.0
-        _gauge(own, "dts_agent_slots", "Slots of the agent.", lambda: settings.slots)
-        _gauge(own, "dts_agent_running", "Running tasks.", runs.busy)
-        _gauge(
-            own, "dts_agent_unreported", "Ended attempts whose result has not been reported yet.", lambda: _ended(runs)
-        )
-        _gauge(own, "dts_agent_waiting", "Assigned attempts that have not started yet.", lambda: len(assigned))
-        _gauge(own, "dts_agent_lease_margin_seconds", "Time left until the agent's lease expires.", self._margin)
-        _gauge(own, "dts_agent_lease_seconds", "Full duration of the agent's lease.", lambda: settings.lease)
+class EndMetrics:
+    """Counts ended attempts, their run times and their output."""
+
+    def __init__(self, own: CollectorRegistry) -> None:
         self.attempts = Counter(
             "dts_agent_attempts",
             "Ended attempts; the type is empty if the agent doesn't know it.",
@@ -40,6 +36,31 @@ class AgentMetrics:
         self.run = Histogram(
             "dts_agent_run_seconds", "Run time of attempts.", ["status"], buckets=SECONDS, registry=own
         )
+
+    def count(self, ends: Sequence[FinishedAttempt]) -> None:
+        for end in ends:
+            result = end.result
+            self.attempts.labels(_type(end), result.status, result.reason or "").inc()
+            self.run.labels(result.status).observe(end.seconds)
+            self.output.inc(result.output_bytes)
+
+
+class AgentMetrics(EndMetrics):
+    """The metrics of one boot. Gauges are computed when Prometheus reads them."""
+
+    def __init__(
+        self, own: CollectorRegistry, clock: Clock, runs: RunningTasks, assigned: AssignedAttempts, settings: Settings
+    ) -> None:
+        super().__init__(own)
+        self._clock, self._until = clock, 0.0
+        _gauge(own, "dts_agent_slots", GAUGES["dts_agent_slots"], lambda: settings.slots)
+        _gauge(own, "dts_agent_running", GAUGES["dts_agent_running"], runs.busy)
+        _gauge(
+            own, "dts_agent_unreported", "Ended attempts whose result has not been reported yet.", lambda: _ended(runs)
+        )
+        _gauge(own, "dts_agent_waiting", GAUGES["dts_agent_waiting"], lambda: len(assigned))
+        _gauge(own, "dts_agent_lease_margin_seconds", "Time left until the agent's lease expires.", self._margin)
+        _gauge(own, "dts_agent_lease_seconds", "Full duration of the agent's lease.", lambda: settings.lease)
 
     def recording(self, on_deadline: Callable[[float], None]) -> Callable[[float], None]:
         """Wrap the function that a LeaseKeeper calls with the end of the lease, and store that time."""
@@ -69,11 +90,7 @@ class MeteredReport:
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         self._report.finished(ends)
         # Count only after the call: if it fails, the ends are reported again.
-        for end in ends:
-            result = end.result
-            self._metrics.attempts.labels(_type(end), result.status, result.reason or "").inc()
-            self._metrics.run.labels(result.status).observe(end.seconds)
-            self._metrics.output.inc(result.output_bytes)
+        self._metrics.count(ends)
 
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
         self._report.returned(attempts)

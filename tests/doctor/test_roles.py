@@ -5,6 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from common.clock import SystemClock
+from common.domain.versions import JOINED_AGENTS
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
@@ -41,6 +42,11 @@ def test_missing_processes_of_later_stages_are_reported(store: TaskStore, regist
     assert {scheduler.verdict, manager.verdict, api.verdict} == {Verdict.BAD}
     assert scheduler.seen == "no scheduler runs: tasks are accepted but not started"
     assert "dts-scheduler@" in scheduler.advice
+
+
+def test_joined_agents_need_a_task_manager_and_a_task_api(store: TaskStore, registry: MemoryRegistry) -> None:
+    store.redis.sadd(store.keys.used_features, JOINED_AGENTS)
+    assert verdicts(store, registry) == [Verdict.OK, Verdict.BAD, Verdict.BAD]
 
 
 def test_an_election_in_progress_is_a_warning(store: TaskStore, registry: MemoryRegistry) -> None:

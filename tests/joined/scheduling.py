@@ -113,7 +113,7 @@ class JoinedLeader:
 
     def renew(self, agent: str, held: Attempts = (), waiting: Attempts = (), cpu: float = 0.0) -> None:
         self._beats += 1
-        beat = Heartbeat(agent, "b", self._beats, 0, 0, 4, cpu, 0, 0, 0, False, frozenset(waiting), frozenset(held))  # noqa: FBT003
+        beat = Heartbeat(agent, "b", self._beats, 0, 0, 4, cpu, 0, 0, 0, False, frozenset(waiting), frozenset(held))
         assert self.presence.renew(agent, "b", LEASE, "", beat)
 
     def after(self, seconds: float, *, reachable: bool = True) -> None:

@@ -16,6 +16,7 @@ from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.metrics.agent import AgentMetrics
 from stage5_ops.metrics.api import RequestMetrics
 from stage5_ops.metrics.base import LogMetrics, create_registry
+from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
 from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.metrics.scheduler import LeaderMetrics
 from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
@@ -62,7 +63,8 @@ def _registries() -> Mapping[str, CollectorRegistry]:
     RequestMetrics(own["api"])
     LeaderMetrics(own["scheduler"])
     StoreMetrics(own["scheduler"])
-    TaskLatencyMetrics(own["manager"], StoreMetrics(own["manager"]))
+    export_joined_load(own["scheduler"], list)
+    JoinedEndMetrics(own["manager"], TaskLatencyMetrics(own["manager"], StoreMetrics(own["manager"])))
     RpcMetrics(own["manager"])
     SystemCollector(own["manager"], store, bus, clock)
     MeteredQueue(bus.status("manager-1"), own["manager"])

@@ -1,25 +1,36 @@
 """Earlier releases of dts, taken from the history of this repository."""
 
 import subprocess
+import tomllib
 from pathlib import Path
 
 from tests.house.pages import ROOT
 
-RELEASES = {"0.1.0": ("b60d140", "dts"), "0.2.0": ("ff6bda3", "dts_scheduler")}
-"""The commit of each release, and the name of its distribution."""
+RELEASES = {"0.1.0": "b60d140", "0.2.0": "ff6bda3", "0.3.0": "74263486"}
+"""The commit of each release."""
 
 
 def unpack(release: str, directory: Path) -> Path:
     """Write a release into a new folder, and return that. With it in PYTHONPATH, Python runs that release."""
-    commit, distribution = RELEASES[release]
+    commit = RELEASES[release]
     archive = subprocess.run(["git", "archive", commit, "--", ":!tests"], cwd=ROOT, capture_output=True, check=False)
     assert archive.returncode == 0, (
         f"this test needs the whole history; run `git fetch --unshallow`: {archive.stderr!r}"
     )
     folder = directory / release
-    # Both releases were installed with the number 0.1.0.
-    metadata = folder / f"{distribution}-0.1.0.dist-info"
-    metadata.mkdir(parents=True)
-    (metadata / "METADATA").write_text(f"Metadata-Version: 2.1\nName: {distribution}\nVersion: 0.1.0\n")
+    folder.mkdir(parents=True)
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    _write_metadata(folder)
     return folder
+
+
+def _write_metadata(folder: Path) -> None:
+    """Hide the version and the plug-ins of the installed release. Release 0.2.0 has the number 0.1.0."""
+    project = tomllib.loads((folder / "pyproject.toml").read_text())["project"]
+    distribution, version = project["name"].replace("-", "_"), project["version"]
+    metadata = folder / f"{distribution}-{version}.dist-info"
+    metadata.mkdir()
+    (metadata / "METADATA").write_text(f"Metadata-Version: 2.1\nName: {distribution}\nVersion: {version}\n")
+    groups = project.get("entry-points", {}).items()
+    lines = [line for group, named in groups for line in (f"[{group}]", *map(" = ".join, named.items()))]
+    (metadata / "entry_points.txt").write_text("\n".join(lines))

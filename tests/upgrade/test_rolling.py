@@ -1,4 +1,4 @@
-"""The procedure of docs/upgrade.md: a system of release 0.2.0 is upgraded under load, and then taken back."""
+"""The procedure of docs/upgrade.md: a system of an earlier release is upgraded under load, and then taken back."""
 
 import json
 import re
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.long
 MEMBERS = ("manager-1", "manager-2", "scheduler-1", "scheduler-2", "api-1", "agent-1", "agent-2")
 
 
-@pytest.fixture(params=["Redis alone", "ZooKeeper and Kafka"])
+@pytest.fixture
 def system(
     request: pytest.FixtureRequest, own_redis: OwnRedis, server_address: AddressOf, tmp_path: Path
 ) -> Iterator[Roles]:
@@ -78,15 +78,22 @@ def versions(system: Roles) -> list[str]:
     return [line.split("\t")[-1] for line in system.dts("agent", "list").stdout.splitlines()]
 
 
-def test_a_rolling_upgrade_and_the_way_back_lose_nothing(system: Roles, source_of: SourceOf, tmp_path: Path) -> None:
-    old, journal, order = source_of("0.2.0"), Journal(tmp_path), documented_order()
+@pytest.mark.parametrize(
+    ("earlier", "system"),
+    [("0.2.0", "Redis alone"), ("0.2.0", "ZooKeeper and Kafka"), ("0.3.0", "Redis alone")],
+    indirect=["system"],
+)
+def test_a_rolling_upgrade_and_the_way_back_lose_nothing(
+    earlier: str, system: Roles, source_of: SourceOf, tmp_path: Path
+) -> None:
+    old, journal, order = source_of(earlier), Journal(tmp_path), documented_order()
     system.start(*MEMBERS, source=old)
     schedule = {"every": "2s", "task": {"content": journal.task()}}
     until(lambda: system.ask("GET", "/agents")[0] == 200, WITHIN)
     assert system.ask("PUT", "/schedules/often", schedule)[0] == 201
     with load(system, journal) as confirmed:
         goes_on(system, confirmed)
-        assert versions(system) == ["0.2.0", "0.2.0"]
+        assert versions(system) == [earlier, earlier]
         for name in order:
             system.restart(name)
             goes_on(system, confirmed)

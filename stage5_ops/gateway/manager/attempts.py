@@ -28,6 +28,8 @@ from stage5_ops.gateway.protocol import Refused
 
 log = logging.getLogger("dts.manager")
 
+ENDS = "joined-ends"
+"""Under this name the store's witness gets each FinishedAttempt that was stored, for metrics."""
 ALWAYS_FITS = 1024
 """The smallest `outputLimit`."""
 
@@ -76,6 +78,7 @@ class JoinedAttempts:
         results = self._store.report(self._with_fitting_logs(ends), agent)
         log_by_outcome(log, "applied", stored(ends, results))
         answers = [answer for answer, _ in results]
+        self._store.observe(ENDS, [end for end, answer in zip(ends, answers, strict=True) if answer is Answer.OK])
         if refused := Counter[Answer](answer for answer in answers if answer is not Answer.OK):
             self._store.applied({}, refused)
             late = [(one, end.task.task_id, end.task.attempt) for end, one in zip(ends, answers, strict=True)]

@@ -33,18 +33,19 @@ class AbsenceScan(Service):
     ) -> None:
         self._store, self._term = store, term
         self._roster, self._registry, self._presence = roster, registry, presence
-        self._first = True
 
     def step(self) -> float:
-        # Redis may have been replaced since the last term.
-        view = self._roster.read(whole=self._first)
-        self._first = False
+        view = self._roster.read()
         self._registry.announce(view)
         absent = [name for name, one in view.boots.items() if view.is_silent(one) or "revoked" in one.lease]
         if absent:
             self._take_back(absent)
             self._mark(view, absent)
         return min(EVERY_AT_MOST, EVERY + len(view.boots) / 1000)
+
+    def close(self) -> None:
+        # Redis may be another one in the next term, and only a leader exports the agents' load.
+        self._roster.clear()
 
     def _take_back(self, agents: Sequence[str]) -> None:
         if not self._store.any_in([Status.SCHEDULED, Status.DISPATCHED]):

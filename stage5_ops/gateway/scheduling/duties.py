@@ -1,5 +1,6 @@
 """JoinedScheduling: connects the parts of this folder with a scheduler. Internal."""
 
+from common.domain.messages import Heartbeat
 from common.domain.term import Term
 from common.domain.versions import STORED_BY_AGENT
 from common.process.resources import Resources
@@ -34,6 +35,11 @@ class JoinedScheduling:
     def heartbeats(self, term: Term) -> HeartbeatsWithJoined:
         """Return the reader of heartbeats, for one term."""
         return HeartbeatsWithJoined(self._resources.bus, self._store, term.leader, self._resources.clock, self._roster)
+
+    def loads(self) -> list[Heartbeat]:
+        """Return the heartbeats of the agents that are not silent; none unless this scheduler leads. Never blocks."""
+        view = self._roster.view
+        return [one.heartbeat for one in view.boots.values() if one.heartbeat and not view.is_silent(one)]
 
     def scans(self, store: TaskStore, term: Term) -> list[Service]:
         """Return the scans of joined agents, for one term. `store` is that of the leader."""

@@ -80,15 +80,26 @@ class Roster:
         self.view = RosterView()
         """The result of the last `read`."""
 
-    def read(self, *, whole: bool = False) -> RosterView:
-        """Return the present state. With `whole`, read all agents again."""
+    def clear(self) -> None:
+        """Forget all agents, so that the next `read` reads each of them."""
+        with self._lock:
+            self.view = RosterView()
+
+    def heartbeats(self) -> dict[str, tuple[Heartbeat, float]]:
+        """Read the newest heartbeat of each agent, and its age in seconds."""
+        view = self.read()
+        beats = ((one, one.heartbeat) for one in view.boots.values())
+        return {one.agent: (beat, max(0, view.now - one.renewed) / 1000) for one, beat in beats if beat}
+
+    def read(self) -> RosterView:
+        """Return the present state."""
         with self._lock, redis_errors():
             with self._redis.pipeline(transaction=True) as pipe:
                 pipe.time()
                 pipe.hmget(self._own.gateway, "since", "until")
                 pipe.zrange(self._own.leases, 0, -1, withscores=True)
                 (seconds, micros), (since, until), expiries = pipe.execute()
-            known = {} if whole else self.view.boots
+            known = self.view.boots
             boots = {agent: one for agent, expiry in expiries if (one := known.get(agent)) and one.expiry == expiry}
             boots |= self._boots([(agent, int(expiry)) for agent, expiry in expiries if agent not in boots])
             self.view = RosterView(boots, seconds * 1000 + micros // 1000, int(since or 0), int(until or 0))
