@@ -1,0 +1,97 @@
+"""One boot of a joined agent: the parts of every agent, connected to a server by HTTPS. Internal.
+
+poll  →  Orders  →  AssignedInbox  →  start  →  TaskRunner  →  Spooler (disk)  →  Reporter  →  output, report
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, NoReturn
+
+from common.domain.errors import BadSetting
+from common.domain.messages import Heartbeat
+from common.domain.result import Reason
+from common.process.resources import Resources
+from common.process.running import Signals
+from common.process.settings import Settings
+from stage1_mvp.agent.process import AgentProcess
+from stage1_mvp.agent.safety.fence_link import FenceLink
+from stage1_mvp.agent.safety.work_directory import BootRecovery
+from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
+from stage3_kafka.agent.heartbeat import LoadMeter
+from stage5_ops.joined_agent.backend import GatewayBackend
+from stage5_ops.joined_agent.client import GatewayClient
+from stage5_ops.joined_agent.http import Connection
+from stage5_ops.joined_agent.lease import GatewayLeases
+from stage5_ops.joined_agent.orders import OrderPoller, Orders
+from stage5_ops.joined_agent.report import GatewayReport
+from stage5_ops.users.task_users import task_users
+
+STOPPING = "it is stopping"
+"""Why a stopping agent takes no tasks. It has no registration that it could leave."""
+
+
+def compose(
+    settings: Settings,
+    connect: Callable[[], Connection],
+    signals: Signals,
+    fence_link: FenceLink,
+    on_revoked: Callable[[], None] = lambda: None,
+) -> AgentProcess:
+    """Create one boot. If the agent is revoked, it calls `on_revoked`, kills its tasks, and sets both signals."""
+    resources = Resources(settings, _no_redis, settings.agent)
+    agent, boot, clock = resources.member, resources.boot, resources.clock
+
+    def revoked() -> None:
+        on_revoked()
+        process.runs.end_all(Reason.FENCED)
+        signals.stop.set()
+        signals.hurry.set()
+
+    renewing, polling, asking, reporting = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(4))
+    leases, report = GatewayLeases(renewing, clock, settings.weight), GatewayReport(reporting, boot)
+    backend = GatewayBackend(asking, leases, agent, boot)
+    process = AgentProcess(resources, signals, fence_link, backend, users=task_users(settings, always=True))
+    assigned = AssignedAttempts(agent, boot)
+    orders = Orders(assigned, process.runs, report, signals.stop)
+    poller = OrderPoller(polling, boot, orders.follow, clock)
+    orders.hang_up, process.readiness.return_waiting = poller.hang_up, orders.return_waiting
+    leases.heartbeat = partial(_heartbeat, process, assigned, orders, LoadMeter(fence_link.pid))
+    # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
+    leases.before_take = partial(process.spool.replay, report)
+    orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
+    # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
+    # results are reported, and newly assigned tasks are returned.
+    return process.serve(
+        process.lease(),
+        *process.reporting(report),
+        BootRecovery(process.workplace, process.spool, report),
+        poller,
+        orders,
+        process.task_runner(AssignedInbox(assigned, backend.start, report, decode=backend.decode)),
+    )
+
+
+def _heartbeat(
+    process: AgentProcess, assigned: AssignedAttempts, orders: Orders, meter: LoadMeter, number: int
+) -> Heartbeat:
+    slots, runs = process.resources.settings.slots, process.runs
+    waiting, held, running, load = assigned.waiting(), runs.keys(), runs.busy(), meter.measure()
+    return Heartbeat(
+        agent=assigned.agent,
+        boot=assigned.boot,
+        number=number,
+        told=0,
+        running=running,
+        free=max(0, slots - running),
+        cpu=load.cpu,
+        own=load.own,
+        memory=load.memory,
+        idle=round(assigned.idle(), 3),
+        draining=orders.draining,
+        waiting=frozenset(one[:2] for one in waiting),
+        held=frozenset(one[:2] for one in held),
+    )
+
+
+def _no_redis(**_options: Any) -> NoReturn:
+    raise BadSetting("a joined agent has no access to Redis")

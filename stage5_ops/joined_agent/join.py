@@ -1,0 +1,70 @@
+"""Enrolls this machine at a server, with a join token. Internal."""
+
+import logging
+import threading
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
+
+from common.clock import Clock
+from common.domain.errors import BadSetting, Unavailable
+from dts_client.errors import Untrusted
+from stage5_ops.enrollment.token_format import JoinToken
+from stage5_ops.gateway.protocol import JOIN, JoinAnswer, JoinRequest, credential_hash
+from stage5_ops.joined_agent.address import ServerAddress
+from stage5_ops.joined_agent.client import Backoff, GatewayClient, WrongServer
+from stage5_ops.joined_agent.directory import AgentDirectory, Membership
+from stage5_ops.joined_agent.http import HttpConnection
+
+log = logging.getLogger("dts.join")
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Enrollment:
+    """Joins from a directory that the caller has locked."""
+
+    directory: AgentDirectory
+    environ: Mapping[str, str]
+    clock: Clock
+
+    def join(self, wanted: Membership, token: JoinToken) -> JoinAnswer:
+        """Join, and save the membership. Can be repeated, also with a used token. Waits while the server is away.
+
+        `wanted.ca` replaces the CA that the token names. Raises Refused, Untrusted, WrongServer and BadSetting.
+        """
+        address, earlier, ca = ServerAddress.parse(wanted.url), self.directory.membership(), wanted.ca
+        if not ca and address.secure and token.fingerprint:
+            ca = self._patiently(partial(address.fetch_ca, token.fingerprint, self.environ))
+        if earlier and earlier.url == address.url:
+            ca = ca or earlier.ca
+        elif earlier and not (ca and ca == earlier.ca):
+            # Another server would see the credential, and could use it at the first one.
+            raise BadSetting(
+                f"this machine has joined {earlier.url}. For another server, choose another --data. If that server "
+                f"has only moved, change `url` in {self.directory.identity / 'server.json'}"
+            )
+        # Saved before it is used: if the answer is lost, the same request can be made again.
+        digest = credential_hash(self.directory.credential(create=True))
+        request = JoinRequest(token=token.secret, agent=wanted.agent, credential_hash=digest)
+        with closing(GatewayClient(partial(HttpConnection, address.route(ca, self.environ)), self.clock)) as client:
+            answer = self._patiently(partial(client.call, JOIN, request, urgent=True))
+        self.directory.save(Membership(address.url, answer.agent, ca, wanted.slots))
+        return answer
+
+    def _patiently(self, request: Callable[[], T]) -> T:
+        backoff, logged = Backoff(self.clock), ""
+        while True:
+            try:
+                return request()
+            except (Untrusted, WrongServer):
+                raise
+            except Unavailable as error:
+                if str(error) != logged:
+                    logged = str(error)
+                    log.warning("waiting: %s", error)
+                backoff.failed()
+                self.clock.wait(threading.Event(), backoff.left)
