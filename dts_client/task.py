@@ -64,6 +64,10 @@ class Task:
     waiting: str
     tracestate: str = ""
     """The vendors' part of the trace context, if the API shows it."""
+    wait_until: str = ""
+    """While it runs with `on_agent_lost="wait"`: until when dts would wait for its agent."""
+    unreachable_since: str = ""
+    """While dts waits for its agent: since when that is unreachable."""
 
 
 _TEXTS = (
@@ -79,6 +83,8 @@ _TEXTS = (
     "expires_at",
     "started_at",
     "finished_at",
+    "wait_until",
+    "unreachable_since",
 )
 _PLAIN = ("task_id", "attempt", "failures", "lost", "cancel_requested")
 _RESULT = ("result", "reason", "exit_code", "error", "output_bytes", "background_ended", "returned")

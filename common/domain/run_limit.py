@@ -1,7 +1,7 @@
 """How long an attempt with `onAgentLost: wait` can run. Its agent and the store both count on this. Internal.
 
 The agent counts from before it sends the request to start, and its fence ends the attempt within `run_limit`. The store
-counts from each time that it grants the start, which is later, and adds a margin (`wait_until` in start.lua).
+counts from each time that it grants the start, which is later, and adds a margin (common/store/scripts/wait.lua).
 """
 
 from common.domain.task import TaskSpec

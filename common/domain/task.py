@@ -146,6 +146,10 @@ class Task:
     """Why it waits, as last stored by the leading scheduler; empty if it does not wait or the reason is unknown."""
     tracestate: str = ""
     """The data of tracing vendors that came with `traceparent`. Only agents get this."""
+    wait_until: str = ""
+    """While it runs with `onAgentLost: wait`: until when dts would wait for its agent. Otherwise empty."""
+    unreachable_since: str = ""
+    """While dts waits for its agent: since when that is unreachable. Otherwise empty."""
 
 
 def _checked(build: Callable[[], S]) -> S:

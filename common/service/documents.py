@@ -67,6 +67,8 @@ def task_document(task: Task) -> dict[str, Any]:
         "startedAt": task.started_at or None,
         "finishedAt": task.finished_at or None,
         "waiting": task.waiting or None,
+        "waitUntil": task.wait_until or None,
+        "unreachableSince": task.unreachable_since or None,
     }
 
 
@@ -103,6 +105,8 @@ def task_from_document(document: Mapping[str, Any]) -> Task:
             workflow=document.get("workflow") or "",
             traceparent=document.get("traceparent") or "",
             waiting=document.get("waiting") or "",
+            wait_until=document.get("waitUntil") or "",
+            unreachable_since=document.get("unreachableSince") or "",
         )
     except (KeyError, ValueError, TypeError) as error:
         raise Unanswered(f"the answer is not a task: {error!r}") from error
@@ -114,6 +118,15 @@ def latest_decision(task: Task, history: Sequence[Mapping[str, Any]], waiting: s
     if task.status is Status.PENDING:
         expires = {"expires": task.expires_at} if task.expires_at and not task.started_at else {}
         return (stored or {"because": NO_DECISION}) | expires
+    if task.unreachable_since:
+        because = phrase(
+            "unreachable",
+            "its agent is unreachable, and the command may still be running there. No other attempt starts until the "
+            "agent is back, or the time limit has passed. If the machine is off, run `dts agent lost {}`",
+            task.agent,
+        )
+        times = {"unreachableSince": task.unreachable_since, "until": task.wait_until}
+        return {"because": because, "chosen": task.agent, **times}
     if task.result and task.result.reason is Reason.EXPIRED:
         because = Phrase(task.result.error, "expired", task.expires_at)
         if "because" in stored:

@@ -23,6 +23,7 @@ from common.service.schedules import StoreSchedules
 from common.service.task_operations import StoreTaskOperations
 from common.service.workflows import StoreWorkflows
 from common.store.tasks import TaskStore
+from common.store.unreachable import unreachable_agents
 from common.transports.dead_letters import AllDeadLetters, DeadLetter, DeadLetters
 
 __all__ = ["OPERATIONS", "AuditRecorder", "StoreService", "all_operations", "audit_entry"]
@@ -159,6 +160,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
         updates by answer; `agents`, with the `load` from their heartbeats; `leader`, `schedulers`, `managers`, `apis`;
         `traffic` on the bus; dead `letters`; `health` of store, registry and bus; and the `manager` that answers. Parts
         that can't be read now are null. So is `hold`, unless the system was restored and starts nothing.
+        `unreachable` lists the agents for which tasks with `onAgentLost: wait` are waiting.
         """
         store, cluster = self._store, self._cluster() if self._cluster else dict.fromkeys(CLUSTER)
         loads: Mapping[str, Any] = cluster.pop("loads", None) or {}
@@ -173,6 +175,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
             "waits": store.next_waits(),
             "unplaceable": dict(zip(("count", "seconds"), store.unplaceable_waits(), strict=True)),
             "refused": store.refused(),
+            "unreachable": unreachable_agents(store.redis, store.keys),
             "hold": hold.document() if (hold := store.hold()) else None,
             "agents": [{**agent, "load": loads.get(agent["agent"])} for agent in self.agents()],
             **cluster,

@@ -16,6 +16,7 @@ from common.domain.result import Reason, Result
 from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
+from common.domain.versions import stage_5_fields_used
 from common.store.dependencies import ENDED, decode_dependency_results, limit_text, needs_text
 
 
@@ -38,6 +39,9 @@ def encode_submission(submission: Submission) -> list[str]:
     if submission.limits or submission.notify:
         # When it leaves its agent, others may start, or somebody is notified (scripts/dependencies.lua).
         flat += ["linked", "1"]
+    if stage_5_fields_used(submission):
+        # The agent of stage 1 must not claim it.
+        flat += ["stage5", "1"]
     if traceparent := caller.get().traceparent:
         # Not a field of the request: one that is repeated in another trace is still the same.
         flat += ["traceparent", traceparent]
@@ -62,6 +66,7 @@ def decode_task(fields: dict[str, str]) -> Task:
         task_id, status, traceparent = fields["taskId"], STATUSES[fields["status"]], get("traceparent", "")
         if traceparent:
             remember_trace(task_id, trace_id_of(traceparent))
+        running = status is Status.RUNNING
         # In the order of Task's fields. With their names, the call would take twice as long.
         return Task(
             task_id,
@@ -87,6 +92,8 @@ def decode_task(fields: dict[str, str]) -> Task:
             decode_dependency_results(fields[ENDED]) if ENDED in fields else (),
             _waiting_reason(fields) if status == "PENDING" else "",
             get("tracestate", ""),
+            get("waitUntil", "") if running else "",
+            get("unreachableSince", "") if running else "",
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
         raise CorruptTask(

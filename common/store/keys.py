@@ -8,6 +8,7 @@
     tasks:<STATUS>             zset     ids of the tasks in this status, by when they entered it (ms)
     tasks:all                  zset     ids of all tasks, by when they were created (ms)
     tasks:cancelling           zset     ids of running tasks with a cancel request, by its time (ms)
+    tasks:unreachable          zset     ids of running tasks that wait for their unreachable agent, by since when (ms)
     tasks:expiring             zset     ids of tasks with a startBy that have not started, by that time (ms)
     tasks:unplaceable          zset     ids of waiting tasks that no agent can run, by when a leader last saw that (ms)
     tasks:ended                list     ids of ended tasks that others may wait for; only a hint
@@ -80,6 +81,7 @@ class Keys:
         self.figures = f"{namespace}figures"
         self.unplaceable = f"{namespace}tasks:unplaceable"
         self.expiring = f"{namespace}tasks:expiring"
+        self.unreachable = f"{namespace}tasks:unreachable"
         self.cancelling = f"{namespace}tasks:cancelling"
         self.status_queue = f"{namespace}queue:status"
         self.logs_queue = f"{namespace}queue:logs"

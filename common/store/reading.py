@@ -347,6 +347,7 @@ class TaskReader:
         found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids]))
         running = [task for task in found if task.status is Status.RUNNING]
         late = [task for task in running if _seconds(task.started_at) + task.spec.timeout + margin < now]
+        late = [task for task in late if not task.wait_until or _seconds(task.wait_until) < now]
         return late, len(ids)
 
     def lingering(self, status: Status, seconds: float, limit: int) -> list[Task]:

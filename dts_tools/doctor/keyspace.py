@@ -102,6 +102,7 @@ class KeySpace:
             **dict.fromkeys([keys.ended, keys.needs_bell, keys.schedules_bell, keys.notable], "list"),
             **dict.fromkeys([keys.known_agents, keys.drained, keys.used_features], "set"),
             **dict.fromkeys([keys.quarantined, keys.evicted, keys.cancelling, keys.expiring, keys.schedules], "zset"),
+            keys.unreachable: "zset",
             **dict.fromkeys([keys.unplaceable, keys.workflows], "zset"),
             **dict.fromkeys(
                 [keys.heartbeats, keys.applied, keys.refused, keys.schedule_outcomes, keys.seen_agents, keys.figures],

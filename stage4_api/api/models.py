@@ -84,6 +84,8 @@ class TaskDocument(TaskSpec):
     updated_at: str
     due_at: str | None
     expires_at: str | None
+    wait_until: str | None = None
+    unreachable_since: str | None = None
     started_at: str | None
     finished_at: str | None
     waiting: str | None = None

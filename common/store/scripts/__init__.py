@@ -24,6 +24,9 @@ SHARED = {
     "due": ["run_state"],
     "workflow": ["create_task", "create_workflow"],
     "promote": ["resolve_dependencies"],
+    "start": ["wait"],
+    "begun": ["wait"],
+    "requeue": ["wait"],
 }
 """What scripts share with others, in addition to the prelude and dependencies.lua."""
 CALLED = {"exchange": ["report", "claim"]}

@@ -19,13 +19,19 @@ while #granted <= limit and parked < PARKED_AT_MOST do
   for i = 1, #popped, 2 do
     local id = popped[i]
     local task = KEYS[11] .. id
-    local found = fields(task, 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'limits')
+    local found = fields(task, 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'limits', 'stage5')
     local attempt = last_attempt(id, found[3], found[2])
     -- The queue is only a hint. Tasks that are not PENDING any more are skipped.
     if not attempt then
       forget_id(KEYS[8], id)
     elseif found[1] == 'PENDING' and too_late(found[4], found[5]) then
       expire(id, task, task .. ':history', found[1], attempt, found[5])
+    elseif found[1] == 'PENDING' and found[7] then
+      -- This agent would ignore the fields of stage 5.
+      redis.call('HSET', task, 'waiting', '{"because":"it has fields of stage 5, and waits for an agent of that stage"}')
+      redis.call('HDEL', task, 'waitingIds')
+      redis.call('ZADD', space .. 'queue:delayed', now + LOOK_AGAIN, id)
+      parked = parked + 1
     elseif found[1] == 'PENDING' and found[6] and not take_places(task, id, found[6], popped[i + 1]) then
       parked = parked + 1
     elseif found[1] == 'PENDING' then

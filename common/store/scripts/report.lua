@@ -27,7 +27,7 @@ local function before_retry(task, failures, jitter)
 end
 
 -- Where the task goes, and how many ms later it may be taken.
-local function outcome(task, found, status, budget, jitter)
+local function outcome(task, found, status, budget, jitter, reason)
   local failures, lost = tonumber(found.failures) or 0, tonumber(found.lost) or 0
   if budget == '' then
     return status, 0, failures, lost
@@ -41,10 +41,13 @@ local function outcome(task, found, status, budget, jitter)
     failures = failures + 1
   elseif budget == 'lost' then
     lost = lost + 1
-    if lost >= tonumber(ARGV[3]) and found.cancelRequested ~= '1' then
+    -- An agent that has outlived its lease reports AGENT_LOST. That has the same effect as in `requeue`.
+    local unleased = reason == 'AGENT_LOST'
+    local last = lost >= tonumber(ARGV[3]) or unleased and fields(task, 'onAgentLost')[1] == 'fail'
+    if last and found.cancelRequested ~= '1' then
       return status, 0, failures, lost
     end
-    wait = math.min(tonumber(ARGV[4]), 1000 * 2 ^ lost) * jitter
+    wait = unleased and 0 or math.min(tonumber(ARGV[4]), 1000 * 2 ^ lost) * jitter
   end
   -- It would run again, but somebody asked that it should not.
   if found.cancelRequested == '1' then
@@ -101,7 +104,7 @@ local function report(task, history, log, held, at)
     since[#since + 1], since[#since + 2] = 'logBytes', length
     detail = ',"logBytes":' .. length
   end
-  local after, wait, failures, lost = outcome(task, found, status, budget, tonumber(jitter))
+  local after, wait, failures, lost = outcome(task, found, status, budget, tonumber(jitter), reason)
   if reason ~= '' then
     detail = detail .. ',"reason":' .. cjson.encode(reason)
   end

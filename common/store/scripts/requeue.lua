@@ -8,7 +8,7 @@
 --         The agent's next boot stores in its lease how the processes of this boot ended, if known: 'before', 'proof'.
 -- Returns per task {answer, status}
 --         OK; SAME: it waits again already; FENCED: the epoch is old; STALE_ATTEMPT; STALE_STATE: the status has
---         changed, or the agent still has its lease; TERMINAL; NOT_FOUND
+--         changed, the agent still has its lease, or the attempt may still run (wait.lua); TERMINAL; NOT_FOUND
 local stale_term = ARGV[3] ~= '' and fenced(KEYS[8], ARGV[3])
 local answers = {}
 local k = 13
@@ -56,10 +56,18 @@ local function requeue(task, history, lease, held, id, attempt, seen, boot, reas
   if leased[1] == boot then
     return { 'STALE_STATE', status }
   end
+  local waits = status == 'RUNNING' and found[6] == 'wait'
+  local released = waits and release_of(task, id, lease, boot)
+  if waits and not released then
+    if reason == 'AGENT_LOST' then
+      note_unreachable(task, id, lease, found[7])
+    end
+    return { 'STALE_STATE', status }
+  end
   local after, lost = outcome(found, status, reason)
   local detail = ',"reason":' .. cjson.encode(reason) .. ',"agent":' .. cjson.encode(found[7])
     .. ',"boot":' .. cjson.encode(boot) .. (ARGV[3] ~= '' and ',"epoch":' .. ARGV[3] or '')
-    .. (leased[2] == boot and leased[3] and ',"proof":' .. leased[3] or '')
+    .. (leased[2] == boot and leased[3] and ',"proof":' .. leased[3] or '') .. (released or '')
   if after == 'PENDING' then
     move(id, task, status, after, 'lost', lost)
     local keeps_turn = reason == 'MOVED' or reason == 'HANDED_BACK'

@@ -15,7 +15,7 @@ local answers = {}
 local k = 10
 
 local function start(task, history, id, attempt)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt')
+  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost')
   local status = found[1]
   if not status then
     return 'NOT_FOUND'
@@ -26,7 +26,7 @@ local function start(task, history, id, attempt)
   elseif found[3] ~= agent or found[4] ~= boot or not leased then
     return 'FENCED'
   elseif status == 'RUNNING' then
-    return 'SAME'
+    return 'SAME', found[7]
   elseif stopped or status ~= 'SCHEDULED' and status ~= 'DISPATCHED' then
     return 'STALE_STATE'
   elseif too_late(found[5], found[6]) then
@@ -39,12 +39,15 @@ local function start(task, history, id, attempt)
   end
   move(id, task, status, 'RUNNING', 'startedAt', stamp)
   redis.call('RPUSH', history, start_entry(status, attempt, agent, boot))
-  return 'OK'
+  return 'OK', found[7]
 end
 
 for at = 5, #ARGV, 2 do
-  local answer = start(KEYS[k], KEYS[k + 1], ARGV[at], ARGV[at + 1])
+  local answer, on_lost = start(KEYS[k], KEYS[k + 1], ARGV[at], ARGV[at + 1])
   local granted = answer == 'OK' or answer == 'SAME'
+  if on_lost == 'wait' then
+    wait_from_now(KEYS[k], KEYS[8])
+  end
   answers[#answers + 1] = { answer, granted and redis.call('HGETALL', KEYS[k]) or {} }
   k = k + 2
 end

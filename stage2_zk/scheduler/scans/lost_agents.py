@@ -2,11 +2,12 @@
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
+from itertools import islice
 
 from common.clock import Clock, SystemClock
 from common.contracts import Candidate, Info, Registry
 from common.domain.result import Reason
-from common.domain.status import Answer
+from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.term import Term
 from common.process.logs import task_fields
@@ -21,12 +22,15 @@ EVERY = 0.25
 """Seconds between two checks."""
 HOLDERS_EVERY = 20.0
 """How often, in seconds, to search the tasks for agents that are missing in the list of known agents."""
+WAITING_EVERY = 1.0
+"""How often, in seconds, to try again to take back attempts with `onAgentLost: wait`."""
 
 
 class LostAgentScan(Service):
     """Takes back the tasks of boots that are neither registered nor have a lease. Either proves they are alive.
 
-    Live agents cost nothing, however many tasks they have. At most BATCH tasks are taken back at once.
+    Live agents cost nothing, however many tasks they have. At most BATCH tasks are taken back at once. The store may
+    refuse attempts with `onAgentLost: wait` for days, so they take turns in a batch of their own.
     """
 
     name = "lost"
@@ -46,6 +50,9 @@ class LostAgentScan(Service):
         self._look_for_holders_at = 0.0
         self._healthy: dict[str, str] = {}
         """Live agents all of whose tasks belong to their current boot. They can't get tasks for another one."""
+        self._waiting: dict[str, Task] = {}
+        """Running attempts with `onAgentLost: wait` whose boot is not live, in the order of their turns."""
+        self._try_waiting_at = 0.0
 
     def step(self) -> float:
         live = {one.agent: one.boot for one in self._agents()}
@@ -56,15 +63,28 @@ class LostAgentScan(Service):
         for agent in holding:
             if agent in live and self._healthy.get(agent) == live[agent]:
                 continue
-            others = [task for task in self._store.with_agent(agent) if task.boot != live.get(agent)]
-            suspects += others
+            tasks = self._store.with_agent(agent, but=self._waiting)
+            others = [task for task in tasks if task.boot != live.get(agent)]
+            suspects += [task for task in others if not task.wait_until]
+            self._waiting |= {task.task_id: task for task in others if task.wait_until}
             if not others and agent in live:
                 self._healthy[agent] = live[agent]
             if len(suspects) >= BATCH:
                 break
         if suspects:
             self._take_back(self._gone(suspects[:BATCH]))
+        if self._waiting and self._clock.monotonic() >= self._try_waiting_at:
+            self._try_waiting(live)
         return EVERY
+
+    def _try_waiting(self, live: Mapping[str, str]) -> None:
+        turn = list(islice(self._waiting.values(), BATCH))
+        done = self._take_back(self._gone(turn))
+        for task in turn:
+            del self._waiting[task.task_id]
+            if task.task_id not in done and task.boot != live.get(task.agent):
+                self._waiting[task.task_id] = task
+        self._try_waiting_at = self._clock.monotonic() + (WAITING_EVERY if len(turn) < BATCH else 0)
 
     def _known(self) -> list[str]:
         """Return all agents that may have tasks, even if somebody removed them from the list of known agents."""
@@ -80,7 +100,8 @@ class LostAgentScan(Service):
         registered = self._registry.members(GROUP) if unleased else {}
         return [task for task in unleased if task.boot != _boot(registered, task.agent)]
 
-    def _take_back(self, tasks: Sequence[Task]) -> None:
+    def _take_back(self, tasks: Sequence[Task]) -> set[str]:
+        """Returns the ids of the tasks whose attempts are over, whoever ended them."""
         answers = self._store.requeue(tasks, Reason.AGENT_LOST, self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
         for task, (answer, after) in zip(tasks, answers, strict=True):
@@ -91,6 +112,8 @@ class LostAgentScan(Service):
                     after,
                     extra=task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch),
                 )
+        refused = (Answer.STALE_STATE, Status.RUNNING)
+        return {task.task_id for task, answer in zip(tasks, answers, strict=True) if answer != refused}
 
 
 def _boot(registered: Mapping[str, Info], agent: str) -> str:

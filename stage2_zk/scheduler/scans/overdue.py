@@ -1,6 +1,7 @@
 """OverdueTaskScan: evicts agents whose tasks run long after their time limit, because such an agent can't stop them."""
 
 import logging
+from datetime import datetime
 
 from common.domain.status import Answer
 from common.domain.term import Term
@@ -33,6 +34,8 @@ class OverdueTaskScan(Service):
         # Only a part of the index each time: there can be many long tasks.
         self._rank = self._rank + looked if looked == BATCH else 0
         for agent, boot in sorted({(task.agent, task.boot) for task in late}):
+            if self._may_report_yet(agent, boot):
+                continue
             answer = self._store.evict(agent, boot, self._term.leader, self._term.epoch)
             self._term.check([answer])
             if answer is Answer.OK:
@@ -40,3 +43,15 @@ class OverdueTaskScan(Service):
                 known = task_fields(tasks, boot=boot, epoch=self._term.epoch)
                 log.warning("%s is evicted: it did not stop tasks at their time limit", agent, extra=known)
         return EVERY
+
+    def _may_report_yet(self, agent: str, boot: str) -> bool:
+        """Return whether this boot has `wait` attempts, and is cut off or has only just come back.
+
+        Its tasks may have ended in time. Evicting it would stop the long ones, which were meant to outlast the outage.
+        """
+        if not any(task.wait_until and task.boot == boot for task in self._store.with_agent(agent)):
+            return False
+        lease = self._store.leases([agent])[agent]
+        if lease.get("boot") != boot:
+            return True
+        return datetime.fromisoformat(lease["startedAt"]).timestamp() + self._late > self._store.now()
