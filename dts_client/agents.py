@@ -44,6 +44,14 @@ class Agents:
         """End the access of a joined agent at once. Returns whether an agent has joined with this name."""
         return self._revoke("POST", f"{item_path('/api/v1/agents', agent)}/revoke")
 
+    def declare_agent_lost(self, agent: str, *, dry_run: bool = False) -> Document | None:
+        """Say that an agent's machine is off, which releases the `tasks` with `on_agent_lost="wait"` that wait for it.
+
+        If they still run there, they then run twice at once. With `dry_run` it only lists them. Returns None if there
+        is no such agent. Raises Refused if it has a lease.
+        """
+        return lost_agent(self._http, agent, declare=not dry_run)
+
     def _revoke(self, method: str, path: str) -> bool:
         try:
             self._http.ask(method, path)
@@ -54,3 +62,14 @@ class Agents:
             self.joined_agents()
             return False
         return True
+
+
+def lost_agent(http: Http, agent: str, *, declare: bool) -> Document | None:
+    """Like Agents.declare_agent_lost. Internal."""
+    try:
+        return http.ask("POST" if declare else "GET", f"{item_path('/api/v1/agents', agent)}/lost")
+    except Refused as error:
+        # The 404 may be for the route, because the API is older.
+        if error.status != 404 or agent in {one["agent"] for one in http.ask("GET", "/api/v1/agents")["agents"]}:
+            raise
+        return None

@@ -302,7 +302,8 @@ class AttemptOperations(TaskWriter):
 
         With `reason` AGENT_LOST only if the boot's lease has expired; with STUCK, HANDED_BACK and MOVED always. After
         the last two, a task that was never started keeps its place in the queue. A leading scheduler
-        gives its epoch. An agent has none, and can only return its own tasks.
+        gives its epoch. An agent has none, and can only return its own tasks. Whatever the reason, a RUNNING attempt
+        with `onAgentLost: wait` is only taken back when it has certainly ended (scripts/wait.lua).
         """
         keys, limits = self.keys, self._limits
 
@@ -374,6 +375,6 @@ def _budget(result: Result) -> str:
     """Return the budget that this result uses up, or '' for a final result."""
     if result.charged:
         return "retries"
-    if not result.handed_back:
-        return ""
-    return "lost" if result.reason == "AGENT_ERROR" else "none"
+    if result.reason in ("AGENT_ERROR", "AGENT_LOST"):
+        return "lost"
+    return "none" if result.handed_back else ""

@@ -60,6 +60,7 @@ SCHEDULE_CHANGED = _kind("SCHEDULE_CHANGED", 409, "The schedule was changed sinc
 RUN_UNDER_WAY = _kind("RUN_UNDER_WAY", 409, "The run before it has not ended")
 TOKEN_REFUSED = _kind("TOKEN_REFUSED", 409, "The token's name is taken, or there are too many tokens")
 NAME_TAKEN = _kind("NAME_TAKEN", 409, "The agent can't join with this name")
+AGENT_CONNECTED = _kind("AGENT_CONNECTED", 409, "The agent has a lease, so it can't be declared lost")
 OPEN_API = _kind("OPEN_API", 409, "This API requires no tokens, so it creates none")
 TOO_LARGE = _kind("TOO_LARGE", 413, "The body is too large")
 URI_TOO_LONG = _kind("URI_TOO_LONG", 414, "The address is too long")

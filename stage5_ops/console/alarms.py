@@ -11,6 +11,8 @@ from stage5_ops.console.formats import parse_timestamp
 
 LOST_FOR = 3600.0
 """For how many seconds a lost agent is reported. After that, it was probably removed on purpose."""
+MOST_UNREACHABLE = 3
+"""How many unreachable agents get a banner of their own. The others are reported as lost."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +25,8 @@ class Alarm:
     values: Mapping[str, Any] = field(default_factory=dict)
     path: str = ""
     """The page that shows more."""
+    times: Mapping[str, str] = field(default_factory=dict)
+    """The id of a label -> a time to show after it."""
 
 
 def alarms(seen: Mapping[str, Any], stale: Stale | None, now: float) -> Sequence[Alarm]:
@@ -62,7 +66,14 @@ def _scheduling(seen: Mapping[str, Any]) -> Iterator[Alarm]:
 
 def _agents(seen: Mapping[str, Any], now: float) -> Iterator[Alarm]:
     agents = seen["agents"]
-    lost = [one["agent"] for one in agents if is_lost(one, now)]
+    # Task-managers of earlier releases don't report them.
+    awaited = {one["agent"]: one for one in seen.get("unreachable", ())[:MOST_UNREACHABLE]}
+    for name, one in awaited.items():
+        times = {"placement.unreachableSince": one["since"], "lost.until": one["until"]}
+        yield Alarm(
+            "unreachable", "agentunreachable", {"agent": name, "n": one["tasks"]}, f"/agents/{name}/lost", times
+        )
+    lost = [one["agent"] for one in agents if is_lost(one, now) and one["agent"] not in awaited]
     if agents and all(one["state"] == "gone" for one in agents):
         yield Alarm("no-agents", "noagents", path="/agents")
     elif lost:

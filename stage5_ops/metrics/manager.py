@@ -13,6 +13,7 @@ from common.domain.errors import DtsError
 from common.process.service import Service
 from common.rpc.server import Methods
 from common.store.tasks import TaskStore
+from common.store.unreachable import unreachable_agents
 from stage5_ops.metrics.base import SECONDS
 
 DEAD = (":dead", ".dlq")
@@ -42,6 +43,9 @@ class SystemCollector(Service):
             "Waiting tasks that no agent can run because of their type or labels.",
             registry=own,
         )
+        self._unreachable = Gauge(
+            "dts_unreachable_tasks", "Running tasks that wait for their unreachable agent.", registry=own
+        )
         self._given_up = Gauge("dts_given_up_tasks", "Tasks given up because agents were lost with them.", registry=own)
         self._waiting = Gauge("dts_bus_waiting", "Waiting messages by destination.", ["destination"], registry=own)
         self._dead = Gauge(
@@ -62,6 +66,7 @@ class SystemCollector(Service):
             self._tasks.labels(status).set(count)
         self._next.set(self._store.next_waits())
         self._unplaceable.set(self._store.unplaceable_waits()[0])
+        self._unreachable.set(sum(one["tasks"] for one in unreachable_agents(self._store.redis, self._store.keys)))
         self._given_up.set(self._store.given_up())
         for outcome, count in self._store.schedule_outcomes().items():
             self._times.labels(outcome).set(count)

@@ -120,6 +120,15 @@ groups:
           description: No agent has the required type or labels, or all agents that have them are drained.
           runbook_url: docs/runbooks.md#tasksunplaceable
 
+      - alert: AgentUnreachable
+        expr: max(dts_unreachable_tasks) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} tasks wait for an unreachable agent"
+          description: They may still be running on its machine, so they don't start elsewhere before their time limit.
+          runbook_url: docs/runbooks.md#agentunreachable
+
       - alert: BacklogGrows
         expr: dts:tasks:max{status="PENDING"} > 1000 and deriv(dts:tasks:max{status="PENDING"}[15m]) > 0
         for: 15m

@@ -276,6 +276,22 @@ tests:
         eval_time: 8m
         exp_samples: []
 
+  - name: A task waits for its unreachable agent for ten minutes
+    interval: 15s
+    input_series:
+      - {series: 'dts_unreachable_tasks{member="manager-1"}', values: '0x8 1x40 0x8'}
+      - {series: 'dts_unreachable_tasks{member="manager-2"}', values: '0x8 1x40 0x8'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="AgentUnreachable", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="AgentUnreachable", alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{labels: '{alertname="AgentUnreachable"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname="AgentUnreachable", alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+
   - name: Two thousand tasks wait, and their number grows for half an hour
     interval: 15s
     input_series:

@@ -36,7 +36,9 @@ def _declared(result: Document, agent: str) -> Document:
 
 ROUTES = [
     plain_route(
-        LostAgents.preview_agent_lost, ResponseSpec("The tasks that would be released.", LostAgent), problems=(NOT_FOUND,)
+        LostAgents.preview_agent_lost,
+        ResponseSpec("The tasks that would be released.", LostAgent),
+        problems=(NOT_FOUND,),
     ),
     plain_route(
         LostAgents.declare_agent_lost,

@@ -71,7 +71,7 @@ def history_rows(history: Sequence[Mapping[str, Any]]) -> Iterator[Sequence[Cell
 def _detail(name: str, value: Any, now: float) -> Cell | str:
     if name == "status":
         return status_cell(value)
-    if name.endswith("At"):
+    if name.endswith(("At", "Until", "Since")):
         return _time(value, now, exact=True)
     if name == "result":
         return Cell(render_plain(_brief(value)), plain=_brief(value))
