@@ -48,11 +48,13 @@ def encode_submission(submission: Submission) -> list[str]:
         if tracestate := caller.get().tracestate:
             flat += ["tracestate", tracestate]
     values = _optional(submission.__dict__)
-    if values != _USUAL:
-        for (name, (_, usual, written)), value in zip(_OPTIONAL.items(), values, strict=True):
-            if value != usual:
-                flat += [name, written(value)]
-    return flat
+    return flat if values == _USUAL else flat + _unusual(values)
+
+
+def _unusual(values: Sequence[Any]) -> list[str]:
+    """Return the names and texts of those _OPTIONAL values that differ from their defaults."""
+    pairs = zip(_OPTIONAL.items(), values, strict=True)
+    return [text for (name, (_, usual, written)), value in pairs if value != usual for text in (name, written(value))]
 
 
 def decode_task(fields: dict[str, str]) -> Task:

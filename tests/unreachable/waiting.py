@@ -1,0 +1,59 @@
+"""A store with running attempts that wait for their agent, and a scan for lost agents that the test steps."""
+
+from datetime import datetime
+
+from redis import Redis
+
+from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
+from common.domain.result import Result
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.store.attempts import Assignment
+from common.store.keys import Keys
+from stage2_zk.scheduler.scans.lost_agents import WAITING_EVERY, LostAgentScan
+from tests.stage2.conftest import EPOCH, LeaderHarness
+
+PAST = "2001-01-01T00:00:00.000Z"
+
+
+class Outage(LeaderHarness):
+    """The agent db1 has a lease as boot b."""
+
+    def __init__(self, redis: Redis, keys: Keys) -> None:
+        super().__init__(redis, keys)
+        self.lost_scan = LostAgentScan(self.store, self.registry, self.term, agents=self.live.agents, clock=self.clock)
+        self.boot("b")
+
+    def boot(self, boot: str, agent: str = "db1", **lease: str) -> None:
+        assert self.leases.take(agent, boot, 60, {"slots": 4, "grace": "5", **lease})
+        self.registry.put(agent, {"boot": boot, "slots": 4, "types": ["SHELL"]})
+
+    def run(self, count: int = 1, agent: str = "db1", **spec: object) -> list[Task]:
+        """Submit and start tasks, by default with `wait`."""
+        task_ids = self.submit(count, **{"on_agent_lost": "wait", **spec})
+        self.store.assign([Assignment(task_id, agent, "b", 10_000) for task_id in task_ids], "leader", EPOCH)
+        granted = self.store.start([Attempt(task_id, 1, agent, "b") for task_id in task_ids], agent, "b")
+        assert {answer for answer, _ in granted} == {Answer.OK}
+        return [task for _, task in granted if task]
+
+    def end(self, task: Task, result: Result) -> None:
+        self.store.report([FinishedAttempt(task, result, LogChunk(task, 0, ""))], task.agent)
+
+    def cut_off(self, agent: str = "db1") -> None:
+        self.redis.delete(self.keys.agent(agent))
+        self.registry.put(agent, None)
+
+    def scan(self) -> None:
+        self.look()
+        self.clock.ahead += WAITING_EVERY
+        self.lost_scan.step()
+
+    def status(self, task: Task) -> str:
+        return self.task(task.task_id).status
+
+    def last_entry(self, task: Task) -> dict[str, object]:
+        return self.store.history(task.task_id)[-1]
+
+
+def seconds(stamp: str) -> float:
+    return datetime.fromisoformat(stamp).timestamp()
