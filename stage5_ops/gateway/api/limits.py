@@ -18,8 +18,8 @@ MOST_AGENTS = 2000
 """How many agents one task-api serves, if it may open enough files."""
 FILES_FOR_AGENT = 4
 """How many connections an agent usually keeps open."""
-FILES_FOR_OTHERS = 3000
-"""The connections of people, and those to task-managers."""
+FILES = 32_768
+"""More than the server's connections, so that those to task-managers can always be opened."""
 KEPT_CONNECTIONS = 8
 """How many connections of an agent stay open. Further ones are closed after their answer."""
 
@@ -58,12 +58,14 @@ _LANE_OF: dict[Call[Any, Any], Lane] = {
 def room_for_agents() -> int:
     """Raise this process's limit of open files as far as needed and allowed. Returns how many agents fit."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = FILES_FOR_OTHERS + MOST_AGENTS * FILES_FOR_AGENT
-    if soft == resource.RLIM_INFINITY or soft >= wanted:
+    if soft == resource.RLIM_INFINITY or soft >= FILES:
         return MOST_AGENTS
     with suppress(ValueError, OSError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted if hard < 0 else min(wanted, hard), hard))
-    return MOST_AGENTS * resource.getrlimit(resource.RLIMIT_NOFILE)[0] // wanted
+        resource.setrlimit(
+            resource.RLIMIT_NOFILE, (FILES if hard == resource.RLIM_INFINITY else min(FILES, hard), hard)
+        )
+    # A fifth of the files is left for people.
+    return min(MOST_AGENTS, resource.getrlimit(resource.RLIMIT_NOFILE)[0] // (FILES_FOR_AGENT + 1))
 
 
 class AgentLimits:

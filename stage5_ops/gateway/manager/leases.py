@@ -6,7 +6,7 @@ from hashlib import blake2b
 
 from common.domain.errors import Rejected, Unavailable
 from common.domain.status import Answer
-from common.domain.versions import JOINED_AGENTS
+from common.domain.versions import JOINED_AGENTS, STORED_BY_AGENT
 from common.store.leases import Leases
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
@@ -77,7 +77,11 @@ class JoinedLeases:
 
     def release(self, who: Identity, request: protocol.ReleaseRequest) -> protocol.ReleaseAnswer:
         """End the lease, if this boot has it."""
-        self._leases.release(who.agent, request.boot)
+        with redis_errors():
+            joined = self._redis.hexists(self._keys.agent(who.agent), "joined")
+        # A direct agent can hold the lease for a while after its name was given to a joined one.
+        if joined:
+            self._leases.release(who.agent, request.boot)
         self._presence.left(who.agent, request.boot)
         return protocol.ReleaseAnswer()
 
@@ -112,7 +116,7 @@ def _lease_fields(who: Identity, request: protocol.LeaseRequest) -> list[str | i
         **process,
         "version": info.version,
         "types": ",".join(info.types),
-        "fields": ",".join(info.fields),
+        "fields": ",".join(dict.fromkeys([*info.fields, *sorted(STORED_BY_AGENT)])),
         "labels": json.dumps(labels),
         "info": json.dumps(registered | ({"users": info.users} if info.users else {})),
     }

@@ -1,0 +1,3 @@
+from tests.gateway.rig import rig
+
+__all__ = ["rig"]
