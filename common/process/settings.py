@@ -210,6 +210,9 @@ class Settings(BaseModel):
     api_ca: Path | None = Field(
         None, description="PEM file of the CA certificates that a client trusts for the API; the machine's if unset"
     )
+    api_behind_proxy: bool = Field(
+        False, description="whether a proxy speaks HTTPS for the API, so that joined agents may come by plain HTTP"
+    )
     api_threads: int = Field(32, ge=1, le=1000, description="how many requests an API process serves at once")
     api_body: ByteSize = Field(ByteSize(8_388_608), ge=1024, description="the largest request body, like 8MiB")
     api_drain: float = Field(

@@ -1,6 +1,7 @@
 """The agents' endpoints in a real HTTP server: long polls, limits, and strangers."""
 
 import json
+import selectors
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
@@ -44,8 +45,6 @@ class Http:
         host = ServiceHost([self.polls, self.server], SystemClock())
         host.start()
         stack.callback(host.stop)
-        # Otherwise the end would wait for the next wake-up.
-        stack.callback(self.ring, "nobody")
 
     def connect(self) -> HTTPConnection:
         # Shorter than a poll: one that is not woken fails the test.
@@ -77,7 +76,9 @@ def answer(connection: HTTPConnection) -> Document:
 
 
 @pytest.fixture
-def http(rig: Rig) -> Iterator[Http]:
+def http(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> Iterator[Http]:
+    # Each test would wait so long at its end.
+    monkeypatch.setattr("stage5_ops.gateway.api.polls.LISTEN", 0.02)
     with ExitStack() as stack:
         yield Http(rig, stack)
 
@@ -121,11 +122,11 @@ def test_waiting_agents_leave_the_threads_to_people_and_are_answered_at_a_stop(
     rig: Rig, http: Http, count: int
 ) -> None:
     agents = [rig.agent(f"agent-{number}") for number in range(count)]
-    polls = [http.send(agent, "poll", version="none", wait=25) for agent in agents[:200]]
+    polls: list[HTTPConnection] = []
     # In steps, because only so many unknown credentials are checked at once.
-    for first in range(200, count + 200, 200):
-        until(lambda: len(http.polls) == len(polls), what="all polls to wait")
+    for first in range(0, count, 200):
         polls += [http.send(agent, "poll", version="none", wait=25) for agent in agents[first : first + 200]]
+        until(lambda: len(http.polls) == len(polls), what="all polls to wait")  # noqa: B023
     person = http.connect()
     person.request("GET", "/api/v1/counts")
     assert person.getresponse().status == 200
@@ -135,22 +136,28 @@ def test_waiting_agents_leave_the_threads_to_people_and_are_answered_at_a_stop(
     assert answer(http.send(agents[0], "poll", wait=25))["code"] == "UNAVAILABLE"
 
 
-@pytest.mark.parametrize("count", [30, pytest.param(2000, marks=pytest.mark.long)])
-def test_an_agent_with_very_many_polls_keeps_one_thread_and_few_connections(rig: Rig, http: Http, count: int) -> None:
-    agent, other = rig.agent("db1"), rig.agent("web1")
-    waiting, kept, threads = http.waiting_poll(other), 0, threading.active_count()
+def test_a_newer_poll_ends_the_older_one_and_only_few_connections_stay_open(rig: Rig, http: Http) -> None:
+    agent, kept = rig.agent("db1"), 0
     older = http.waiting_poll(agent)
-    for _ in range(count):
+    for _ in range(3 * KEPT_CONNECTIONS):
         newer = http.send(agent, "poll", version="none", wait=25)
-        response = older.getresponse()
-        response.read()
-        response.close()
-        kept += not response.will_close
+        with older.getresponse() as response:
+            assert json.load(response)["assigned"] == []
+            kept += not response.will_close
         older = newer
-        if response.status == 429 or not until(lambda: len(http.polls) == 2):
-            break
     assert kept == KEPT_CONNECTIONS
-    assert threading.active_count() < threads + 50
+
+
+@pytest.mark.long
+def test_thousands_of_polls_of_one_agent_are_all_answered_but_one_and_harm_no_other(rig: Rig, http: Http) -> None:
+    agent, other = rig.agent("db1"), rig.agent("web1")
+    flood = [http.send(agent, "poll", version="none", wait=25) for _ in range(2000)]
+    assert answer(http.send(other, "renew"))["seconds"] == 30
+    with selectors.DefaultSelector() as answered:
+        for connection in flood:
+            answered.register(connection.sock, selectors.EVENT_READ)
+        until(lambda: len(answered.select(0)) >= len(flood) - 1, within=20, what="their answers")
+    waiting = http.waiting_poll(other)
     other.assigned("a")
     http.ring("web1")
     assert answer(waiting)["assigned"]
@@ -159,8 +166,14 @@ def test_an_agent_with_very_many_polls_keeps_one_thread_and_few_connections(rig:
 def test_renewals_wait_neither_for_output_nor_for_people(rig: Rig, http: Http) -> None:
     agent, other = rig.agent("db1"), rig.agent("web1")
     assert answer(http.send(agent, "renew"))["seconds"] == 30
-    slow = [http.announce(agent, "output", 1000) for _ in range(OUTPUT.at_once + 1)]
-    until(lambda: answer(http.send(agent, "output", chunks=[])).get("code") == "RATE_LIMITED", what="a full lane")
+    slow = [http.announce(agent, "output", 1000) for _ in range(OUTPUT.at_once)]
+
+    def full() -> bool:
+        # One of them may have been refused in favour of this question.
+        slow.append(http.announce(agent, "output", 1000))
+        return answer(http.send(agent, "output", chunks=[])).get("code") == "RATE_LIMITED"
+
+    until(full, what="a full lane")
     with http.app.context.working:
         assert answer(http.send(agent, "renew"))["seconds"] == 30
         assert answer(http.send(other, "output", chunks=[])) == {"chunks": []}

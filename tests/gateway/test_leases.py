@@ -6,7 +6,6 @@ from typing import Any
 import pytest
 
 from common.domain.errors import Unavailable
-from common.domain.versions import fields_lacking
 from common.store.leases import Leases
 from stage5_ops.gateway.endpoints import Endpoints
 from stage5_ops.gateway.protocol import CALLS
@@ -21,12 +20,6 @@ def test_name_and_labels_come_from_the_credential_not_from_the_request(rig: Rig)
     assert answer == {"agent": "db1", "labels": {"role": "db"}, "seconds": 30, "renewEvery": 10}
     assert json.loads(lease["labels"]) == json.loads(lease["info"])["labels"] == {"role": "db"}
     assert (lease["joined"], rig.redis.exists("agent:web1")) == ("1", 0)
-
-
-def test_an_agent_need_not_list_the_fields_that_the_server_obeys(rig: Rig) -> None:
-    rig.agent("db1")
-    lease: Any = rig.redis.hgetall("agent:db1")
-    assert fields_lacking(lease) & {"limits", "notify", "cwd"} == {"cwd"}
 
 
 def test_a_new_boot_waits_for_the_lease_unless_it_proves_the_end_of_the_old_one(rig: Rig) -> None:

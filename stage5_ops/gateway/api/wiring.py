@@ -25,7 +25,7 @@ def add_agent_api(app: Api, settings: Settings, measured: Callable[[str, int, fl
         KnownCredentials(gateway.check_credentials, clock),
     )
     parts = AgentApiParts(endpoints, credentials, AgentLimits(clock), polls, app.refusals.add, measured)
-    app.wsgi_app = AgentApi(app.wsgi_app, parts, behind_proxy=False)  # type: ignore[method-assign]
+    app.wsgi_app = AgentApi(app.wsgi_app, parts, behind_proxy=settings.api_behind_proxy)  # type: ignore[method-assign]
     app.followers.append(polls)
     # Threads start only when they are needed. With these, agents never take one that people could have had.
     app.more_threads += MOST_WAITING + sum(lane.of_all for lane in LANES)

@@ -6,7 +6,7 @@ from hashlib import blake2b
 
 from common.domain.errors import Rejected, Unavailable
 from common.domain.status import Answer
-from common.domain.versions import JOINED_AGENTS, STORED_BY_AGENT
+from common.domain.versions import JOINED_AGENTS
 from common.store.leases import Leases
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
@@ -116,7 +116,7 @@ def _lease_fields(who: Identity, request: protocol.LeaseRequest) -> list[str | i
         **process,
         "version": info.version,
         "types": ",".join(info.types),
-        "fields": ",".join(dict.fromkeys([*info.fields, *sorted(STORED_BY_AGENT)])),
+        "fields": ",".join(info.fields),
         "labels": json.dumps(labels),
         "info": json.dumps(registered | ({"users": info.users} if info.users else {})),
     }
