@@ -2,8 +2,10 @@
 
 import inspect
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from importlib.metadata import EntryPoint
+from pathlib import Path
+from typing import Protocol
 
 from common.contracts import Executor
 from common.domain.errors import BadSetting
@@ -21,6 +23,36 @@ _BUILT_IN: Mapping[str, Callable[[ExecutorContext], Executor]] = {
     "CALL": CallExecutor,
 }
 _TYPE = re.compile(r"[A-Z][A-Z0-9_]{0,63}")
+
+
+class TaskUsers(Protocol):
+    """Decides for one boot of an agent who runs each task. Internal; stage5_ops/users implements it."""
+
+    @property
+    def names(self) -> Sequence[str]:
+        """The users that tasks may name."""
+        ...
+
+    @property
+    def work_dir(self) -> Path | None:
+        """Replaces DTS_WORK_DIR, if the users need another one."""
+        ...
+
+    def around(self, executors: Mapping[str, Executor], context: ExecutorContext) -> Mapping[str, Executor]:
+        """Return the executors to use instead. From now on, `open` and `close` start and end all warm interpreters."""
+        ...
+
+    def check(self) -> str:
+        """Open the boot's directory to the users. Returns why that is impossible, or ''."""
+        ...
+
+    def open(self) -> None: ...
+
+    def close(self) -> None: ...
+
+    def remove(self) -> None:
+        """Clean up after the boot's directory was deleted."""
+        ...
 
 
 def load_executors(

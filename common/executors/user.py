@@ -1,13 +1,9 @@
-"""What executors and agents need to run tasks as other users. Internal; stage5_ops/users implements it."""
+"""What executors need to run tasks as other users. Internal; stage5_ops/users implements it."""
 
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
-
-if TYPE_CHECKING:
-    from common.contracts import Executor
-    from common.executors.context import ExecutorContext
+from typing import Any, Protocol
 
 
 class TaskUser(Protocol):
@@ -34,34 +30,4 @@ class TaskUser(Protocol):
 
     def readable(self, folder: Path) -> Path:
         """Return this folder of dts or, if the user can't read it, a copy. Raises OSError."""
-        ...
-
-
-class TaskUsers(Protocol):
-    """Decides for one boot of an agent who runs each task."""
-
-    @property
-    def names(self) -> Sequence[str]:
-        """The users that tasks may name."""
-        ...
-
-    @property
-    def work_dir(self) -> Path | None:
-        """Replaces DTS_WORK_DIR, if the users need another one."""
-        ...
-
-    def around(self, executors: "Mapping[str, Executor]", context: "ExecutorContext") -> "Mapping[str, Executor]":
-        """Return the executors to use instead. From now on, `open` and `close` start and end all warm interpreters."""
-        ...
-
-    def check(self) -> str:
-        """Open the boot's directory to the users. Returns why that is impossible, or ''."""
-        ...
-
-    def open(self) -> None: ...
-
-    def close(self) -> None: ...
-
-    def remove(self) -> None:
-        """Clean up after the boot's directory was deleted."""
         ...

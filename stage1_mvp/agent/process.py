@@ -16,10 +16,9 @@ from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.enclosure import TaskLimits
 from common.executors.containment.orphans import kill_marked
 from common.executors.context import ExecutorContext
-from common.executors.lookup import load_executors
+from common.executors.lookup import TaskUsers, load_executors
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.tracing import traced
-from common.executors.user import TaskUsers
 from common.process.release import release
 from common.process.resources import Resources
 from common.process.running import Signals

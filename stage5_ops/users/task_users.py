@@ -27,7 +27,7 @@ def task_users(settings: Settings, *, always: bool) -> "AgentUsers":
 
 
 class AgentUsers:
-    """See common.executors.user.TaskUsers. It is itself the executor of all types. Thread-safe after `around`."""
+    """See common.executors.lookup.TaskUsers. It is itself the executor of all types. Thread-safe after `around`."""
 
     def __init__(self, policy: Policy, settings: Settings) -> None:
         self._policy, self._python_is_set = policy, bool(settings.python)

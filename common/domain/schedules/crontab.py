@@ -24,6 +24,7 @@ _FIELD = re.compile(rf"(?:[-0-9*?/,#~]|{'|'.join(DAYS)})+L?|L", re.IGNORECASE)
 _JOB_IN_VALUE = re.compile(r"\S+\s+(?:(?=.*\*)(?:[0-9*][-0-9*/,]*\s+){3}\S+\s+\S+|@[a-z]+ly)\s+\S")
 _LONGEST_DELAY = 24 * 60
 """The largest RANDOM_DELAY that cronie takes, in minutes."""
+_ALSO = ". Also: "
 _NOT_UTF8 = "it is not UTF-8 text. Save the file as UTF-8, or convert it with `iconv -f ENCODING -t UTF-8`"
 
 
@@ -39,6 +40,16 @@ class CrontabEntry:
     """Whether the line has a command."""
     named: bool = False
     """Whether the id comes from a comment `# dts-id: NAME` above the line."""
+    user: str = ""
+    """The user in a line of a system crontab. It is not in `schedule`; the plan of an import may add it."""
+
+    def notes(self, *, user_kept: bool) -> str:
+        """Return `message`, without its note on the user if the schedule gets that user."""
+        return self.message.removeprefix(_user_note(self.user)).removeprefix(_ALSO) if user_kept else self.message
+
+
+def _user_note(user: str) -> str:
+    return f"cron ran it as {user[:40]}; dts runs it as the user of its agent"
 
 
 @dataclass(frozen=True)
@@ -201,10 +212,9 @@ def _entry(job: _Job, *, system: bool) -> CrontabEntry:
         }
         if settings.env:
             fields["task"]["env"] = dict(settings.env)
-        message = ". Also: ".join([*notes, *notes_on(command, settings.shell)])
-        return CrontabEntry(
-            job.line, job.name and check_id(job.name), Schedule.of(fields), message, named=bool(job.name)
-        )
+        message = _ALSO.join([*notes, *notes_on(command, settings.shell)])
+        name, user = job.name and check_id(job.name), job.rest.split()[0] if system else ""
+        return CrontabEntry(job.line, name, Schedule.of(fields), message, named=bool(name), user=user)
     except (InvalidSchedule, ValueError) as error:
         return CrontabEntry(job.line, message=str(error))
 
@@ -221,7 +231,7 @@ def _command(job: _Job, *, system: bool) -> tuple[str, list[str]]:
         if not may_name_user(command):
             raise ValueError("a system crontab needs a user and a command after the times. If it has none, use --user")
         user, command = command.split(None, 1)
-        notes.append(f"cron ran it as {user[:40]}; dts runs it as the user of its agent")
+        notes.append(_user_note(user))
     elif may_name_user(command) and command.split()[0] in ACCOUNTS:
         notes.append(f"{command.split()[0]} is run as a program, as in a user's crontab. If it is a user, use --system")
     if option := re.match(r"-n\s+", command):

@@ -13,6 +13,7 @@ from difflib import SequenceMatcher
 from functools import cached_property
 from typing import Any
 
+from common.domain.errors import InvalidSchedule
 from common.domain.schedules.crontab import CrontabEntry
 from common.domain.schedules.crontab_commands import command_in
 from common.domain.schedules.crontab_ids import free_id, program_of
@@ -33,6 +34,12 @@ class ImportOptions:
     labels: Mapping[str, str] | None = None
     replace: bool = False
     prune: bool = False
+    keep_users: bool | None = None
+    """Whether tasks get the users of a system crontab. With None, stored schedules stay as they are in that."""
+    new_users: bool = False
+    """Whether new schedules get them, if `keep_users` is None."""
+    new_wait: bool = False
+    """Whether new schedules get `onAgentLost: wait`."""
 
 
 @dataclass(frozen=True)
@@ -227,6 +234,10 @@ class _Planner:
     def _step(self, line: _Job, schedule_id: str) -> ImportStep:
         entry, schedule = self._lines[line]
         stored = self._stored.get(schedule_id)
+        try:
+            schedule = _with_user_and_wait(schedule, entry.user, stored, self._options)
+        except InvalidSchedule as error:
+            return ImportStep(entry.line, schedule_id, schedule, "refuse", str(error))
         if line not in self._pairs and (
             why := self._doubt(line) or self._taken(line, stored) or self._twin(line, stored)
         ):
@@ -322,6 +333,16 @@ def _marked(schedule: Schedule, options: ImportOptions) -> Schedule:
     fields = schedule.document()
     marks = {"labels": dict(options.labels or {}), "tags": {SOURCE: options.source} if options.source else {}}
     return Schedule.of(fields | {"task": fields["task"] | marks})
+
+
+def _with_user_and_wait(schedule: Schedule, user: str, stored: _Job | None, options: ImportOptions) -> Schedule:
+    """Add the fields of stage 5. A stored schedule keeps its own, so that a repeated import changes nothing."""
+    usual = bool(stored["user"]) if stored else options.new_users
+    wait = stored["onAgentLost"] == "wait" if stored else options.new_wait
+    added = {"user": user} if user and (usual if options.keep_users is None else options.keep_users) else {}
+    added |= {"onAgentLost": "wait"} if wait else {}
+    fields = schedule.document()
+    return Schedule.of(fields | {"task": fields["task"] | added}) if added else schedule
 
 
 def _without(schedule: Schedule, part: str) -> Schedule:

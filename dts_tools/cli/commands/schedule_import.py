@@ -18,6 +18,7 @@ from dts_tools.cli.commands.schedule_storing import (
     warn_of_days,
     warn_of_machines,
 )
+from dts_tools.cli.commands.schedule_users import for_agents, note_users, user_of
 from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.options import json_option, tasks_option
 
@@ -44,6 +45,11 @@ _PREVIEWS = {
     "--system/--user",
     default=None,
     help="Whether lines have a user, as in /etc/crontab.  [default: by the file's place, or by its lines]",
+)
+@click.option(
+    "--keep-users/--drop-users",
+    default=None,
+    help="Whether tasks run as the users in the lines.  [default: for new schedules, if an agent joined or lists users]",
 )
 @label_option
 @click.option("--prefix", default="", metavar="TEXT", help="Put this before the id of each schedule.")
@@ -84,16 +90,20 @@ def import_crontab(
     warn_of_days(entry.schedule for entry in entries if entry.schedule)
     if dry_run:
         stored = stored_or_none(ctx, redis_url)
+        if stored is not None:
+            with open_connection(ctx, redis_url) as place:
+                options = for_agents(options, place.tasks.agents())
         plan = plan_import(entries, stored or [], options)
         _note_lines(entries, plan)
         _preview(plan, as_json=as_json, compared=stored is not None)
     else:
         with open_connection(ctx, redis_url) as place:
             stored = all_schedules(place.tasks)
-            plan = plan_import(entries, stored, options)
+            plan = plan_import(entries, stored, for_agents(options, place.tasks.agents()))
             _note_lines(entries, plan)
             _apply(place.tasks, plan, {one["scheduleId"]: one for one in stored}, as_json=as_json)
     _note_leftovers(plan, options)
+    note_users(entries, plan)
     if zones := dict.fromkeys(step.schedule.timezone for step in plan.steps):
         print_note(f"Times are in the time zone {' or '.join(zones)}.")
     jobs = sum(entry.runs for entry in entries)
@@ -115,7 +125,7 @@ def _options(given: dict[str, Any]) -> "ImportOptions":
         raise click.UsageError("give the crontab a name with --source NAME. --prune deletes only its schedules")
     if not re.fullmatch(ID, f"{prefix}a"):
         raise click.UsageError("--prefix takes up to 62 letters, digits, '.', '_' and '-'; a letter or digit first")
-    return ImportOptions(prefix, source, dict(given["labels"]), given["replace"], given["prune"])
+    return ImportOptions(prefix, source, dict(given["labels"]), given["replace"], given["prune"], given["keep_users"])
 
 
 def _entries(file: Any, zone: str, *, system: bool | None) -> list["CrontabEntry"]:
@@ -162,7 +172,8 @@ def _note_lines(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
         elif entry.runs and not step:
             print_note(f"line {entry.line} is left out: {entry.message}")
         else:
-            for message in filter(None, (entry.message, step and step.message)):
+            notes = entry.notes(user_kept=bool(step and user_of(step)))
+            for message in filter(None, (notes, step and step.message)):
                 print_note(f"line {entry.line}: {message}")
 
 
