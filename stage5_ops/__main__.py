@@ -47,6 +47,7 @@ from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.metrics.scheduler import LeaderMetrics
 from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
 from stage5_ops.unreachable.agent.wiring import support_wait
+from stage5_ops.users.task_users import task_users
 
 
 def compose_agent(
@@ -57,7 +58,7 @@ def compose_agent(
     metrics, first = process_metrics(resources, "agent")
     managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
     agent_process, assigned = (
-        AgentProcess(resources, signals, fence_link),
+        AgentProcess(resources, signals, fence_link, users=task_users(settings, always=False)),
         AssignedAttempts(resources.member, resources.boot),
     )
     agent_process.readiness.checks.append(GateCheck(managers, resources))

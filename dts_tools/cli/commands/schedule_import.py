@@ -49,7 +49,7 @@ _PREVIEWS = {
 @click.option(
     "--keep-users/--drop-users",
     default=None,
-    help="Whether tasks run as the users in the lines.  [default: for new schedules, if an agent joined or lists users]",
+    help="Whether jobs run as their users.  [default: new ones do, if an agent has joined or lists users]",
 )
 @label_option
 @click.option("--prefix", default="", metavar="TEXT", help="Put this before the id of each schedule.")
