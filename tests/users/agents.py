@@ -9,8 +9,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 from common.domain.result import Result
 from common.executors.containment.enclosure import Enclosures
 from common.executors.containment.process_trees import ProcessTrees
@@ -21,7 +19,6 @@ from common.process.settings import Settings
 from stage5_ops.users.task_users import task_users
 from tests.executors.conftest import Attempt, Content, task_of
 
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can run tasks as other users")
 SYSTEM_PYTHON = "/usr/bin/python3"
 
 
@@ -40,6 +37,7 @@ class Agent:
     """Runs tasks as an agent with these settings does. `home` is private."""
 
     def __init__(self, home: Path, enclosures: Enclosures | None = None, **given: Any) -> None:
+        assert os.geteuid() == 0, "these tests need root, to run tasks as other users"
         environ = {"PATH": f"{home}:/usr/bin:/bin", "HOME": str(home), "SECRET": "s3cret", **given.pop("environ", {})}
         python = given.pop("own_python", sys.executable)
         settings = Settings(home=home, **{"users": ("daemon", "www-data"), "task_user": "nobody", **given})

@@ -18,9 +18,8 @@ from common.executors.launch.compiled import compiled
 from common.executors.launch.launcher import Launcher
 from stage5_ops.users.account import Account
 from tests.executors.conftest import Attempt, alive, task_of
-from tests.users.agents import Agent, needs_root
+from tests.users.agents import Agent
 
-pytestmark = needs_root
 DAEMON = pwd.getpwnam("daemon")
 
 

@@ -16,7 +16,7 @@ from common.process.settings import Settings
 from stage5_ops.users import work_place
 from stage5_ops.users.policy import WITHOUT_RIGHTS, Policy, read_policy
 from stage5_ops.users.work_place import WorkPlace
-from tests.users.agents import Agent, needs_root
+from tests.users.agents import Agent
 
 
 class InAgent(ShellExecutor):
@@ -68,7 +68,6 @@ def test_uid_0_under_another_name_is_root_too(monkeypatch: pytest.MonkeyPatch) -
         policy(monkeypatch, "root")
 
 
-@needs_root
 def test_the_agent_refuses_a_user_that_it_does_not_list(tmp_path: Path) -> None:
     with Agent(tmp_path) as agent:
         for user in ("root", "nobody", "mail"):
@@ -77,7 +76,6 @@ def test_the_agent_refuses_a_user_that_it_does_not_list(tmp_path: Path) -> None:
             assert f"does not list {user!r} in DTS_USERS" in result.error
 
 
-@needs_root
 def test_an_executor_that_cant_switch_runs_only_tasks_of_root(tmp_path: Path) -> None:
     executors = {"OLD": f"{__name__}:InAgent", "NEW": f"{__name__}:ThroughContext"}
     with Agent(tmp_path, users=("root",), executors=executors) as agent:
@@ -88,7 +86,6 @@ def test_an_executor_that_cant_switch_runs_only_tasks_of_root(tmp_path: Path) ->
         assert agent.output("id -un", type="NEW") == "nobody"
 
 
-@needs_root
 def test_directories_are_in_the_home_only_if_users_can_enter_it(tmp_path: Path, public: Path) -> None:
     with Agent(public) as near, Agent(tmp_path) as far:
         assert near.users.work_dir == public / "work"
@@ -97,7 +94,6 @@ def test_directories_are_in_the_home_only_if_users_can_enter_it(tmp_path: Path, 
     assert not far.directory.parents[1].exists()
 
 
-@needs_root
 def test_a_place_that_another_user_made_is_not_used(
     tmp_path: Path, public: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -107,7 +103,6 @@ def test_a_place_that_another_user_made_is_not_used(
         WorkPlace(Settings(home=tmp_path))
 
 
-@needs_root
 def test_a_work_directory_that_users_cant_enter_is_refused(tmp_path: Path) -> None:
     with pytest.raises(BadSetting, match=r"other users can't enter .* Set DTS_WORK_DIR"):
         WorkPlace(Settings(work_dir=tmp_path / "work"))

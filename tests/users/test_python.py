@@ -11,9 +11,8 @@ import pytest
 from common.domain.result import Reason
 from common.executors.warm import interpreter
 from dts_tools.lab.until import until
-from tests.users.agents import SYSTEM_PYTHON, Agent, needs_root
+from tests.users.agents import SYSTEM_PYTHON, Agent
 
-pytestmark = needs_root
 FUNCTIONS = """
 import os
 IMPORTED_BY = os.getuid(), os.getpid()
