@@ -214,7 +214,8 @@ def test_plain_http_is_only_for_this_machine_or_a_proxy(
     agent, client = rig.agent("db1"), Client(application(rig, Settings(api_behind_proxy=proxied))[0])
     for name in ("renew", "join"):
         response = client.post(
-            f"{scheme}://localhost/agent/v1/{name}",
+            f"/agent/v1/{name}",
+            base_url=f"{scheme}://localhost",
             json={"boot": agent.boot},
             headers={"Authorization": f"Bearer {agent.credential}", "X-Forwarded-Proto": "https"},
             environ_overrides={"REMOTE_ADDR": address},
