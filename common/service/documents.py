@@ -146,6 +146,7 @@ def agent_documents(store: "TaskReader") -> list[dict[str, Any]]:
     Their `state` is live, drained, quarantined, unready or gone; `unready` says why one can't start tasks. `lacks` are
     the fields of a task that it is too old for.
     They run tasks with these `types` and `labels`. If an agent does not report them, they are empty, or null.
+    Tasks may name their `users`. `joined` says whether a live agent has joined, or is a direct one.
     `seenAt` and `seenOn` say when it last renewed its lease, and on which host; `stopped`, if it then ended itself.
     """
     names = store.agents()
@@ -162,6 +163,8 @@ def agent_documents(store: "TaskReader") -> list[dict[str, Any]]:
             "lacks": sorted(fields_lacking(leases[name])) if leases[name] else [],
             **{as_: seen.get(name, {}).get(field) for as_, field in _SEEN.items()},
             "types": [one for one in leases[name].get("types", "").split(",") if one],
+            "users": [one for one in leases[name].get("users", "").split(",") if one],
+            "joined": "joined" in leases[name],
             # Without a scheduler, labels have no effect.
             "labels": _parsed(leases[name]["labels"]) if led and "labels" in leases[name] else None,
         }
@@ -200,7 +203,7 @@ def _parsed(text: str) -> dict[str, Any]:
 
 
 class PlacementCheck:
-    """Warns about tasks that no live agent can run, because of their type, labels or fields. Thread-safe."""
+    """Warns about tasks that no live agent can run, because of their type, labels, fields or user. Thread-safe."""
 
     def __init__(self, agents: Callable[[], Agents], clock: Clock) -> None:
         self._read_agents, self._clock = agents, clock
@@ -233,6 +236,9 @@ def placement_warning(task: TaskSpec, agents: Agents) -> str:
     if lacking and all(lacking):
         fields = " and ".join(sorted(lacking[0]))
         return phrase("warning.old", "can't be placed: the agents are too old for {}; upgrade one", fields)
+    if task.user and labelled and not any(task.user in one.get("users", ()) for one in labelled):
+        english = "can't be placed: no agent allows the user {}; add it to DTS_USERS on an agent that is root"
+        return phrase("warning.user", english, task.user)
     return ""
 
 
