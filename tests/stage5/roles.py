@@ -28,6 +28,11 @@ class Roles:
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("DTS_")}
         self._environ = {**inherited, **environ, "DTS_API_LISTEN": f"{LOOPBACK}:{self._port}"}
 
+    @property
+    def url(self) -> str:
+        """The address of the API."""
+        return f"http://{LOOPBACK}:{self._port}"
+
     def start(
         self, *names: str, source: Path | None = None, settings: Mapping[str, str] | None = None, logs: str = "ready"
     ) -> None:
