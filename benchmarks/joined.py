@@ -158,8 +158,17 @@ def memory() -> None:
         # On an agent's own machine, no server shares the pages of Python and its libraries.
         site.server.stop()
         rows = [(one.name(), one.memory_full_info().pss / MIB) for one in processes]
+        rollups = list(map(_rollup, processes))
     for name, mib in [*rows, ("total", sum(mib for _, mib in rows)), ("aim", 45)]:
         click.echo(f"{name:15} {mib:6.1f} MiB (Pss)")
+    alone = sum(one["Pss_Anon"] for one in rollups) + max(one["Rss"] - one["Anonymous"] for one in rollups)
+    click.echo(f"{alone:.1f} MiB if no other program, not even this one, shared the files of Python and its libraries")
+
+
+def _rollup(process: psutil.Process) -> dict[str, float]:
+    """Return the kinds of its memory, in MiB."""
+    lines = Path(f"/proc/{process.pid}/smaps_rollup").read_text().splitlines()[1:]
+    return {name.rstrip(":"): int(size) / 1024 for name, size, _ in map(str.split, lines)}
 
 
 if __name__ == "__main__":

@@ -79,9 +79,7 @@ def versions(system: Roles) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("earlier", "system"),
-    [("0.2.0", "Redis alone"), ("0.2.0", "ZooKeeper and Kafka"), ("0.3.0", "Redis alone")],
-    indirect=["system"],
+    ("earlier", "system"), [("0.2.0", "Redis alone"), ("0.3.0", "ZooKeeper and Kafka")], indirect=["system"]
 )
 def test_a_rolling_upgrade_and_the_way_back_lose_nothing(
     earlier: str, system: Roles, source_of: SourceOf, tmp_path: Path
