@@ -6,12 +6,13 @@ events, so the same seed always gives the same run.
 
 | module | contains |
 |---|---|
-| `command`, `crew`, `worker` | the command, the processes that it starts, and what each of them does |
+| `command`, `worker_pool`, `worker` | the command, the processes that it starts, and what each of them does |
 | `plan`, `load` | what a seed determines: sizes, faults, and what clients submit and cancel |
 | `run`, `verdict`, `shrinking` | one run, its check, and the search for a shorter run with the same violation |
-| `cluster`, `roles`, `front` | the simulated processes, and how faults are injected |
+| `cluster`, `roles`, `api_server` | the simulated processes, and how faults are injected |
 | `loop`, `threads` | the virtual clock, and replacements for `threading` and `time` |
 | `network`, `rpc`, `redis/` | connections, calls between processes, and Redis servers |
+| `joined`, `admin` | the connections of joined agents, and the admin who enrolls and revokes them |
 | `machine`, `disk` | the commands of tasks, the agent's fence, and files |
-| `parts`, `replacing` | which objects of the real modules are replaced during a run, and how |
+| `fakes`, `patching` | which objects of the real modules are replaced during a run, and how |
 """

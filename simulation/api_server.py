@@ -4,7 +4,8 @@ from typing import Any
 
 from common.domain.errors import DtsError
 from common.process.service import Service
-from simulation.rpc import RpcRouter
+from simulation.joined import SimulatedGateway
+from simulation.rpc import OF_AGENTS, RpcRouter
 
 
 class SimulatedApiServer(Service):
@@ -15,6 +16,7 @@ class SimulatedApiServer(Service):
     def __init__(self, service: Any, exchange: RpcRouter, name: str) -> None:
         self._service, self._exchange = service, exchange
         self.url = name
+        self.gateway: SimulatedGateway | None = None
 
     def step(self) -> float:
         self._exchange.offer(self.url, self._answer)
@@ -24,9 +26,13 @@ class SimulatedApiServer(Service):
         self._exchange.withdraw(self.url)
 
     def close(self) -> None:
+        if self.gateway:
+            self.gateway.polls.stop()
         self._exchange.withdraw(self.url)
 
     def _answer(self, method: str, arguments: Any) -> Any:
+        if self.gateway and method.startswith(OF_AGENTS):
+            return self.gateway.answer(method, *arguments)
         try:
             return getattr(self._service, method)(*arguments)
         except DtsError as error:

@@ -22,23 +22,28 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 from dts_tools.doctor.history.records import JournalLine
+from simulation.admin import Admin
 from simulation.disk import Disk
+from simulation.joined import SimulatedConnection
 from simulation.loop import EventLoop, SimulatedProcess
 from simulation.machine import Machine, SimulatedCommand, SimulatedFence
 from simulation.network import Network
 from simulation.plan import SERVERS, Fault, Plan
-from simulation.redis.client import SimulatedRedis
+from simulation.redis.client import DirectRedisClient, SimulatedRedis
 from simulation.redis.server import SimulatedRedisServer
 from simulation.roles import compose
 from simulation.rpc import RpcRouter
 from simulation.threads import Event, now
+from stage5_ops.joined_agent.boot import compose as compose_joined
 
 SETTINGS = Settings.load(
     {},
     redis_url="redis://simulated",
     rpc_secret="simulated",  # noqa: S106
     lease=2.0,
+    joined_lease=2.0,
     session=2.0,
+    grace=1.0,
     cgroups="off",
     drain=1.0,
     api_drain=0.2,
@@ -90,14 +95,19 @@ class SimulatedMember:
         self.process.dead = True
         self.machine = Machine(name, cluster.journal)
         self._disk = Disk()
+        self.machine.on_start = cluster.note_start
         self.skew = 0.0
+        self.off = 0
+        """How many faults keep it from starting."""
+        self.credential = ""
+        """That of a joined agent."""
         self._fence: SimulatedFence | None = None
         self._ended: Any = None
         self._signals: Signals | None = None
 
     def start(self) -> None:
         """Start a new process, unless one is running."""
-        if not self.process.dead:
+        if self.off or not self.process.dead:
             return
         self.process = SimulatedProcess(self.name)
         self.process.skew, self.process.machine = self.skew, self.machine
@@ -115,6 +125,20 @@ class SimulatedMember:
             self._ended, self._fence = self._fence.end_all() or self._ended, None
             self.cluster.loop.at(self.cluster.loop.now + FENCE_RESTARTS, self.start)
 
+    def power_off(self) -> Callable[[], None]:
+        """End all processes of its machine. Returns a function that switches it on again."""
+        self.off += 1
+        # The fence proves nothing, and the spool, which is not synced, may lack its last results.
+        self._fence = self._ended = None
+        self.kill()
+        self.machine.power_off()
+
+        def power_on() -> None:
+            self.off -= 1
+            self.start()
+
+        return power_on
+
     def stop(self) -> None:
         """Ask the process to stop, like SIGTERM."""
         if self._signals and not self.process.dead:
@@ -128,7 +152,9 @@ class SimulatedMember:
         self._signals = signals = Signals(Event(), Event())  # type: ignore[arg-type]
         if self.role == "agent":
             self._fence = SimulatedFence(self.machine, self._ended, self.kill)
-            boot = partial(self.cluster.compose("agent"), settings, clients, signals, self._fence)
+            way = partial(SimulatedConnection, self.cluster.exchange, self.cluster.apis, self.credential)
+            agent = compose_joined if self.credential else self.cluster.compose("agent")
+            boot = partial(agent, settings, way if self.credential else clients, signals, self._fence)
         else:
             boot = partial(self.cluster.compose(self.role), settings, clients)
         try:
@@ -216,6 +242,13 @@ class Cluster:
         self.keys = Keys()
         self.armed: dict[str, Fault] = {}
         """Crash point -> the fault for the first process that reaches it."""
+        self.apis = [name for name, member in self.members.items() if member.role == "api"]
+        self.overlaps: list[str] = []
+        """Commands that started while another one of their task ran."""
+        self.admin = Admin(DirectRedisClient(self.servers["redis"]), self.keys)
+        for name, member in self.members.items():
+            if plan.joins(name):
+                member.credential = self.admin.enroll(name)
 
     def compose(self, role: str) -> Callable[..., running.Lifecycle]:
         """Return the function that creates one boot of this role in this stage."""
@@ -229,6 +262,16 @@ class Cluster:
         """Add an event of a member to the trace."""
         if self._on_event:
             self._on_event(TraceEvent(self.loop.now, name, "", what))
+
+    def note_start(self, command: SimulatedCommand) -> None:
+        """Record it if another command of its task runs. The journal can't show that if the other one is killed."""
+        task = command.task
+        self.overlaps += [
+            f"overlap {task.task_id}: attempt {task.attempt} started on {command.machine.name} at {self.loop.now:.2f} s, "
+            f"while attempt {other.task.attempt} ran on {other.machine.name}"
+            for other in self.commands()
+            if other.task.task_id == task.task_id
+        ]
 
     def note_known(self, agent: SimulatedMember) -> None:
         """Record which results this agent, which dies now, must have on disk, even if Redis is down."""
@@ -266,6 +309,27 @@ class Cluster:
         member = self.members[fault.target]
         member.kill()
         return member.start
+
+    def _power(self, fault: Fault) -> Callable[[], None]:
+        return self.members[fault.target].power_off()
+
+    def _lost(self, fault: Fault) -> Callable[[], None]:
+        self.loop.at(self.loop.now + fault.seconds * 0.9, lambda: self.admin.declare_lost(fault.target))
+        return self._power(fault)
+
+    def _outage(self, fault: Fault) -> Callable[[], None]:
+        heals = [self._down(replace(fault, target=name)) for name in self.servers]
+        heals += [member.power_off() for member in self.members.values() if member.role != "agent"]
+
+        def heal() -> None:
+            for one in heals:
+                one()
+
+        return heal
+
+    def _revoke(self, fault: Fault) -> Callable[[], None]:
+        self.admin.revoke(fault.target)
+        return lambda: setattr(self.members[fault.target], "credential", self.admin.enroll(fault.target))
 
     def _freeze(self, fault: Fault) -> Callable[[], None]:
         process = self.members[fault.target].process

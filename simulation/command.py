@@ -26,7 +26,7 @@ class MissingLibrary(CommandError):
 @click.option("--seeds", type=click.IntRange(1), default=1000, show_default=True, help="How many clusters to simulate.")
 @click.option("--first", type=click.IntRange(0), default=1, show_default=True, help="The first seed.")
 @click.option("--minutes", type=click.FloatRange(0, min_open=True), help="Stop after so many minutes.")
-@click.option("--stage", type=click.IntRange(1, 4), default=4, show_default=True, help="Which stage to simulate.")
+@click.option("--stage", type=click.IntRange(1, 5), default=4, show_default=True, help="Which stage to simulate.")
 @click.option(
     "--load", type=click.IntRange(1), default=200, show_default=True, help="How many tasks each cluster gets."
 )
@@ -61,6 +61,7 @@ def simulate(  # noqa: PLR0913, PLR0917 - a command has as many options as it ha
       dts simulate                               1,000 clusters
       dts simulate --minutes 10 --seeds 1000000  as many as possible in ten minutes
       dts simulate --stage 2 --seeds 200         another stage
+      dts simulate --stage 5 --load 60           joined agents, `wait` tasks and long outages
       dts simulate --load 60 --seeds 20000       small clusters, twice as many a minute
       dts simulate --years --seeds 10            ten schedules, each over some years
       dts simulate --seed 7 --trace | less -S    one cluster, message by message

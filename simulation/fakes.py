@@ -14,6 +14,8 @@ from random import Random
 from types import SimpleNamespace
 from typing import Any
 
+from prometheus_client import CollectorRegistry
+
 from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.orphans import kill_marked
 from common.executors.lookup import load_executors
@@ -30,8 +32,13 @@ from simulation.threads import Condition as SimulatedCondition
 from simulation.threads import Event as SimulatedEvent
 from simulation.threads import FakeThreading, FakeTime, Lock, now, process
 from stage1_mvp.agent.running_tasks import CancelToken
+from stage1_mvp.agent.safety.fence import KillResult
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 from stage3_kafka.agent.heartbeat import LoadMeter, ResourceUsage
+from stage5_ops.metrics.endpoint import process_metrics
+from stage5_ops.unreachable.agent.boots import KEPT, BootRecords
+from stage5_ops.unreachable.agent.machine import machine_identity, seconds_suspended
+from stage5_ops.users.task_users import task_users
 
 
 def machine() -> Machine:
@@ -55,6 +62,24 @@ class _FakeWorkDirectory:
     def leave(self) -> None: ...
     def clear(self) -> None:
         machine().kill(but=self._boot)
+
+
+class _BootRecords:
+    """Replaces the files from which a boot proves the end of earlier ones."""
+
+    def __init__(self, _: object, boot: str, __: object) -> None:
+        self._boot = boot
+
+    def proofs(self, fenced: KillResult | None) -> dict[str, str]:
+        if fenced:
+            machine().boots[fenced.boot] = "fence"
+        return {boot: proof for boot, proof in list(machine().boots.items())[-KEPT:] if proof}
+
+    def open(self, _: object) -> None:
+        machine().boots[self._boot] = ""
+
+    def close(self) -> None:
+        machine().boots[self._boot] = "agent"
 
 
 class _Enclosures:
@@ -117,6 +142,11 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         WorkDirectory: _FakeWorkDirectory,
         AutoEnclosures: _Enclosures,
         LoadMeter: _Load,
+        BootRecords: _BootRecords,
+        machine_identity: lambda: None,
+        seconds_suspended: lambda: 0.0,
+        task_users: lambda *_, **__: None,
+        process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
         kill_marked: lambda mark, spare=0: machine().kill_marked(mark, spare),
         load_executors: lambda *_: {"SHELL": SimulatedExecutor(machine())},

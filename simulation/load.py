@@ -31,6 +31,11 @@ PERSISTENT = 0.25
 """The share of the failing tasks that fail several times in quick succession."""
 IN_WORKFLOWS = 0.1
 """The share of the tasks that belong to workflows."""
+WAITING, WAITING_LONG, HANGING = 0.4, 0.15, 0.03
+"""In stage 5, the share of the tasks with `onAgentLost: wait`; of these, those that run for several leases, and those
+that run until their timeout.
+"""
+WAIT_TIMEOUT = 8.0
 RETRY_WITHIN = 2.0
 """Seconds after its submission within which a client retries the failed tasks of a workflow."""
 NEEDS = {"a": "", "b": "", "c": "a", "d": "a b", "e": "c d"}
@@ -50,8 +55,8 @@ class TaskClient(Protocol):
 class Load:
     """Submits `count` tasks from several clients. `calls` is their log, `busy` how many have not finished."""
 
-    def __init__(self, client: TaskClient, count: int, random: Random) -> None:
-        self._client, self._random = client, random
+    def __init__(self, client: TaskClient, count: int, random: Random, *, waiting: bool = False) -> None:
+        self._client, self._random, self._waiting = client, random, waiting
         self._workflows = round(count * IN_WORKFLOWS / len(NEEDS))
         self._left, self._number = count - self._workflows * len(NEEDS), 0
         self.over, self._failures = random.choice(PACES), random.choice((2, 8))
@@ -144,6 +149,10 @@ class Load:
             fields["delay"] = round(random.uniform(0.5, 2), 3)
         elif chance < CANCELLED + FAILING + LONG + DELAYED + LIMITED:
             fields["limits"] = {"shared": random.choice((1, 2, 3))}
+        if self._waiting and random.random() < WAITING:
+            fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
+            if code == "0" and not cancelled and (length := random.random()) < HANGING + WAITING_LONG:
+                seconds = 1000.0 if length < HANGING else random.uniform(3, WAIT_TIMEOUT - 1)
         return Submission.of(content=f"run {seconds} {code}", **fields), cancelled
 
     def _submit(self, bodies: Sequence[tuple[Submission, bool]]) -> None:

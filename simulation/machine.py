@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 from common.contracts import Output
@@ -34,6 +35,7 @@ class SimulatedCommand:
         self.alive, self.over = True, Event()
         self.pid = machine.next_pid()
         self.note("start")
+        machine.on_start(self)
         now.loop.at(now.loop.now + seconds, self._end)
 
     def note(self, what: str) -> None:
@@ -47,6 +49,7 @@ class SimulatedCommand:
         """Kill it. It does not write its end to the journal."""
         if self.alive:
             self.alive, self.code = False, -9
+            self.machine.killed.append(self.task)
             self.over.set()
 
     def _end(self) -> None:
@@ -65,6 +68,10 @@ class Machine:
         self.commands: list[SimulatedCommand] = []
         self.ended: list[tuple[float, str, int]] = []
         """For each command that ended by itself: the time, the task id and the attempt."""
+        self.killed: list[Task] = []
+        self.on_start: Callable[[SimulatedCommand], None] = lambda _: None
+        self.boots: dict[str, str] = {}
+        """The records of boots: for each, the proof of its end, or ''."""
         self._pid = 100
 
     def next_pid(self) -> int:
@@ -77,6 +84,11 @@ class Machine:
         for one in found:
             one.kill()
         return len(found)
+
+    def power_off(self) -> None:
+        """End all commands. Later boots see that the machine was restarted."""
+        self.kill()
+        self.boots = {boot: proof or "reboot" for boot, proof in self.boots.items()}
 
     def kill_marked(self, mark: Mapping[str, str], spare: int = 0) -> int:
         """Kill the commands with this mark. Replaces common.executors.containment.orphans.kill_marked."""
@@ -138,16 +150,16 @@ class SimulatedFence(FenceLink):
         super().__init__(None, ended)
         self._machine, self._end_agent = machine, cut
         self.boot, self._deadline = "", math.inf
-        self._agent, self._looks = process(), False
+        self._agent, self._looks_at = process(), math.inf
 
     def send_boot(self, boot: str) -> None:
         self.boot = boot
 
     def send_deadline(self, deadline: float) -> None:
         self._deadline = deadline
-        if deadline < math.inf and not self._looks:
-            self._looks = True
-            now.loop.at(deadline, self._check)
+        if deadline < self._looks_at:
+            self._looks_at = deadline
+            now.loop.at(max(deadline, now.loop.now), partial(self._check, deadline))
 
     def end_all(self) -> KillResult | None:
         """Kill the commands of the dead agent. Returns the proof for its next boot, or None if it had no boot."""
@@ -155,10 +167,10 @@ class SimulatedFence(FenceLink):
         proof = TerminationProof(BY, certain=True, signals=(("KILL", count),) if count else ())
         return KillResult(self.boot, proof) if self.boot else None
 
-    def _check(self) -> None:
-        self._looks = False
-        if self._agent.dead:
+    def _check(self, planned: float) -> None:
+        if self._agent.dead or planned != self._looks_at:
             return
+        self._looks_at = math.inf
         if now.loop.now >= self._deadline:
             self._end_agent()
         else:

@@ -8,12 +8,18 @@ FAULTS_UNTIL = 3.0
 """The time until which faults begin, in seconds."""
 REACHED_WITHIN = 3.0
 """How long it takes at most until a process reaches a crash point, in seconds."""
-SERVERS = {1: ("redis",), 2: ("redis", "registry"), 3: ("redis", "registry", "bus"), 4: ("redis", "registry", "bus")}
+SERVERS = {1: ("redis",), 2: ("redis", "registry")} | dict.fromkeys((3, 4, 5), ("redis", "registry", "bus"))
 """The servers of each stage. The registry and the bus are Redis servers that take the place of ZooKeeper and Kafka."""
+DIRECT = "agent-2"
+"""The agent of stage 5 that does not join."""
 
 MEMBERS = ("kill", "kill", "kill", "freeze", "freeze", "stop", "jump")
 MESSAGES = ("lose", "lose", "delay", "slow", "repeat", "reorder")
 """Kinds of faults. Those that are listed several times happen more often."""
+OUTAGES = ("outage", "outage", "cut", "cut", "freeze", "power", "lost", "revoke")
+"""Kinds of the long faults that stage 5 has in addition."""
+OUTAGE_SECONDS = (2.0, 3.0, 5.0, 10.0, 20.0, 40.0)
+"""About how long they last. A lease lasts 2 s, and the store gives up a `wait` attempt after about 35 s."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +47,8 @@ class Fault:
     kind: str
     """kill, freeze, stop: a process. cut: its connection to a server or another process. down, stall: a server.
     lose, delay, slow, repeat, reorder: messages of all processes. jump: the wall clock of a process.
-    leap: the clock of a server.
+    leap: the clock of a server. outage: all processes and servers except the agents. power: an agent's machine is off.
+    lost: the same, and an admin says so. revoke: a joined agent, which joins again afterwards.
     """
     target: str = ""
     seconds: float = 0.0
@@ -92,11 +99,18 @@ class Plan:
         members = [name for name, _ in sizes.members(stage)]
         count = random.choice((0, 1, 2, 3, 4, 6, 8))
         faults = sorted(_fault(random, members, SERVERS[stage]) for _ in range(count))
+        if stage == 5:
+            agents = [name for name in members if _role(name) == "agent"]
+            faults = sorted([*faults, *(_outage(random, agents) for _ in range(random.choice((1, 1, 2))))])
         return cls(seed, stage, sizes, faults, slots=random.choice((8, 16)))
 
     def without(self, fault: Fault) -> "Plan":
         """Return the same plan without this fault."""
         return replace(self, faults=[one for one in self.faults if one is not fault])
+
+    def joins(self, name: str) -> bool:
+        """Return whether this member is a joined agent. In stage 5, all agents are, except the second."""
+        return self.stage == 5 and _role(name) == "agent" and name != DIRECT
 
     @property
     def healed(self) -> float:
@@ -114,6 +128,13 @@ def _fault(random: Random, members: Sequence[str], servers: Sequence[str]) -> Fa
     if kind in ("down", "stall"):
         return Fault(at, kind, random.choice(servers), seconds)
     return Fault(at, kind, "" if kind in MESSAGES else random.choice(members), seconds)
+
+
+def _outage(random: Random, agents: Sequence[str]) -> Fault:
+    at, seconds = random.uniform(0.5, FAULTS_UNTIL), random.choice(OUTAGE_SECONDS) * random.uniform(0.7, 1.3)
+    kind = random.choice(OUTAGES)
+    targets = [name for name in agents if kind != "revoke" or name != DIRECT]
+    return Fault(at, kind, "" if kind == "outage" else random.choice(targets), seconds)
 
 
 def _role(name: str) -> str:

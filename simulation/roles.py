@@ -8,25 +8,30 @@ from common.process.resources import Resources
 from common.process.running import Lifecycle
 from common.process.settings import Settings
 from simulation.api_server import SimulatedApiServer
+from simulation.joined import SimulatedGateway
 from simulation.rpc import RpcRouter
 from stage4_api.manager.service import ManagerClient, RemoteService
 
-PACKAGES = {1: "stage1_mvp", 2: "stage2_zk", 3: "stage3_kafka", 4: "stage4_api"}
+PACKAGES = {1: "stage1_mvp", 2: "stage2_zk", 3: "stage3_kafka", 4: "stage4_api", 5: "stage5_ops"}
 
 
 def compose(stage: int, role: str, exchange: RpcRouter) -> Callable[..., Lifecycle]:
     """Return the function that creates one boot of a role."""
     if role == "api":
-        return lambda settings, clients: _api(settings, clients, exchange)
+        return lambda settings, clients: _api(stage, settings, clients, exchange)
     module = import_module(f"{PACKAGES[stage]}.__main__")
     made: Callable[..., Lifecycle] = getattr(module, "compose" if stage == 1 else f"compose_{role}")
     return made
 
 
-def _api(settings: Settings, clients: Any, exchange: RpcRouter) -> Lifecycle:
+def _api(stage: int, settings: Settings, clients: Any, exchange: RpcRouter) -> Lifecycle:
     """Create an API that gets its requests from simulated clients, and not over HTTP."""
     from stage4_api.api.process import ApiProcess
 
     resources = Resources(settings, clients, settings.api)
     service = RemoteService(resources.opened(ManagerClient(settings, resources.registry, resources.clock)))
-    return ApiProcess(resources, SimulatedApiServer(service, exchange, settings.api))  # type: ignore[arg-type]
+    server = SimulatedApiServer(service, exchange, settings.api)
+    if stage == 5:
+        server.gateway = SimulatedGateway(service, settings.joined_lease, resources.clock)
+    beside = [server.gateway.polls] if server.gateway else []
+    return ApiProcess(resources, server, *beside)  # type: ignore[arg-type]

@@ -10,8 +10,10 @@ from simulation.network import NEAR, Network
 from simulation.threads import Event, now, process
 
 Answer = Callable[[str, Any], Any]
-REPEATABLE = frozenset({"submit", "submitWorkflow", "cancel", "start"})
+REPEATABLE = frozenset({"submit", "submitWorkflow", "cancel", "start", "agentRequest"})
 """Calls to task-managers that can safely arrive twice, because callers repeat them."""
+OF_AGENTS = "/agent/"
+"""How the names of the requests of joined agents begin. All of them can arrive twice, for example from a proxy."""
 
 
 class RpcRouter:
@@ -55,7 +57,7 @@ class RpcRouter:
             if not lost:
                 done.set()
 
-        if method in REPEATABLE and faults.repeated:
+        if faults.repeated and (method in REPEATABLE or method.startswith(OF_AGENTS)):
             self._repeat(other, lambda: answer(method, body))
         if not (lost and loop.random.random() < 0.5):
             delay = loop.random.random() * LATE if late else 0.0

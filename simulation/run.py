@@ -109,14 +109,13 @@ def _watch(cluster: Cluster, load: Load) -> None:
 def _load(cluster: Cluster) -> Load:
     plan, loop = cluster.plan, cluster.loop
     process = cluster.clients
-    apis = [name for name, member in cluster.members.items() if member.role == "api"]
     client: TaskClient
-    if apis:
-        client = ApiClient(cluster.exchange, apis)
+    if cluster.apis:
+        client = ApiClient(cluster.exchange, cluster.apis)
     else:
         redis = RedisClientFactory(cluster, process)()
         client = StoreClient(TaskStore(redis, cluster.keys), IdGenerator(SystemClock()))  # type: ignore[arg-type]
-    load = Load(client, plan.sizes.tasks, Random(f"load {plan.seed}"))
+    load = Load(client, plan.sizes.tasks, Random(f"load {plan.seed}"), waiting=plan.stage == 5)
     for _ in range(CLIENTS):
         loop.start(process, load.run)
     loop.start(process, load.run_workflows)

@@ -143,6 +143,23 @@ class Event:
         return self._flag
 
 
+class BoundedSemaphore:
+    """threading.BoundedSemaphore, for `with` blocks."""
+
+    def __init__(self, value: int) -> None:
+        self._left = value
+        self._waiters: list[Waiter] = []
+
+    def __enter__(self) -> None:
+        while not self._left:
+            _wait_among(self._waiters, None)
+        self._left -= 1
+
+    def __exit__(self, *_: object) -> None:
+        self._left += 1
+        _wake(self._waiters, 1)
+
+
 class Thread:
     """threading.Thread. It belongs to the simulated process in which it is started."""
 
@@ -189,7 +206,7 @@ def current_thread() -> Any:
 class FakeThreading:
     """Replaces the module `threading`."""
 
-    Lock, Condition, Event, Thread = Lock, Condition, Event, Thread
+    Lock, Condition, Event, Thread, BoundedSemaphore = Lock, Condition, Event, Thread, BoundedSemaphore
     current_thread = staticmethod(current_thread)
 
 
@@ -199,6 +216,8 @@ class FakeTime:
     @staticmethod
     def monotonic() -> float:
         return now.loop.now
+
+    perf_counter = monotonic
 
     @staticmethod
     def time() -> float:

@@ -1,8 +1,7 @@
 """Checks the records of a run with the checker of `dts doctor --history`."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from common.domain.status import Status
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker
@@ -13,10 +12,12 @@ from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.records import ClientCall, JournalLine
 from dts_tools.doctor.history.schedule_times import read_schedules
 from simulation.cluster import SETTINGS, Cluster
-from simulation.redis.client import SimulatedRedis
+from simulation.redis.client import DirectRedisClient
 from simulation.threads import WALL
 
 CANCEL_WITHIN = 30.0
+WAIT_BOUND = 30.0
+"""The store gives up no `wait` attempt before this time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,16 +38,6 @@ class SimulationResult:
         return frozenset(text.partition(" ")[0].rstrip(":") for text in self.violations)
 
 
-class DirectRedisClient(SimulatedRedis):
-    """A Redis client that does not use the simulated network, so that its requests never fail."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        super().__init__(None, cluster.servers["redis"], blocking=False, repeats=0, answer_within=0)  # type: ignore[arg-type]
-
-    def ask(self, what: str, act: Callable[[], Any], about: object = "") -> Any:
-        return act()
-
-
 def all_tasks_ended(cluster: Cluster) -> bool:
     """Return whether all tasks have ended."""
     call = cluster.servers["redis"].call
@@ -58,7 +49,7 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
 
     `broken`: the beginning and end of each fault, in seconds since the run began.
     """
-    redis = DirectRedisClient(cluster)
+    redis = DirectRedisClient(cluster.servers["redis"])
     lives, log = TaskRecordsReader(redis, cluster.keys), ClientLog(calls)  # type: ignore[arg-type]
     terms = CheckSettings(
         lives.now(),
@@ -81,6 +72,8 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
     found = [str(violation) for outcome in outcomes for violation in outcome.violations]
     if cluster.plan.stage == 1:
         found += _forgotten(cluster, redis)
+    if cluster.plan.stage == 5:
+        found += [*cluster.overlaps, *_not_outlasted(cluster)]
     starts = sum(line.what == "start" for line in cluster.journal)
     return SimulationResult(
         cluster.plan.seed, checker.looked, starts, len(cluster.plan.faults), cluster.loop.now, found
@@ -93,6 +86,18 @@ def _forgotten(cluster: Cluster, redis: DirectRedisClient) -> Iterator[str]:
         for raw in redis.lrange(cluster.keys.history(task_id), 0, -1):
             if '"verb":"requeue"' in raw and f'"attempt":{attempt},' in raw:
                 yield f"spool {task_id}: it ran again, although the result of attempt {attempt} was on disk\n    {raw}"
+
+
+def _not_outlasted(cluster: Cluster) -> Iterator[str]:
+    """Find `wait` tasks that ran again, although their joined agent was only unreachable, and not for long."""
+    plan, starts = cluster.plan, {(line.task_id, line.attempt) for line in cluster.journal if line.what == "start"}
+    for name, member in cluster.members.items():
+        own = [fault for fault in plan.faults if fault.target == name or fault.point]
+        if plan.joins(name) and all(fault.kind in ("cut", "jump") for fault in own):
+            for task in member.machine.killed:
+                later = any(one == task.task_id and attempt > task.attempt for one, attempt in starts)
+                if task.spec.on_agent_lost == "wait" and task.spec.retries == 0 and later and plan.healed < WAIT_BOUND:
+                    yield f"outlast {task.task_id}: attempt {task.attempt} was killed on {name}, and the task ran again"
 
 
 def _leftover_commands(cluster: Cluster) -> Leftovers:

@@ -24,6 +24,10 @@ def _scored(flat: list[Any]) -> list[list[Any]]:
     return [[member, float(score)] for member, score in zip(flat[::2], flat[1::2], strict=True)]
 
 
+def _entries(found: list[Any]) -> list[tuple[str, dict[str, Any]]]:
+    return [(entry_id, _pairs(flat)) for entry_id, flat in found]
+
+
 def _integers(flat: list[Any]) -> tuple[int, ...]:
     return tuple(map(int, flat))
 
@@ -54,8 +58,8 @@ class RedisCommands:
     def hget(self, key: str, name: str) -> Any:
         return self._do(("HGET", key, name))
 
-    def hmget(self, key: str, *names: str) -> Any:
-        return self._do(("HMGET", key, *names))
+    def hmget(self, key: str, first: str | Sequence[str], *names: str) -> Any:
+        return self._do(("HMGET", key, *([first] if isinstance(first, str) else first), *names))
 
     def hset(self, key: str, name: str = "", value: Any = None, mapping: Mapping[str, Any] | None = None) -> Any:
         pairs = mapping if mapping is not None else {name: value}
@@ -109,7 +113,13 @@ class RedisCommands:
     def lrange(self, key: str, first: int, last: int) -> Any:
         return self._do(("LRANGE", key, first, last))
 
-    def xadd(self, key: str, fields: Mapping[str, Any]) -> Any:
+    def hvals(self, key: str) -> Any:
+        return self._do(("HGETALL", key), lambda flat: flat[1::2])
+
+    def xrevrange(self, key: str, count: int) -> Any:
+        return self._do(("XRANGE", key, "(0-0", "+"), lambda found: _entries(found)[::-1][:count])
+
+    def xadd(self, key: str, fields: Mapping[str, Any], maxlen: int | None = None) -> Any:
         return self._do(("XADD", key, "*", *(_text(part) for pair in fields.items() for part in pair)))
 
     def xtrim(self, key: str, maxlen: int | None = None, approximate: bool = True, minid: str = "") -> Any:
@@ -192,6 +202,13 @@ class SimulatedRedis(RedisCommands):
     def brpoplpush(self, src: str, dst: str, timeout: float = 0) -> Any:
         return self._block("BRPOPLPUSH", src, lambda: self._server.call("RPOPLPUSH", src, dst), timeout)
 
+    def xread(self, streams: Mapping[str, str], block: int | None = None) -> Any:
+        ((key, after),) = streams.items()
+        found = self._block(
+            "XREAD", key, lambda: self._server.call("XRANGE", key, f"({after}", "+") or None, (block or 0) / 1000
+        )
+        return {key: _entries(found)} if found else {}
+
     def pubsub(self, ignore_subscribe_messages: bool = False) -> "PubSub":
         return PubSub(self, self._server, self._line)
 
@@ -229,6 +246,16 @@ class SimulatedRedis(RedisCommands):
             self._server.unblock(key, act)
         self._line.check()
         return taken[0] if taken else None
+
+
+class DirectRedisClient(SimulatedRedis):
+    """A Redis client that does not use the simulated network, so that its requests never fail."""
+
+    def __init__(self, server: SimulatedRedisServer) -> None:
+        super().__init__(None, server, blocking=False, repeats=0, answer_within=0)  # type: ignore[arg-type]
+
+    def ask(self, what: str, act: Callable[[], Any], about: object = "") -> Any:
+        return act()
 
 
 class Script:

@@ -697,10 +697,20 @@ return function()
   end
 
   -- Streams: entries are only counted, because no role reads them.
-  function commands.XADD(key)
+  -- Only XADD key * field value ..., and XRANGE key (id +. The ids are 0-1, 0-2 and so on.
+  function commands.XADD(key, _, ...)
     local stream = made(key, 'stream')
     stream.count = stream.count + 1
+    stream[stream.count] = { ... }
+    pushed(key)
     return '0-' .. stream.count
+  end
+  function commands.XRANGE(key, after)
+    local stream, entries = db[key] or { count = 0 }, {}
+    for number = tonumber(after:match('%d+$')) + 1, stream.count do
+      entries[#entries + 1] = { '0-' .. number, stream[number] }
+    end
+    return entries
   end
   function commands.XTRIM()
     return 0
