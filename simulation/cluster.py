@@ -128,7 +128,7 @@ class SimulatedMember:
     def power_off(self) -> Callable[[], None]:
         """End all processes of its machine. Returns a function that switches it on again."""
         self.off += 1
-        # The fence proves nothing, and the spool, which is not synced, may lack its last results.
+        # The fence dies too, and so proves nothing.
         self._fence = self._ended = None
         self.kill()
         self.machine.power_off()
@@ -267,8 +267,8 @@ class Cluster:
         """Record it if another command of its task runs. The journal can't show that if the other one is killed."""
         task = command.task
         self.overlaps += [
-            f"overlap {task.task_id}: attempt {task.attempt} started on {command.machine.name} at {self.loop.now:.2f} s, "
-            f"while attempt {other.task.attempt} ran on {other.machine.name}"
+            f"overlap {task.task_id}: attempt {task.attempt} started on {command.machine.name} "
+            f"at {self.loop.now:.2f} s, while attempt {other.task.attempt} ran on {other.machine.name}"
             for other in self.commands()
             if other.task.task_id == task.task_id
         ]

@@ -151,9 +151,14 @@ class Load:
             fields["limits"] = {"shared": random.choice((1, 2, 3))}
         if self._waiting and random.random() < WAITING:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
-            if code == "0" and not cancelled and (length := random.random()) < HANGING + WAITING_LONG:
-                seconds = 1000.0 if length < HANGING else random.uniform(3, WAIT_TIMEOUT - 1)
+            seconds = self._waiting_seconds(seconds) if code == "0" and not cancelled else seconds
         return Submission.of(content=f"run {seconds} {code}", **fields), cancelled
+
+    def _waiting_seconds(self, usual: float) -> float:
+        chance = self._random.random()
+        if chance < HANGING:
+            return 1000.0
+        return self._random.uniform(3, WAIT_TIMEOUT - 1) if chance < HANGING + WAITING_LONG else usual
 
     def _submit(self, bodies: Sequence[tuple[Submission, bool]]) -> None:
         submissions = [body for body, _ in bodies]

@@ -24,6 +24,7 @@ from stage5_ops.joined_agent.http import Connection
 from stage5_ops.joined_agent.lease import GatewayLeases
 from stage5_ops.joined_agent.orders import OrderPoller, Orders
 from stage5_ops.joined_agent.report import GatewayReport
+from stage5_ops.unreachable.agent.wiring import support_wait
 from stage5_ops.users.task_users import task_users
 
 STOPPING = "it is stopping"
@@ -59,15 +60,17 @@ def compose(
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
     leases.before_take = partial(process.spool.replay, report)
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
+    wait = support_wait(process, backend.start)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
     # results are reported, and newly assigned tasks are returned.
     return process.serve(
-        process.lease(),
+        *wait.services,
+        process.lease(on_deadline=wait.on_deadline),
         *process.reporting(report),
         BootRecovery(process.workplace, process.spool, report),
         poller,
         orders,
-        process.task_runner(AssignedInbox(assigned, backend.start, report, decode=backend.decode)),
+        process.task_runner(AssignedInbox(assigned, wait.start, report, decode=backend.decode)),
     )
 
 
