@@ -1,26 +1,16 @@
 """A cluster of simulated processes that run the real roles, and the faults that can be injected into it."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from random import Random
 from typing import Any, NamedTuple
 
 from common.domain.errors import DtsError, Unanswered
-from common.domain.ids import IdGenerator
-from common.domain.responses import ChangeResult
-from common.domain.schedules.schedule import Schedule
-from common.domain.status import Answer
-from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow
 from common.process import running
 from common.process.running import Signals
 from common.process.settings import Settings
-from common.service.schedules import StoreSchedules
-from common.service.workflows import StoreWorkflows
 from common.store.keys import Keys
-from common.store.tasks import TaskStore
-from dts_client.status import Submitted
 from dts_tools.doctor.history.records import JournalLine
 from simulation.admin import Admin
 from simulation.disk import Disk
@@ -150,11 +140,14 @@ class SimulatedMember:
         )
         clients = RedisClientFactory(self.cluster, self.process)
         self._signals = signals = Signals(Event(), Event())  # type: ignore[arg-type]
+        boot: Callable[[], running.Lifecycle]
         if self.role == "agent":
             self._fence = SimulatedFence(self.machine, self._ended, self.kill)
-            way = partial(SimulatedConnection, self.cluster.exchange, self.cluster.apis, self.credential)
-            agent = compose_joined if self.credential else self.cluster.compose("agent")
-            boot = partial(agent, settings, way if self.credential else clients, signals, self._fence)
+            if self.credential:
+                connect = partial(SimulatedConnection, self.cluster.exchange, self.cluster.apis, self.credential)
+                boot = partial(compose_joined, settings, connect, signals, self._fence)
+            else:
+                boot = partial(self.cluster.compose("agent"), settings, clients, signals, self._fence)
         else:
             boot = partial(self.cluster.compose(self.role), settings, clients)
         try:
@@ -166,62 +159,6 @@ class SimulatedMember:
         loop = self.cluster.loop
         loop.at(loop.now, lambda: loop.kill(self.process))
         loop.at(loop.now + 1.0, self.start)
-
-
-class ApiClient:
-    """Submits and cancels tasks through the APIs in turn."""
-
-    def __init__(self, exchange: RpcRouter, apis: Sequence[str]) -> None:
-        self._exchange, self._apis, self._turn = exchange, apis, 0
-
-    def submit(self, submissions: Sequence[Submission], by: str) -> list[Submitted]:
-        found: list[Submitted] = self._request("submit_all", (submissions, by))
-        return found
-
-    def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
-        found: list[Answer] = self._request("cancel", (task_ids, by))
-        return found
-
-    def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
-        found: list[Answer] = self._request("retry", (task_ids, by))
-        return found
-
-    def put_schedule(self, schedule_id: str, schedule: Schedule, by: str) -> ChangeResult:
-        found: ChangeResult = self._request("put_schedule", (schedule_id, schedule, by))
-        return found
-
-    def submit_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
-        found: Submitted = self._request("submit_workflow", (workflow_id, workflow, by))
-        return found
-
-    def _request(self, method: str, arguments: Any) -> Any:
-        self._turn += 1
-        try:
-            return self._exchange.ask(self._apis[self._turn % len(self._apis)], method, arguments, 4.0)
-        except (EOFError, TimeoutError) as error:
-            raise Unanswered(f"the API has not answered: {error}") from None
-
-
-class StoreClient:
-    """Submits and cancels tasks in the store. Used in stages without an API."""
-
-    def __init__(self, store: TaskStore, ids: IdGenerator) -> None:
-        self._store, self._ids = store, ids
-
-    def submit(self, submissions: Sequence[Submission], by: str) -> list[Submitted]:
-        return self._store.submit(submissions, by, self._ids)
-
-    def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
-        return self._store.cancel(task_ids, by)
-
-    def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
-        return self._store.retry(task_ids, by)
-
-    def put_schedule(self, schedule_id: str, schedule: Schedule, by: str) -> ChangeResult:
-        return StoreSchedules(self._store).put_schedule(schedule_id, schedule, by)
-
-    def submit_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
-        return StoreWorkflows(self._store).submit_workflow(workflow_id, workflow, by)
 
 
 class Cluster:

@@ -12,7 +12,8 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.process.plugins import plugin_module
 from common.store.tasks import TaskStore
-from simulation.cluster import ApiClient, Cluster, OnEvent, RedisClientFactory, StoreClient
+from simulation.clients import ApiClient, StoreClient
+from simulation.cluster import Cluster, OnEvent, RedisClientFactory
 from simulation.fakes import own_plugins, replacements
 from simulation.load import CLIENTS, Load, TaskClient
 from simulation.loop import TooManyTurns

@@ -11,7 +11,7 @@ from simulation.worker_pool import SimulationRequest, environment, run_seeds
 FEW = ClusterSize(tasks=40)
 
 
-@pytest.mark.parametrize("stage", [1, *(pytest.param(stage, marks=pytest.mark.long) for stage in (2, 3)), 4])
+@pytest.mark.parametrize("stage", [1, *(pytest.param(stage, marks=pytest.mark.long) for stage in (2, 3, 5)), 4])
 def test_no_seed_breaks_an_invariant(stage: int) -> None:
     found = list(run_seeds(SimulationRequest(seeds=2, stage=stage, sizes=FEW, processes=2 if stage == 1 else 1)))
     assert sorted(one["seed"] for one in found) == [1, 2]
