@@ -128,6 +128,12 @@ UNPLACED = Rule(
     "`dts get ID --explain` says what each agent lacks: correct the task, resume a drained agent, or start another",
     verdict=Verdict.WARN,
 )
+UNREACHABLE = Rule(
+    "unreachable agents",
+    "no task waits for an unreachable agent",
+    "it may still run there: bring the agent back or, if its machine is off, run `dts agent lost ID`",
+    verdict=Verdict.WARN,
+)
 RETENTION = Rule(
     "retention",
     "ended tasks are deleted after their retention",
@@ -162,7 +168,8 @@ FOREIGN = Rule(
 
 RULES = (
     *(INDEXES, QUEUES, HOLDINGS, CANCELS, DEADLINES, LIMITS, GHOSTS, EXPIRY, HASHES, HISTORIES, LEFTOVERS),
-    *(REQUESTS, KINDS, LEASES, ENDLESS, HELD, OVERDUE, UNPLACED, AGENTS, RETENTION, LETTERS, GIVEN_UP, FOREIGN),
+    *(REQUESTS, KINDS, LEASES, ENDLESS, HELD, OVERDUE, UNPLACED, UNREACHABLE),
+    *(AGENTS, RETENTION, LETTERS, GIVEN_UP, FOREIGN),
 )
 """All rules, in the order of the report."""
 

@@ -4,14 +4,16 @@ An agent that comes back takes up its work by itself. So a finding counts only i
 """
 
 from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime
 
 from redis import Redis
 
 from common.domain.status import IN_PROGRESS
+from common.domain.task import Task
 from common.store.keys import Keys
 from common.store.reading import TaskReader
 from common.transports.redis.client import redis_errors
-from dts_tools.doctor.rules import ENDLESS, HELD, KEPT, LEASES, OVERDUE, UNPLACED, Finding
+from dts_tools.doctor.rules import ENDLESS, HELD, KEPT, LEASES, OVERDUE, UNPLACED, UNREACHABLE, Finding
 from dts_tools.doctor.scanning import scan_members
 from dts_tools.doctor.task_data import TaskData, TaskInspector
 from dts_tools.doctor.tasks import BATCH
@@ -49,7 +51,18 @@ class StalledWorkCheck:
                 for one in facts:
                     boot = boots[one.fields.agent]
                     if not boot or boot != one.fields.boot:
-                        yield _uncovered(one, boot)
+                        yield self._awaited(one) or _uncovered(one, boot)
+
+    def _awaited(self, facts: TaskData) -> Finding | None:
+        """Return a warning if the task has `onAgentLost: wait`, and may still run."""
+        (task,) = TaskReader(self._redis, self._keys).each([facts.task_id])
+        if not isinstance(task, Task) or not task.wait_until:
+            return None
+        with redis_errors():
+            now, _ = self._redis.time()
+        if task.wait_until < datetime.fromtimestamp(now, UTC).isoformat():
+            return None
+        return Finding(UNREACHABLE, task.task_id, f"waits for agent {task.agent!r} until {task.wait_until}")
 
     def _boots(self, agents: Iterable[str]) -> dict[str, str]:
         """Return the boot in each agent's lease; '' without a lease."""

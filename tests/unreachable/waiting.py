@@ -31,8 +31,13 @@ class Outage(LeaderHarness):
     def run(self, count: int = 1, agent: str = "db1", **spec: object) -> list[Task]:
         """Submit and start tasks, by default with `wait`."""
         task_ids = self.submit(count, **{"on_agent_lost": "wait", **spec})
-        self.store.assign([Assignment(task_id, agent, "b", 10_000) for task_id in task_ids], "leader", EPOCH)
-        granted = self.store.start([Attempt(task_id, 1, agent, "b") for task_id in task_ids], agent, "b")
+        self.store.promote("leader")
+        return self.start(task_ids, agent, "b")
+
+    def start(self, task_ids: list[str], agent: str, boot: str) -> list[Task]:
+        given = self.store.assign([Assignment(task_id, agent, boot, 10_000) for task_id in task_ids], "leader", EPOCH)
+        attempts = [Attempt(one, number, agent, boot) for one, (_, number) in zip(task_ids, given, strict=True)]
+        granted = self.store.start(attempts, agent, boot)
         assert {answer for answer, _ in granted} == {Answer.OK}
         return [task for _, task in granted if task]
 

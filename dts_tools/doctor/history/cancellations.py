@@ -14,7 +14,9 @@ def check_cancellations(life: TaskRecords, *, within: float, now: float, quiet: 
     for number, entry in enumerate(life.entries):
         if entry.flags:
             following = next(iter(life.entries[number + 1 :]), None)
-            yield from _not_ended(life, entry, following, quiet.later(entry.at, within), now)
+            # With `onAgentLost: wait` its agent may be unreachable, which the history does not show.
+            due = max(entry.at, life.stored.wait_until if life.stored else 0.0)
+            yield from _not_ended(life, entry, following, quiet.later(due, within), now)
         elif entry.verb is Verb.CANCEL and entry.after is Status.CANCELLED:
             yield from _started_after(life, entry.at, entry)
     for call in life.calls:

@@ -16,9 +16,11 @@ from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
 from dts_tools.doctor.history.results import check_results
+from dts_tools.doctor.history.revocations import Revocations, check_revocations
 from dts_tools.doctor.history.runs import check_runs
 from dts_tools.doctor.history.schedule_times import ScheduleHistory, check_schedule_times
 from dts_tools.doctor.history.transitions import check_transitions
+from dts_tools.doctor.history.waiting import check_waiting
 
 KEPT = 1000
 """How many violations of each invariant to keep. Further ones are only counted."""
@@ -42,6 +44,7 @@ class CheckSettings:
     quiet: FaultPeriods = field(default_factory=FaultPeriods)
     holds: Sequence[HoldPeriod] = ()
     """The restores that this data has been through, oldest first."""
+    revocations: Revocations = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -136,6 +139,8 @@ class HistoryChecker:
         yield from check_durability(life, retention=terms.retention, now=terms.now)
         yield from check_transitions(life, terms.holds)
         yield from check_held_task(life, terms.holds)
+        yield from check_waiting(life)
+        yield from check_revocations(life, terms.revocations, terms.quiet)
         yield from check_runs(life, gate=terms.gate)
         yield from check_results(life, max_lost=terms.max_lost, journaled_until=terms.now if journaled else 0.0)
         yield from self._requests.note(life)

@@ -34,6 +34,8 @@ def check_liveness(
         return
     last = life.entries[-1]
     since = max(last.at, *map(_moment, (stored.due_at, str(last.more.get("retryAt", "")))))
+    if stored.status is Status.RUNNING:
+        since = max(since, stored.wait_until)
     if now <= quiet.later(since, WITHIN):
         return
     why = _stuck(stored, agents)

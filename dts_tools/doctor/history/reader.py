@@ -3,10 +3,12 @@
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from datetime import datetime
 from typing import Any
 
 from redis import Redis
 
+from common.domain.run_limit import TO_FILL_NEEDS, TO_START
 from common.domain.status import Status
 from common.store.keys import Keys
 from common.store.reading import TaskReader
@@ -32,9 +34,13 @@ _FIELDS = (
     "linked",
     "workflow",
     "limits",
+    "onAgentLost",
+    "timeout",
+    "waitUntil",
 )
 _TEXTS = ("request_id", "agent", "boot", "due_at", "waiting", "waits_for")
 """What a StoredTask calls those of them that are text."""
+_WAIT = _FIELDS.index("onAgentLost")
 
 
 class TaskRecordsReader:
@@ -102,11 +108,16 @@ def records_of(task_id: str, fields: Sequence[str | None] | Exception, texts: Se
 def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
     if isinstance(fields, Exception):
         raise ValueError("its key is not a hash")  # noqa: TRY004
-    status, attempt, retries, *texts, needs, linked, workflow, limits = fields
+    status, attempt, retries, *texts, needs, linked, workflow, limits = fields[:_WAIT]
     if status is None:
         return None
     values: dict[str, Any] = dict(zip(_TEXTS, (text or "" for text in texts), strict=True))
     stored = StoredTask(Status(status), int(attempt or 0), int(retries or 0), **values)
+    if fields[_WAIT:] and fields[_WAIT] == "wait":
+        _, timeout, until = fields[_WAIT:]
+        limit = float(timeout or 0) + TO_START + (TO_FILL_NEEDS if needs else 0)
+        bound = datetime.fromisoformat(until).timestamp() if until else 0.0
+        stored = replace(stored, waits_at_least=limit, wait_until=bound)
     return replace(stored, needs=_needs(needs), linked=bool(linked or workflow), limits=_limits(limits))
 
 

@@ -67,6 +67,10 @@ class StoredTask:
     """Whether other tasks may need it."""
     limits: Mapping[str, int] = field(default_factory=dict)
     """Key -> how many tasks with this key can be with agents."""
+    waits_at_least: float | None = None
+    """With `onAgentLost: wait`: for how many seconds an attempt may run on any agent. Otherwise None."""
+    wait_until: float = 0.0
+    """With `onAgentLost: wait`: the bound of its last attempt, in seconds since 1970. Otherwise 0."""
 
 
 @dataclass(frozen=True, slots=True)

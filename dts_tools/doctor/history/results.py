@@ -57,4 +57,4 @@ def _budgets(life: TaskRecords, entries: Sequence[Entry], max_lost: int) -> Iter
 
 def _lost(entry: Entry) -> bool:
     """Return whether an agent was lost while running the task."""
-    return entry.verb is Verb.REQUEUE and entry.before is Status.RUNNING and entry.more.get("reason") == "AGENT_LOST"
+    return entry.before is Status.RUNNING and entry.more.get("reason") == "AGENT_LOST"

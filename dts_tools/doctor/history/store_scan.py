@@ -14,6 +14,7 @@ from dts_tools.doctor.history.holds import read_holds
 from dts_tools.doctor.history.journal import read_journal
 from dts_tools.doctor.history.leftovers import Leftovers
 from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
+from dts_tools.doctor.history.revocations import read_revocations
 from dts_tools.doctor.history.schedule_times import read_schedules
 
 EVERY = 20 * BATCH
@@ -53,11 +54,14 @@ def check_all_histories(
 ) -> HistoryReport:
     """Check all tasks. At the end, `left` returns what a system at rest still has; None if it is not at rest.
 
-    `now`, `agents` and `holds` of `terms` are read from the store. Checks some thousand tasks a second, in batches, so
-    that Redis can serve other clients. Raises Unavailable, and BadMessage or OSError if a record can't be read.
+    `now`, `agents`, `holds` and `revocations` of `terms` are read from the store. Checks some thousand tasks a second,
+    in batches, so that Redis can serve other clients.
+
+    Raises Unavailable, and BadMessage or OSError if a record can't be read.
     """
     begun, lives = time.monotonic(), TaskRecordsReader(*place)
     terms = replace(terms, now=lives.now(), agents=lives.agents(), holds=read_holds(*place))
+    terms = replace(terms, revocations=read_revocations(*place))
     told("reading the journal and the client's log …")
     journal = read_journal(records.journal) if records.journal else None
     client_log = ClientLog.read(records.client_log) if records.client_log else None
