@@ -3,10 +3,12 @@
 import pytest
 
 from common.domain.result import Reason
+from common.domain.versions import STAGE_5_FIELDS
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 
 def cut_off(backend: ConsoleBackend) -> None:
+    backend.store.announce("manager m1", STAGE_5_FIELDS, [], 60)
     backend.agent()
     backend.run(backend.submit("backup", on_agent_lost="wait"))
     store = backend.store
