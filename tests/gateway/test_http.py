@@ -21,7 +21,7 @@ from stage4_api.api.app import Api, create_app
 from stage4_api.api.server import ApiServer
 from stage5_ops.gateway import protocol
 from stage5_ops.gateway.api.credentials import KnownCredentials
-from stage5_ops.gateway.api.limits import KEPT_CONNECTIONS, LEASES, OUTPUT, AgentLimits
+from stage5_ops.gateway.api.limits import KEPT_CONNECTIONS, LEASES, OUTPUT, POLLS, AgentLimits
 from stage5_ops.gateway.api.polls import LongPolls
 from stage5_ops.gateway.api.wiring import add_agent_api
 from stage5_ops.gateway.protocol import PollRequest, Refused
@@ -280,6 +280,17 @@ def test_an_agent_that_asks_too_often_uses_up_only_its_own_budget() -> None:
     ask("db1", protocol.REPORT)
     clock.now += 1
     ask("db1", protocol.RENEW)
+
+
+def test_polls_that_wake_up_together_take_turns_but_no_turn_of_a_renewal(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.gateway.api.limits.TURN_WITHIN", 0)
+    limits = AgentLimits(SystemClock())
+    with ExitStack() as calls:
+        for _ in range(POLLS.calls):
+            calls.enter_context(limits.calling(protocol.POLL))
+        calls.enter_context(limits.calling(protocol.RENEW))
+        with pytest.raises(Unavailable, match="too slowly"):
+            calls.enter_context(limits.calling(protocol.POLL))
 
 
 def test_an_api_that_has_no_room_for_another_agent_says_what_to_do() -> None:

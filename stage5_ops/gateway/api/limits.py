@@ -22,6 +22,8 @@ FILES = 32_768
 """More than the server's connections, so that those to task-managers can always be opened."""
 KEPT_CONNECTIONS = 8
 """How many connections of an agent stay open. Further ones are closed after their answer."""
+TURN_WITHIN = 5.0
+"""How many seconds a request waits for its call to a task-manager."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,12 +40,14 @@ class Lane:
     """A body counts as one more request for each so many bytes."""
     of_all: int
     """How many requests of all agents are served at the same time."""
+    calls: int
+    """How many of these call task-managers at the same time. The others wait for their turn."""
 
 
-LEASES = Lane("leases", 4, 20, 200, 16_384, 512)
-POLLS = Lane("polls", 4, 500, 500, 16_384, MOST_AGENTS + 128)
-TASKS = Lane("starts and reports", 8, 1000, 1000, 65_536, 256)
-OUTPUT = Lane("output and needs", 8, 500, 500, 131_072, 64)
+LEASES = Lane("leases", 4, 20, 200, 16_384, 512, 32)
+POLLS = Lane("polls", 4, 500, 500, 16_384, MOST_AGENTS + 128, 12)
+TASKS = Lane("starts and reports", 8, 1000, 1000, 65_536, 256, 16)
+OUTPUT = Lane("output and needs", 8, 500, 500, 131_072, 128, 12)
 LANES = (LEASES, POLLS, TASKS, OUTPUT)
 _LANE_OF: dict[Call[Any, Any], Lane] = {
     protocol.LEASE: LEASES,
@@ -69,7 +73,7 @@ def room_for_agents() -> int:
 
 
 class AgentLimits:
-    """Thread-safe; never blocks."""
+    """Thread-safe."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock, self._lock = clock, threading.Lock()
@@ -78,6 +82,7 @@ class AgentLimits:
         self._budgets: dict[tuple[str, str], tuple[float, float]] = {}
         """By lane and agent: how many requests it had left, and when."""
         self._connections: defaultdict[str, WeakSet[Any]] = defaultdict(WeakSet)
+        self._calls = {lane.name: threading.BoundedSemaphore(lane.calls) for lane in LANES}
 
     @contextmanager
     def serving(self, agent: str, call: Call[Any, Any], size: int) -> Iterator[None]:
@@ -98,6 +103,20 @@ class AgentLimits:
             with self._lock:
                 self._open[own] -= 1
                 self._open[every] -= 1
+
+    @contextmanager
+    def calling(self, call: Call[Any, Any]) -> Iterator[None]:
+        """Wait for a turn to call a task-manager. Raises Unavailable.
+
+        After an outage all agents ask at once, and each call takes a thread and connections in the task-manager.
+        """
+        turns = self._calls[_LANE_OF.get(call, OUTPUT).name]
+        if not turns.acquire(timeout=TURN_WITHIN):
+            raise Unavailable("the task-managers answer too slowly")
+        try:
+            yield
+        finally:
+            turns.release()
 
     def may_keep(self, agent: str, connection: Any) -> bool:
         """Return whether this connection of the agent may stay open after its answer."""

@@ -114,7 +114,8 @@ class AgentApi:
 
     def _answer(self, call: Call[Any, Any], agent: str, digest: str, body: bytes) -> bytes:
         def ask() -> bytes:
-            return self._parts.endpoints.answer(call.path, digest, body)
+            with self._parts.limits.calling(call):
+                return self._parts.endpoints.answer(call.path, digest, body)
 
         return self._parts.polls.answer(agent, parse(POLL, body), ask) if call is POLL else ask()
 
