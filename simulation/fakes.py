@@ -78,7 +78,8 @@ class _BootRecords:
     def open(self, _: object) -> None:
         machine().boots[self._boot] = ""
 
-    def close(self) -> None:
+    def leave(self) -> None: ...
+    def ended(self) -> None:
         machine().boots[self._boot] = "agent"
 
 

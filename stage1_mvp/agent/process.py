@@ -5,6 +5,7 @@ import os
 import socket
 import sys
 import threading
+from collections import ChainMap
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 
@@ -86,9 +87,13 @@ class AgentProcess:
         self.readiness = Readiness(backend.leases, resources.member, resources.boot, settings.slots)
         self.readiness.checks.append(lambda: (users and users.check()) or self.workplace.check())
         self.fields = list(FIELDS)
-        """The fields of tasks that this agent understands. Stage 5 adds to this and the next two, before `lease`."""
+        """The fields of tasks that this agent understands. Stage 5 adds to this and sets the next ones, before `lease`."""
         self.lease_fields: dict[str, str | int] = {}
         self.survivor: Survivor | None = None
+        self.before_retry: Callable[[], None] = lambda: None
+        """Called before each further try to take the first lease. It may change `lease_fields`."""
+        self.before_exit: Callable[[], None] = lambda: None
+        """Called last if the fence has died."""
         if users:
             self.fields.append(USER)
             self.lease_fields["users"] = ",".join(users.names)
@@ -106,10 +111,10 @@ class AgentProcess:
         """
         resources, timing = self.resources, self._backend.timing()
         info = dict(lease_info(resources, list(self.executors), self.fence_link))
-        info |= {"fields": ",".join(self.fields), **self.lease_fields}
+        info |= {"fields": ",".join(self.fields)}
         self._lease = LeaseKeeper(
             self._backend.renewals,
-            LeaseHolder(resources.member, resources.boot, info, timing.seconds),
+            LeaseHolder(resources.member, resources.boot, ChainMap(self.lease_fields, info), timing.seconds),
             resources.clock,
             answer_within=timing.answer_within,
             lost=self.end_tasks,
@@ -145,7 +150,13 @@ class AgentProcess:
 
     def begin(self, pause: Callable[[float], bool]) -> bool:
         """Take the lease and start. Raises DuplicateAgent if another process has this agent's id."""
-        if not self._lease.acquire(pause):
+
+        def wait(seconds: float) -> bool:
+            stopped = pause(seconds)
+            self.before_retry()
+            return stopped
+
+        if not self._lease.acquire(wait):
             return False
         self.enclosures.open()
         self.workplace.open(self.enclosures.bases)
@@ -198,6 +209,7 @@ class AgentProcess:
         # the next boot reports what has ended.
         self.runs.stop_reporting()
         self.end_tasks()
+        self.before_exit()
         os._exit(DIED)
 
 

@@ -83,11 +83,12 @@ class BootRecords:
         except OSError as error:
             log.warning("this boot can't be recorded: %s: %s", self._path, error.strerror)
 
-    def close(self) -> None:
-        """Note that this boot has ended all its tasks."""
+    def ended(self) -> None:
+        """Note that this boot has ended all its tasks. That counts after `leave`, when its spool is free, too."""
         if self._lock is not None:
-            _note(self._path, _Record(ended="agent"))
-            self.leave()
+            with contextlib.suppress(OSError):
+                # In place, so that it stays locked.
+                os.ftruncate(self._lock, os.pwrite(self._lock, json.dumps({"ended": "agent"}).encode(), 0))
 
     def leave(self) -> None:
         """Unlock the record, as the death of this process does."""
@@ -101,6 +102,8 @@ class BootRecords:
 
     def _prove(self, path: Path, by_fence: str) -> str:
         with path.open("rb") as file:
+            if not _unlocked(file.fileno()):
+                return ""
             try:
                 record = _Record(**json.load(file))
             except (ValueError, TypeError):
@@ -109,7 +112,7 @@ class BootRecords:
                 return record.ended
             if path.stem == by_fence:
                 proof = "fence"
-            elif record.inode == os.fstat(file.fileno()).st_ino and _unlocked(file.fileno()):
+            elif record.inode == os.fstat(file.fileno()).st_ino:
                 proof = self._of_dead_boot(path.stem, record)
             else:
                 proof = ""

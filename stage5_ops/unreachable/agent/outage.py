@@ -62,6 +62,8 @@ class OutageGuard(Service):
         self._asked = (0.0, 0)
         """When the last request to start was sent, and `_losses` at that time."""
         self._slept = suspended()
+        self.all_certain = True
+        """False once it has become possible that a process of a killed attempt is left."""
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> Sequence[tuple[Answer, dict[str, Any]]]:
         """Ask the start gate. Raises Unavailable if the lease is over before the answer, so that it is asked again."""
@@ -100,6 +102,8 @@ class OutageGuard(Service):
             if waiting:
                 # After a freeze, this thread may be the first to run.
                 self._check()
+            if result.reason is Reason.FENCED and result.proof and not result.proof.certain:
+                self.all_certain = False
             self._limits.pop(run, None)
             self._others.discard(run)
             self._lost.discard(run)

@@ -39,9 +39,14 @@ def support_wait(process: AgentProcess, start: Start) -> WaitSupport:
     process.survivor, process.runs.on_added, process.runs.on_ended = guard, guard.added, guard.ended
     records = BootRecords(settings.home / "boots" / resources.member, resources.boot, machine_identity())
     process.fields.append(WAIT)
-    process.lease_fields |= {"grace": str(settings.grace), **_earlier_boots(process, records)}
+    process.lease_fields["grace"] = str(settings.grace)
+    # Again for each try, because the boot before may be ending just now.
+    process.before_retry = lambda: process.lease_fields.update(_earlier_boots(process, records))
+    process.before_retry()
+    recorder = _Recorder(process, records, guard)
+    process.before_exit = recorder.note_end
     reconnection = Reconnection(guard, start, resources.member, resources.boot)
-    return WaitSupport(guard.start, guard.on_deadline, [_Recorder(process, records), guard, reconnection])
+    return WaitSupport(guard.start, guard.on_deadline, [recorder, guard, reconnection])
 
 
 def _earlier_boots(process: AgentProcess, records: BootRecords) -> dict[str, str]:
@@ -53,7 +58,7 @@ def _earlier_boots(process: AgentProcess, records: BootRecords) -> dict[str, str
     except OSError as error:
         log.warning("the results of earlier boots can't be read: %s", error)
         return {}
-    return {name: json.dumps(value) for name, value in {"ended": ended, "spooled": spooled}.items() if value}
+    return {"ended": json.dumps(ended), "spooled": json.dumps(spooled)}
 
 
 class _Recorder(Service):
@@ -61,8 +66,8 @@ class _Recorder(Service):
 
     name = "boot-record"
 
-    def __init__(self, process: AgentProcess, records: BootRecords) -> None:
-        self._process, self._records = process, records
+    def __init__(self, process: AgentProcess, records: BootRecords, guard: OutageGuard) -> None:
+        self._process, self._records, self._guard = process, records, guard
         self._opened = False
 
     def step(self) -> float:
@@ -71,6 +76,11 @@ class _Recorder(Service):
             self._records.open(self._process.enclosures.bases)
         return 3600.0
 
+    def note_end(self) -> None:
+        """Record that all tasks have ended, if that is certain. Call it when no task can start any more."""
+        if not self._process.runs.busy() and self._guard.all_certain:
+            self._records.ended()
+
     def close(self) -> None:
-        if not self._process.runs.busy():
-            self._records.close()
+        self.note_end()
+        self._records.leave()

@@ -26,6 +26,12 @@ def killed(directory: Path, boot: str, groups: Sequence[Path] = ()) -> None:
     alive(directory, boot, groups).leave()
 
 
+def stopped(directory: Path, boot: str) -> None:
+    records = alive(directory, boot)
+    records.ended()
+    records.leave()
+
+
 def proofs(directory: Path, identity: MachineIdentity = HERE, fenced: KillResult | None = None) -> dict[str, str]:
     return BootRecords(directory, "next", identity).proofs(fenced)
 
@@ -37,8 +43,11 @@ def group(tmp_path: Path) -> Path:
     return tmp_path / "dts.old"
 
 
-def test_a_boot_that_ended_its_tasks_says_so(tmp_path: Path) -> None:
-    alive(tmp_path, "old").close()
+def test_a_boot_that_ended_its_tasks_says_so_once_it_is_gone(tmp_path: Path) -> None:
+    old = alive(tmp_path, "old")
+    old.ended()
+    assert proofs(tmp_path) == {}
+    old.leave()
     assert proofs(tmp_path) == {"old": "agent"}
 
 
@@ -82,13 +91,13 @@ def test_empty_control_groups_prove_the_end_of_a_dead_boot_only(tmp_path: Path, 
 def test_a_damaged_record_proves_nothing_and_hides_no_other(tmp_path: Path) -> None:
     for number, text in enumerate(["", "[1]", '{"ended": 7}', '{"groups": 1, "new": 2}']):
         (tmp_path / f"damaged-{number}.json").write_text(text)
-    alive(tmp_path, "old").close()
+    stopped(tmp_path, "old")
     assert proofs(tmp_path) == {"old": "agent"}
 
 
 def test_only_the_newest_records_are_kept(tmp_path: Path) -> None:
     for number in range(KEPT + 3):
-        alive(tmp_path, f"boot-{number:02}").close()
+        stopped(tmp_path, f"boot-{number:02}")
     assert list(proofs(tmp_path)) == [f"boot-{number:02}" for number in range(3, KEPT + 3)]
     assert len(list(tmp_path.iterdir())) == KEPT
 
