@@ -87,7 +87,7 @@ class AgentProcess:
         self.readiness = Readiness(backend.leases, resources.member, resources.boot, settings.slots)
         self.readiness.checks.append(lambda: (users and users.check()) or self.workplace.check())
         self.fields = list(FIELDS)
-        """The fields of tasks that this agent understands. Stage 5 adds to this and sets the next ones, before `lease`."""
+        """The fields of tasks that this agent understands. Stage 5 changes this and the next ones before `lease`."""
         self.lease_fields: dict[str, str | int] = {}
         self.survivor: Survivor | None = None
         self.before_retry: Callable[[], None] = lambda: None

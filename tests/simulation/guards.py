@@ -21,6 +21,7 @@ from tests.stage1.guards import Guard
 
 ROOT = Path(__file__).parents[2]
 COPIED = ("common", "dts_client", "dts_start", "dts_tools", "simulation", "stage*_*")
+OUTAGE = "stage5_ops/unreachable/agent/outage.py"
 MOST = 1000
 """Seeds within which a violation must be found."""
 SCRIPTS = "common/store/scripts"
@@ -111,6 +112,39 @@ GUARDS = (
         f"{SCRIPTS}/dependencies.lua",
         ("if redis.call('SCARD', limit) >= (tonumber(most) or 1) and", "if false and"),
         seed=3,
+    ),
+    _needed(
+        "a wait attempt is not taken back while it may run",
+        f"{SCRIPTS}/requeue.lua",
+        ("if waits and not released then", "if false then"),
+        stage=5,
+    ),
+    _needed(
+        "a wait task outlasts an outage",
+        OUTAGE,
+        (
+            "        if not self._outage:\n            if not any(",
+            "        if not self._outage:\n            if True or not any(",
+        ),
+        stage=5,
+    ),
+    _needed(
+        "in an outage, tasks without wait end in time",
+        OUTAGE,
+        ("self._others.add(run)", "pass"),
+        stage=5,
+    ),
+    _needed(
+        "the fence ends the wait task of a frozen agent",
+        OUTAGE,
+        ("min(self._limits.values(), default=math.inf)", "math.inf"),
+        stage=5,
+    ),
+    _needed(
+        "a grant does not count after an outage",
+        OUTAGE,
+        ("return not self._outage and self._asked[1] == self._losses", "return True"),
+        stage=5,
     ),
 )
 

@@ -136,21 +136,26 @@ GUARDS = (
 )
 
 
-@click.command(context_settings={"help_option_names": ["-h", "--help"]})
-@click.argument("words", nargs=-1)
-def guards(words: Sequence[str]) -> None:
-    """Switch off each protection in a copy of the source tree, and run its tests. Takes some minutes.
+def guards_command(listed: Sequence[Guard]) -> click.Command:
+    """Return the command that tries these guards."""
 
-    Exit codes: 0 a test failed without each protection · 1 for one of them, no test failed.
-    """
-    rows = []
-    for guard in GUARDS:
-        if not words or any(word in guard.name for word in words):
-            red = _red_without(guard)
-            click.echo(f"{'red' if red else 'GREEN'} without: {guard.name}", err=True)
-            rows.append((guard.name, guard.file, ", ".join(red) or "NONE"))
-    print_table(("guard", "in", "tests that fail without it"), rows, elastic=("tests that fail without it",))
-    sys.exit(0 if all(row[-1] != "NONE" for row in rows) else 1)
+    @click.command(context_settings={"help_option_names": ["-h", "--help"]})
+    @click.argument("words", nargs=-1)
+    def guards(words: Sequence[str]) -> None:
+        """Switch off each protection in a copy of the source tree, and run its tests. Takes some minutes.
+
+        Exit codes: 0 a test failed without each protection · 1 for one of them, no test failed.
+        """
+        rows = []
+        for guard in listed:
+            if not words or any(word in guard.name for word in words):
+                red = _red_without(guard)
+                click.echo(f"{'red' if red else 'GREEN'} without: {guard.name}", err=True)
+                rows.append((guard.name, guard.file, ", ".join(red) or "NONE"))
+        print_table(("guard", "in", "tests that fail without it"), rows, elastic=("tests that fail without it",))
+        sys.exit(0 if all(row[-1] != "NONE" for row in rows) else 1)
+
+    return guards
 
 
 def _red_without(guard: Guard) -> list[str]:
@@ -161,7 +166,7 @@ def _red_without(guard: Guard) -> list[str]:
             copy = shutil.copytree if source.is_dir() else shutil.copy
             copy(source, root / source.name)
         guard.switch_off(root)
-        command = [sys.executable, "-m", "pytest", "--tb=no", "-x", *guard.tests]
+        command = [sys.executable, "-m", "pytest", "--tb=no", "-n0", "-x", *guard.tests]
         # Processes started by the tests must load the copy, too.
         environ = os.environ | {"PYTHONPATH": folder}
         completed = subprocess.run(command, cwd=root, env=environ, capture_output=True, text=True, check=False).stdout
@@ -170,4 +175,4 @@ def _red_without(guard: Guard) -> list[str]:
 
 
 if __name__ == "__main__":
-    guards(prog_name="python -m tests.stage1.guards")
+    guards_command(GUARDS)(prog_name="python -m tests.stage1.guards")

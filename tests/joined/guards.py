@@ -1,0 +1,106 @@
+"""Switches off each safety check of joined agents and of `wait`, one at a time. At least one test must fail then.
+
+python -m tests.joined.guards          or with words from their names, to try only these
+"""
+
+from tests.stage1.guards import Guard, guards_command
+
+OUTAGE, BOOTS = "stage5_ops/unreachable/agent/outage.py", "stage5_ops/unreachable/agent/boots.py"
+WAIT, GATEWAY = "common/store/scripts/wait.lua", "stage5_ops/gateway"
+
+
+def _tested_by(tests: str, *checks: tuple[str, str, str, str]) -> list[Guard]:
+    """Each check is its name, its file, its code, and what replaces that."""
+    return [Guard(name, file, ((old, new),), (f"tests/{tests}",)) for name, file, old, new in checks]
+
+
+GUARDS = (
+    *_tested_by(
+        "unreachable/agent/test_outage.py",
+        ("other tasks end when the lease does", OUTAGE, "sorted(self._others, key=", "sorted((), key="),
+        ("other tasks count as lost", OUTAGE, "if lost and result.reason is Reason.FENCED:", "if False:"),
+        ("the fence keeps the lease's deadline for other tasks", OUTAGE, "if not self._others and (", "if ("),
+        ("the fence has the limit of wait tasks", OUTAGE, "min(self._limits.values(), default=math.inf)", "math.inf"),
+        ("no task starts in an outage", OUTAGE, "return not self._outage and self._asked", "return self._asked"),
+        ("a grant from before an outage is void", OUTAGE, " and self._asked[1] == self._losses", ""),
+        ("the limit counts from the request", OUTAGE, "self._asked[0] + run_limit", "self._now() + run_limit"),
+        ("a suspension counts", OUTAGE, "if slept > SHORTEST_SUSPENSION:", "if False:"),
+        ("an attempt that was given up is stopped", OUTAGE, "for run in given_up:", "for run in ():"),
+    ),
+    *_tested_by(
+        "unreachable/agent/test_boot_records.py",
+        ("a live boot is not proved dead", BOOTS, "if not _unlocked(file.fileno()):", "if False:"),
+        ("a copied record proves nothing", BOOTS, "record.inode == os.fstat(file.fileno()).st_ino", "True"),
+        ("another machine proves nothing", BOOTS, "here.machine and record.machine == here.machine", "True"),
+        ("another container proves nothing", BOOTS, " or record.namespace != here.namespace", ""),
+        ("only empty control groups prove an end", BOOTS, "any(map(_has_attempts, groups))", "False"),
+        ("only a certain fence proves an end", BOOTS, " and fenced.proof.certain", ""),
+    ),
+    *_tested_by(
+        "unreachable/test_store.py",
+        ("a wait attempt is not taken back", "common/store/scripts/requeue.lua", "waits and not released", "false"),
+        ("the store waits until the bound", WAIT, "elseif bound <= now then", "elseif true then"),
+        ("the bound has a margin", WAIT, "math.ceil(limit * 1001) + 15000", "math.ceil(limit * 1000)"),
+        ("a repeated grant counts anew", "common/store/scripts/start.lua", "return 'SAME', found[7]", "return 'SAME'"),
+        ("the store accepts only a certain proof", WAIT, " and proof.certain ~= false", ""),
+        ("a result on disk is awaited", WAIT, "if other == id then", "if false then"),
+    ),
+    *_tested_by(
+        "unreachable/test_lost.py",
+        (
+            "a connected agent can't be declared lost",
+            "stage5_ops/unreachable/scripts/declare_lost.lua",
+            "if redis.call('EXISTS', KEYS[8]) == 1 then",
+            "if false then",
+        ),
+        ("a declaration counts for one attempt", WAIT, "'unreachableSince', 'declaredLostBy')", "'unreachableSince')"),
+    ),
+    *_tested_by(
+        "gateway/test_leases.py",
+        ("a revoked agent is refused", f"{GATEWAY}/operations.py", "if who.revoked:", "if False:"),
+        (
+            "only a proof replaces a lease",
+            f"{GATEWAY}/scripts/take_lease.lua",
+            "(held[2] and cjson.decode(ARGV[5])[held[1]])",
+            "held[2]",
+        ),
+        (
+            "an evicted boot gets no lease",
+            f"{GATEWAY}/scripts/take_lease.lua",
+            "if redis.call('ZSCORE', KEYS[10], boot) then",
+            "if false then",
+        ),
+        ("a poll needs the lease", f"{GATEWAY}/scripts/desired_state.lua", "if lease[1] ~= boot then", "if false then"),
+    ),
+    *_tested_by(
+        "gateway/test_attempts.py",
+        ("output is only for own attempts", f"{GATEWAY}/scripts/append_output.lua", " or found[3] ~= by", ""),
+        ("output has no gaps", f"{GATEWAY}/scripts/append_output.lua", "if offset > have then", "if false then"),
+        ("output has a limit", f"{GATEWAY}/scripts/append_output.lua", "math.max(0, most - offset))", "#text)"),
+    ),
+    *_tested_by(
+        "joined/test_scheduling.py",
+        (
+            "agents get one lease after an outage",
+            f"{GATEWAY}/scheduling/roster.py",
+            "max(one.renewed, self.since)",
+            "one.renewed",
+        ),
+        (
+            "one heartbeat does not prove that a task is missing",
+            f"{GATEWAY}/scheduling/inventory.py",
+            "beats >= MISSING_IN and since <= settled",
+            "True",
+        ),
+        (
+            "a silent agent keeps its running tasks",
+            f"{GATEWAY}/scheduling/absence.py",
+            "task.status is not Status.RUNNING",
+            "True",
+        ),
+        ("strays are stopped", f"{GATEWAY}/scheduling/inventory.py", "sorted(strays & before.strays)", "[]"),
+    ),
+)
+
+if __name__ == "__main__":
+    guards_command(GUARDS)(prog_name="python -m tests.joined.guards")
