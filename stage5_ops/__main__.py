@@ -115,8 +115,13 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
     return manager.announcing(STAGE_5_FEATURES)
 
 
-def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
-    """Create one boot of a task-api. For `client` see above; only a registry in Redis needs it."""
+def compose_api(
+    settings: Settings, client: Callable[..., Redis], beside: Sequence[Callable[..., Service]] = ()
+) -> RegisteredProcess:
+    """Create one boot of a task-api. For `client` see above; only a registry in Redis needs it.
+
+    Each function in `beside` gets the application, and returns a service that runs beside its server.
+    """
     # Imported here, because the other processes don't need Flask.
     from stage4_api.api.app import create_app
     from stage4_api.api.process import ApiProcess, why_not_ready
@@ -134,6 +139,7 @@ def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredP
     measured.watch(app)
     first = [*first, add_agent_api(app, settings, measured.posted)]
     alerts = add_console(app, settings).alerts
+    first = [*first, *(create(app) for create in beside)]
     return ApiProcess(resources, ApiServer(app, settings), *first, app.refusals, *([alerts] if alerts else []))
 
 

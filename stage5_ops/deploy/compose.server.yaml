@@ -6,6 +6,9 @@
 #   docker compose exec server cat /var/lib/dts/server/admin-token
 #
 # The console is at http://127.0.0.1:8080. `docker compose down` keeps the data; with --volumes it deletes them.
+#
+# Tasks run in this container as the server's user, so they can read its data. To keep them apart, add --no-agent, and
+# let other machines join, through a proxy with HTTPS in front of this port: see docs/agents.md.
 name: dts-server
 
 services:

@@ -1,5 +1,6 @@
 """`dts server`, and the commands for its keys and its store's file."""
 
+import os
 import sys
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -8,7 +9,7 @@ import click
 
 from dts_tools.cli.options import json_option
 from stage5_ops.backup.commands import resume
-from stage5_ops.server.options import data_option
+from stage5_ops.server.options import data_option, default_path
 
 PEM_FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 
@@ -17,6 +18,7 @@ PEM_FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 @data_option
 @click.option("--listen", metavar="HOST:PORT", help="The address of console and API.  [default: 127.0.0.1:8080]")
 @click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
+@click.option("--separate-agent", is_flag=True, help="Leave the local agent to `dts server agent`.")
 @click.option("--certificate", type=PEM_FILE, help="Serve HTTPS with this certificate; it is read again if it changes.")
 @click.option("--key", type=PEM_FILE, help="The key of that certificate.")
 @click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
@@ -47,6 +49,8 @@ def server(ctx: click.Context, /, data: Path | None, **given: Any) -> None:
         raise click.UsageError("The server needs Linux. From other systems, use `dts login` with a server's address.")
     if bool(given["certificate"]) != bool(given["key"]):
         raise click.UsageError("--certificate and --key go together. If one file has both, name it twice.")
+    if given["no_agent"] and given["separate_agent"]:
+        raise click.UsageError("--no-agent and --separate-agent exclude each other.")
     _run(data, given)
 
 
@@ -65,7 +69,38 @@ def _run(data: Path | None, given: dict[str, Any]) -> None:
         api_key=given["key"],
         log_format="json" if given["as_json"] else None,
     )
-    Server(DataDirectory(data), settings, Options(not given["no_agent"], given["behind_proxy"], given["names"])).run()
+    options = Options(not given["no_agent"], given["behind_proxy"], given["names"], given["separate_agent"])
+    Server(DataDirectory(data), settings, options).run()
+
+
+@server.command(short_help="Run the server's agent as a process of its own.")
+@data_option
+@click.option("--json", "as_json", is_flag=True, help="Log JSON, one object per line.")
+def agent(data: Path | None, as_json: bool) -> None:
+    """Run the local agent of `dts server --separate-agent`, until Ctrl-C or SIGTERM. It outlives that server.
+
+    Run it as root, or as the server's user. `dts service install server` writes a unit for it.
+
+    \b
+    Examples:
+      dts server agent --data /srv/dts
+
+    \b
+    Exit codes: 0 stopped · 2 the directory or a setting can't be used · 77 the agent is revoked
+    """
+    if sys.platform != "linux":
+        raise click.UsageError("An agent needs Linux.")
+    from stage5_ops.server.local_agent.environment import drop_server_variables
+
+    if as_json:
+        os.environ["DTS_LOG_FORMAT"] = "json"
+    if drop_server_variables():
+        # It shares its environment file with the server. Only a new program has no copy of the secrets.
+        os.execv(sys.executable, sys.orig_argv)  # noqa: S606
+
+    from stage5_ops.server.local_agent.run import run_separately
+
+    run_separately((data or default_path()).absolute())
 
 
 @server.command(short_help="Cut the damaged part off the store's file.")

@@ -17,9 +17,11 @@ from common.process import running
 from common.process.plugins import plugin_modules
 from common.process.settings import Settings
 from common.transports.redis.client import connect
-from stage1_mvp.agent.command import run_agent, start_agent
-from stage5_ops.__main__ import compose_agent, compose_api, compose_manager, compose_scheduler
+from stage5_ops.__main__ import compose_api, compose_manager, compose_scheduler
 from stage5_ops.server.cgroups import enter_agent_group
+from stage5_ops.server.local_agent.api_socket import ApiSocket
+from stage5_ops.server.local_agent.files import LocalIdentity
+from stage5_ops.server.local_agent.run import run_local_agent
 from stage5_ops.server.valkey import Valkey
 
 Client = Callable[..., Redis]
@@ -27,10 +29,10 @@ API_MODULES = ("stage4_api.api.process", "stage5_ops.console.blueprint", "stage5
 """Modules that the API would otherwise load at each of its starts."""
 
 
-def roles(settings: Settings, valkey: Valkey | None, cgroup: Path | None) -> dict[str, Callable[[], None]]:
-    """Return a function for each part, which runs it until SIGTERM. They raise DtsError or StartupError.
+def roles(settings: Settings, valkey: Valkey | None, data: Path | None) -> dict[str, Callable[[], None]]:
+    """Return the functions that run the manager and the API until SIGTERM. They raise DtsError or StartupError.
 
-    `cgroup` is the parent for the agent's control group.
+    `data` is the directory for the socket of the local agent, if there is one.
     """
     for module in API_MODULES:
         import_module(module)
@@ -39,8 +41,7 @@ def roles(settings: Settings, valkey: Valkey | None, cgroup: Path | None) -> dic
     client = partial(_embedded_client, settings.redis_url, valkey) if valkey else partial(connect, settings.redis_url)
     return {
         "manager": partial(_run_manager_and_scheduler, settings, client),
-        "api": partial(_run_api, settings, client),
-        "agent": partial(_run_agent, settings, client, cgroup),
+        "api": partial(_run_api, settings, client, data),
     }
 
 
@@ -53,19 +54,16 @@ def _run_manager_and_scheduler(settings: Settings, client: Client) -> None:
     scheduler.result()
 
 
-def _run_api(settings: Settings, client: Client) -> None:
+def _run_api(settings: Settings, client: Client, data: Path | None) -> None:
     signals = running.start(settings, logging.getLogger("dts.api"), "api")
-    running.run(partial(compose_api, settings, client), signals)
+    running.run(partial(compose_api, settings, client, [partial(ApiSocket, data)] if data else []), signals)
 
 
-def _run_agent(settings: Settings, client: Client, cgroup: Path | None) -> None:
+def run_agent(data: Path, identity: LocalIdentity, settings: Settings, cgroup: Path | None) -> None:
+    """Run the local agent until SIGTERM. `cgroup` is the parent for its control group."""
     if cgroup:
         enter_agent_group(cgroup)
-    start_agent(
-        lambda _settings, _client, signals, link: run_agent(compose_agent, settings, client, signals, link),
-        fence=True,
-        **dict(settings),
-    )
+    run_local_agent(data, identity, settings)
 
 
 def _embedded_client(url: str, valkey: Valkey, **options: Any) -> Redis:

@@ -3,11 +3,13 @@
 import gc
 import logging
 import os
+import pwd
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, redirect_stderr, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -31,7 +33,9 @@ from stage5_ops.server.cgroups import vacate_own_group
 from stage5_ops.server.data_directory import SERVER, DataDirectory
 from stage5_ops.server.endpoint import Endpoint
 from stage5_ops.server.files import write_private
-from stage5_ops.server.parts import roles
+from stage5_ops.server.local_agent.enrollment import enroll
+from stage5_ops.server.local_agent.files import LocalIdentity
+from stage5_ops.server.parts import roles, run_agent
 from stage5_ops.server.shared_keys import SharedKeys
 from stage5_ops.server.succession import end_own_term
 from stage5_ops.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
@@ -53,6 +57,8 @@ class Options:
     agent: bool = True
     behind_proxy: bool = False
     names: Sequence[str] = ()
+    separate_agent: bool = False
+    """Whether `dts server agent` runs the local agent."""
 
 
 class Server:
@@ -64,10 +70,12 @@ class Server:
         if not self._embedded:
             running.check_redis(settings)
         self._endpoint = Endpoint(directory, settings, options.names, proxied=options.behind_proxy)
+        self._runs_agent = options.agent and not options.separate_agent
+        self._agent: LocalIdentity | None = None
 
     def run(self) -> None:
         """Run until a signal stops it. It takes over this process. Raises DtsError or OSError if it can't start."""
-        cgroup = vacate_own_group() if self._options.agent and self._settings.cgroups == "auto" else None
+        cgroup = vacate_own_group() if self._runs_agent and self._settings.cgroups == "auto" else None
         fork_from_init()
         # Tasks must not read passwords from the environment of the server's processes.
         make_undumpable()
@@ -79,17 +87,12 @@ class Server:
             self._endpoint.reserve()
             stack.enter_context(redirect_stderr(sys.stdout))
             running.setup_logging(self._settings, "server")
-            kind = "the embedded Valkey" if self._embedded else "the Redis in DTS_REDIS_URL"
-            log.info("dts %s starts, with %s as its store", release(), kind)
+            store = "the embedded Valkey" if self._embedded else "the Redis in DTS_REDIS_URL"
+            log.info("dts %s starts, with %s as its store", release(), store)
             supervisor = Supervisor([lock])
             if self._embedded:
                 self._start_valkey(supervisor, stack.enter_context(Valkey(self._directory.valkey, lock)))
-            if name := self._join_store(supervisor):
-                self._complete_settings(name)
-                with connect(self._settings.redis_url) as redis:
-                    store = TaskStore(redis, Keys(self._settings.namespace))
-                    end_own_term(store, self._settings)
-                    JoinTokens(redis, store.keys).announce(self._endpoint.url, self._endpoint.fingerprint)
+            if self._with_store(supervisor, self._admit) and self._with_store(supervisor, self._register):
                 stack.callback(self._stop, supervisor)
                 self._serve(supervisor, cgroup)
 
@@ -100,24 +103,37 @@ class Server:
         supervisor.valkey = valkey
         self._change(redis_url=valkey.url, redis_user="", redis_password="", redis_replicas=0)
 
-    def _join_store(self, supervisor: Supervisor) -> str:
-        """Wait for the store, and check that it is the right one. Returns the server's name; '' if it was stopped."""
+    def _with_store(self, supervisor: Supervisor, work: Callable[[TaskStore], None]) -> bool:
+        """Repeat `work` until the store is available for it. Returns False if the server was stopped first."""
         settings, logged = self._settings, ""
         while not supervisor.stopping():
             try:
                 with connect(settings.redis_url) as redis:
-                    check_server_safety(redis, settings.durability, settings.namespace)
-                    self._check_hold(TaskStore(redis, Keys(settings.namespace)))
-                    name = Admission(self._directory, settings, redis, embedded=self._embedded).admit()
-                    self._first_token(TaskStore(redis, Keys(settings.namespace), limits_of(settings)))
-                    _warn_unless_durable(redis)
-                    return name
+                    work(TaskStore(redis, Keys(settings.namespace), limits_of(settings)))
+                    return True
             except Unavailable as error:
                 if logged != str(error):
                     log.warning("waiting: %s", error)
                 logged = str(error)
                 supervisor.step(0.3)
-        return ""
+        return False
+
+    def _admit(self, store: TaskStore) -> None:
+        """Check that the store is the right one, and complete the settings."""
+        settings, redis = self._settings, store.redis
+        check_server_safety(redis, settings.durability, settings.namespace)
+        self._check_hold(store)
+        name = Admission(self._directory, settings, redis, embedded=self._embedded).admit()
+        self._first_token(store)
+        _warn_unless_durable(redis)
+        self._complete_settings(name)
+
+    def _register(self, store: TaskStore) -> None:
+        """Store what agents need to join, and enroll the local one."""
+        end_own_term(store, self._settings)
+        JoinTokens(store.redis, store.keys).announce(self._endpoint.url, self._endpoint.fingerprint)
+        if self._options.agent:
+            self._agent = enroll(self._directory.path, self._settings, store)
 
     def _check_hold(self, store: TaskStore) -> None:
         """Warn if the store was restored and starts nothing. Raises BadSetting if that restore has not finished."""
@@ -138,23 +154,23 @@ class Server:
             self._directory.update(token_created=True)
 
     def _serve(self, supervisor: Supervisor, cgroup: Path | None) -> None:
-        settings = self._settings
+        settings, data = self._settings, self._directory.path
         running.setup_logging(settings, "server")
-        waits = {"agent": settings.drain + settings.grace, "api": settings.api_drain}
-        parts = {
-            role: Part(role, run, STOP_WITHIN + waits.get(role, 0))
-            for role, run in roles(settings, supervisor.valkey, cgroup).items()
-        }
+        run = roles(settings, supervisor.valkey, data if self._options.agent else None)
         # Otherwise the garbage collectors of the forks would write to the memory that they share, and so copy it.
         gc.collect()
         gc.freeze()
         memory.trim()
-        supervisor.add(parts["manager"], parts["api"])
+        supervisor.add(
+            Part("manager", run["manager"], STOP_WITHIN), Part("api", run["api"], STOP_WITHIN + settings.api_drain)
+        )
         if not self._wait_until_ready(supervisor):
             return
-        if self._options.agent:
-            # Only now, because it would warn that it finds no task-manager.
-            supervisor.add(parts["agent"])
+        if self._agent and self._runs_agent:
+            # Only now, because it would warn that the API is away.
+            agent = partial(run_agent, data, self._agent, settings, cgroup)
+            supervisor.add(Part("agent", agent, STOP_WITHIN + settings.drain + settings.grace))
+            self._log_task_user()
         self._announce()
         renewed = time.monotonic()
         while not supervisor.stopping():
@@ -177,6 +193,7 @@ class Server:
             **self._endpoint.settings(),
             rpc_secret=SharedKeys(self._directory.keys).rpc_secret(),
             api_require_token=True,
+            api_behind_proxy=self._options.behind_proxy or settings.api_behind_proxy,
             # A client's token in this shell must not become an admin token that can't be revoked.
             api_token="",
         )
@@ -192,10 +209,17 @@ class Server:
                 raise BadSetting(f"the server has stopped, because its {refused[0]} can't run; the log says why")
         return False
 
+    def _log_task_user(self) -> None:
+        path = self._directory.path
+        if os.geteuid() != 0:
+            log.warning("tasks run as this user, so they can read %s, with its token and keys", path)
+        elif any(map(_is_root, self._settings.users)):
+            log.warning("DTS_USERS allows tasks to run as root, so they can read %s, with its token and keys", path)
+        else:
+            log.info("tasks run without root (DTS_TASK_USER), so they can't read %s", path)
+
     def _announce(self) -> None:
         directory, endpoint = self._directory, self._endpoint
-        if self._options.agent:
-            log.warning("tasks run as this user, so they can read %s, with its token and keys", directory.path)
         if endpoint.fingerprint:
             log.info("the fingerprint of its CA is %s", endpoint.fingerprint)
         log.info("ready: the console is at %s, the data directory is %s", endpoint.url, directory.path)
@@ -213,7 +237,8 @@ class Server:
             directory.update(welcomed=True)
 
     def _stop(self, supervisor: Supervisor) -> None:
-        log.info("stopping; running tasks get %g s, or until a second signal", self._settings.drain)
+        waits = f"; running tasks get {self._settings.drain:g} s, or until a second signal" if self._runs_agent else ""
+        log.info("stopping%s", waits)
         # The agent needs the others to report its last tasks, and the API needs the task-manager.
         supervisor.stop("agent")
         supervisor.stop("api")
@@ -222,6 +247,13 @@ class Server:
 
     def _change(self, **values: Any) -> None:
         self._settings = self._settings.model_copy(update=values)
+
+
+def _is_root(user: str) -> bool:
+    try:
+        return pwd.getpwnam(user).pw_uid == 0
+    except KeyError:
+        return False
 
 
 def _warn_unless_durable(redis: Redis) -> None:

@@ -27,6 +27,8 @@ STABLE_AFTER = 30.0
 DISK_CHECK_INTERVAL = 1.0
 REFUSED = 2
 """The exit code of a part that can't run with its settings."""
+REVOKED = 77
+"""The exit code of an agent that was revoked. It is not started again."""
 STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
@@ -94,8 +96,11 @@ class Supervisor:
             waiting.append(self._store_backoff.due)
         self._wait(min([seconds, *(due - time.monotonic() for due in waiting)]))
         self._keep_store()
-        for part in self.parts:
-            if (code := self._reap(part)) is not None:
+        for part in list(self.parts):
+            if (code := self._reap(part)) == REVOKED:
+                self.parts.remove(part)
+                continue
+            if code is not None:
                 part.refused, pause = code == REFUSED, part.backoff.failed(time.monotonic())
                 log.error("the %s %s; it starts again in %g s", part.name, describe_exit(code), pause)
             if not (part.pid or self.stopping()) and time.monotonic() >= part.backoff.due:
@@ -190,6 +195,8 @@ class Supervisor:
             os.dup2(sys.stdout.fileno(), 2)
             part.run()
             code = 0
+        except SystemExit as leaving:
+            code = leaving.code if isinstance(leaving.code, int) else 1
         except (DtsError, StartupError) as error:
             log.critical("the %s can't run: %s", part.name, error)
             code = REFUSED

@@ -14,7 +14,6 @@ Or import the fixtures `site` (one for each test) and `shared_site` (one for eac
 
 import json
 import os
-import pwd
 import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
@@ -33,13 +32,10 @@ from dts_client import Client
 from dts_tools.lab.until import until
 from stage5_ops.server.children import die_with
 from stage5_ops.server.data_directory import DataDirectory
-from tests.server.running import PROGRAM, QUICK, ServerProcess, runs
+from tests.server.running import AS_OWN_USER, PROGRAM, QUICK, ServerProcess, runs
 
 LEASE = 3.0
 """The lease of joined agents in a `Site`, in seconds."""
-OWN_USER = pwd.getpwuid(os.geteuid()).pw_name
-AS_OWN_USER = {"DTS_TASK_USER": OWN_USER, "DTS_USERS": OWN_USER}
-"""Lets tasks use the test's folders and its Python, also if the tests run as root."""
 
 
 class JoinedAgent:

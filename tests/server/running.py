@@ -1,6 +1,7 @@
 """Runs `dts server` as a user would, for tests and benchmarks."""
 
 import os
+import pwd
 import re
 import subprocess
 import sys
@@ -18,8 +19,11 @@ from dts_tools.lab.until import until
 from stage5_ops.server.children import die_with
 
 PROGRAM = Path(sys.executable).with_name("dts")
-QUICK = {"DTS_LEASE": "3", "DTS_SESSION": "3"}
+QUICK = {"DTS_LEASE": "3", "DTS_SESSION": "3", "DTS_JOINED_LEASE": "3"}
 """After a kill, the next start waits this long for the leases of the last one."""
+OWN_USER = pwd.getpwuid(os.geteuid()).pw_name
+AS_OWN_USER = {"DTS_TASK_USER": OWN_USER, "DTS_USERS": OWN_USER}
+"""Lets tasks use the test's folders and its Python, also if the tests run as root."""
 
 
 class ServerProcess:
@@ -28,7 +32,7 @@ class ServerProcess:
     def __init__(self, home: Path, data: Path | None = None, env: Mapping[str, str] | None = None) -> None:
         home.mkdir(parents=True, exist_ok=True)
         self.home, self.data = home, data or home / "data"
-        self.env = without_settings(os.environ) | {"XDG_CONFIG_HOME": str(home), **(env or {})}
+        self.env = without_settings(os.environ) | {"XDG_CONFIG_HOME": str(home), **AS_OWN_USER, **(env or {})}
         self.env["PATH"] = f"{PROGRAM.parent}:{self.env['PATH']}"
         self.process: subprocess.Popen[bytes] | None = None
         self.url = ""

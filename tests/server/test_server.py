@@ -43,7 +43,7 @@ def test_the_server_runs_a_task_and_leaves_no_process_when_it_stops(server: Serv
     parts = server.descendants()
     assert server.stop() == 0
     assert not any(map(runs, parts))
-    assert server.log.count("tasks run as this user") == 1
+    assert server.log.count("so they can read") == 1
     assert server.token not in server.log
     assert server.errors == ""
 
@@ -60,7 +60,7 @@ def test_the_printed_commands_work_and_everything_survives_kill_9(server: Server
     assert "hello" in server.run("schedule", "list").stdout
     assert "SUCCESS" in server.run("list").stdout
     assert "Next, in another terminal" not in server.log
-    assert "tasks run as this user" not in server.log
+    assert "so they can read" not in server.log
 
 
 @pytest.mark.long
