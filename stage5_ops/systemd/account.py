@@ -7,7 +7,7 @@ from pathlib import Path
 
 from common.domain.errors import BadSetting
 
-HOME = "/var/lib/dts"
+HOMES = Path("/var/lib")
 
 
 def ensure_account(name: str) -> pwd.struct_passwd:
@@ -26,9 +26,9 @@ def check_program(account: pwd.struct_passwd, program: Sequence[str]) -> None:
     """Raise `BadSetting` if the account can't run the program, as after `pipx install` in the home of root."""
     if not _succeeds(account, [*program, "--help"]):
         raise BadSetting(
-            f"the service runs as {account.pw_name}, who can't run {program[0]}. Install dts and its Python where all "
-            "users can read them: `python3 -m venv /opt/dts`, `/opt/dts/bin/pip install` with the wheel or the clone, "
-            "and then use /opt/dts/bin/dts"
+            f"the service uses the account {account.pw_name}, which can't run {program[0]}. Install dts and its Python "
+            "where all users can read them: `python3 -m venv /opt/dts`, `/opt/dts/bin/pip install` with the wheel or "
+            "the clone, and then use /opt/dts/bin/dts"
         )
 
 
@@ -42,7 +42,7 @@ def check_readable(account: pwd.struct_passwd, path: Path) -> None:
 
 
 def _create(name: str) -> None:
-    command = ["useradd", "--system", "--user-group", "--create-home", "--home-dir", HOME]
+    command = ["useradd", "--system", "--user-group", "--create-home", "--home-dir", str(HOMES / name)]
     command += ["--key", "HOME_MODE=0700", "--shell", "/usr/sbin/nologin", name]
     try:
         subprocess.run(command, capture_output=True, text=True, check=True)

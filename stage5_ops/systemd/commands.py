@@ -36,14 +36,14 @@ def service() -> None:
     \b
     Examples:
       dts service install server --now
-      dts service install agent --env-file agent.env --now
+      dts service install agent https://dts.example.com:8443 TOKEN --now
       dts service uninstall agent
     """
 
 
 @service.group(short_help="Write a systemd unit.")
 def install() -> None:
-    """Write a systemd unit. Root gets a system service that runs as the account dts; others get a user service.
+    """Write a systemd unit. Root gets a system service, whose tasks run without root; others get a user service.
 
     \b
     Examples:
@@ -60,6 +60,11 @@ def install() -> None:
 @click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
 @click.option("--behind-proxy", is_flag=True, help="Allow plain HTTP, because a proxy adds TLS.")
 @click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
+@click.option(
+    "--separate-agent/--no-separate-agent",
+    default=None,
+    help="Whether the local agent gets a unit of its own.  [default: yes; with --print no]",
+)
 @_install_options
 def install_server(
     data: Path | None,
@@ -69,13 +74,15 @@ def install_server(
     names: Sequence[str],
     behind_proxy: bool,
     no_agent: bool,
+    separate_agent: bool | None,
     env_file: Path | None,
     **how: bool,
 ) -> None:
     """Install `dts server`, with the options that you give here, as the service dts-server.
 
-    Its settings and secrets are in /etc/dts/server.env, or for a user in ~/.config/dts/server.env. To change options,
-    run this command again with all of them.
+    Its agent becomes the service dts-local-agent, which outlives a restart of the server. The settings of both are in
+    /etc/dts/server.env, or for a user in ~/.config/dts/server.env. To change options, run this command again with all
+    of them.
 
     \b
     Examples:
@@ -86,12 +93,16 @@ def install_server(
     Exit codes: 0 installed · 2 wrong usage, or it didn't start · 4 another unit is in the way · 5 no systemd
     """
     from stage5_ops.server.addresses import Address
-    from stage5_ops.systemd.installation import dts_program
+    from stage5_ops.systemd.installation import dts_program, uninstall_local_agent
     from stage5_ops.systemd.scope import current_scope
-    from stage5_ops.systemd.units import Unit
+    from stage5_ops.systemd.units import LOCAL_AGENT, Unit
 
     if bool(certificate) != bool(key):
         raise click.UsageError("--certificate and --key belong together; give both.")
+    if no_agent and separate_agent:
+        raise click.UsageError("--no-agent and --separate-agent exclude each other.")
+    # What --print shows must work as one file.
+    separate = not (no_agent or how["only_print"]) if separate_agent is None else separate_agent
     scope, directory = current_scope(), (data or default_path()).absolute()
     command = [dts_program(), "server", "--data", str(directory)]
     if listen is not None:
@@ -101,47 +112,70 @@ def install_server(
     if files:
         command += ["--certificate", str(files[0]), "--key", str(files[1])]
     command += [word for name in names for word in ("--name", name)]
-    command += ["--behind-proxy"] * behind_proxy + ["--no-agent"] * no_agent
-    unit = Unit(scope, "server", tuple(command), directory, (env_file or scope.config / "server.env").absolute())
-    _install(unit, files, data_given=data is not None, **how)
+    command += ["--behind-proxy"] * behind_proxy + ["--no-agent"] * no_agent + ["--separate-agent"] * separate
+    settings = (env_file or scope.config / "server.env").absolute()
+    units = [Unit(scope, "server", tuple(command), directory, settings)]
+    if separate:
+        home = scope.state / f"dts-{LOCAL_AGENT}" if scope.account else directory / "agent"
+        runs = (dts_program(), "server", "agent", "--data", str(directory))
+        units.append(Unit(scope, LOCAL_AGENT, runs, home, settings, joined=True))
+    _install(units, files, lambda: None if separate else uninstall_local_agent(scope), data_given=bool(data), **how)
 
 
 @install.command("agent", short_help="Install an agent as a service.")
+@click.argument("url", required=False)
+@click.argument("token", required=False)
+@click.option("--id", "name", help="With URL and TOKEN: the id of the agent.  [default: the host's name]")
 @click.option(
     "--data",
     type=click.Path(file_okay=False, path_type=Path),
     metavar="DIR",
-    help="For work files, and results that are not yet reported.",
+    help="For its credential, work files, and results that are not yet reported.",
 )
 @_install_options
-def install_agent(data: Path | None, env_file: Path | None, **how: bool) -> None:
-    """Install an agent as the service dts-agent. It connects to the Redis and the task-managers of your servers.
+def install_agent(
+    url: str | None, token: str | None, name: str | None, data: Path | None, env_file: Path | None, **how: bool
+) -> None:
+    """Install an agent as the service dts-agent. With the URL and TOKEN from `dts agent token`, it joins first.
 
-    Its settings and secrets are in /etc/dts/agent.env, or for a user in ~/.config/dts/agent.env. It needs at least
-    DTS_REDIS_URL and DTS_RPC_SECRET: see `dts docs deployment`.
+    Without them, it installs the agent that has joined with `dts agent join`. If there is none, it installs a direct
+    agent, which needs DTS_REDIS_URL and DTS_RPC_SECRET. Settings are in /etc/dts/agent.env, or for a user in
+    ~/.config/dts/agent.env. `dts docs agents` has the details.
 
     \b
     Examples:
-      dts service install agent --now
+      dts service install agent https://dts.example.com:8443 TOKEN --now
       dts service install agent --env-file /etc/dts/dts.env --print
 
     \b
     Exit codes: 0 installed · 2 wrong usage, or it didn't start · 4 another unit is in the way · 5 no systemd
     """
+    from stage5_ops.systemd.installation import dts_program
     from stage5_ops.systemd.scope import current_scope
     from stage5_ops.systemd.units import Unit
 
-    scope, command = current_scope(), (sys.executable, "-P", "-m", "stage5_ops", "agent")
+    if (url or name) and not token:
+        raise click.UsageError("To join, give both the URL and the TOKEN that `dts agent token` prints.")
+    scope = current_scope()
     directory = (data or scope.state / "dts-agent").absolute()
-    unit = Unit(scope, "agent", command, directory, (env_file or scope.config / "agent.env").absolute())
-    _install(unit, (), data_given=data is not None, **how)
+    joined = bool(token) or _has_joined(directory)
+    command: tuple[str, ...] = (sys.executable, "-P", "-m", "stage5_ops", "agent")
+    if joined:
+        command = (dts_program(), "agent", "run", "--data", str(directory))
+    unit = Unit(scope, "agent", command, directory, (env_file or scope.config / "agent.env").absolute(), joined)
+
+    def enroll() -> None:
+        if url and token:
+            _join(url, token, [f"--data={directory}", *([f"--id={name}"] if name else ())])
+
+    _install([unit], (), enroll, data_given=data is not None, **how)
 
 
 @service.command(short_help="Stop a service and remove its unit.")
 @click.argument("role", type=click.Choice(["server", "agent"]))
 @json_option
 def uninstall(role: str, as_json: bool) -> None:
-    """Stop the service, and remove its unit. Its data, its settings and the account dts stay.
+    """Stop the service, and remove its unit; for a server, also that of its agent. Data, settings and accounts stay.
 
     \b
     Examples:
@@ -162,27 +196,57 @@ def uninstall(role: str, as_json: bool) -> None:
         print_note(f"Stopped dts-{role}, and removed {path}. Its data and its settings are kept.")
 
 
+def _has_joined(directory: Path) -> bool:
+    from stage5_ops.joined_agent.directory import AgentDirectory
+
+    # With --print, the directory may be that of another user.
+    return os.access(directory, os.X_OK) and AgentDirectory(directory).membership() is not None
+
+
+def _join(url: str, token: str, options: Sequence[str]) -> None:
+    """Run `dts agent join --no-run`. If that fails, exit with its code."""
+    import subprocess
+
+    from stage5_ops.systemd.installation import dts_program
+
+    command = [dts_program(), "agent", "join", "--no-run", *options, "--", url, "-"]
+    given = sys.stdin.readline() if token == "-" else token  # noqa: S105
+    # Its advice on how to start the agent does not apply here.
+    if code := subprocess.run(command, input=given, text=True, stdout=subprocess.DEVNULL, check=False).returncode:
+        sys.exit(code)
+
+
 def _install(
-    unit: "Unit", readable: Sequence[Path], *, data_given: bool, now: bool, only_print: bool, as_json: bool
+    units: Sequence["Unit"],
+    readable: Sequence[Path],
+    before_writing: Callable[[], None],
+    *,
+    data_given: bool,
+    now: bool,
+    only_print: bool,
+    as_json: bool,
 ) -> None:
+    """Install a service, and after it the unit of its local agent. `before_writing` runs after all checks."""
     from dts_tools.cli.views.console import print_json, print_note
     from stage5_ops.systemd import installation
     from stage5_ops.systemd.next_steps import next_steps
 
     if only_print and now:
         raise click.UsageError("--print changes nothing, so it can't be used with --now.")
-    path = unit.scope.unit_file(unit.role)
-    summary = {"unit": str(path), "data": str(unit.data), "envFile": str(unit.environment_file), "started": now}
+    first, paths = units[0], [str(unit.scope.unit_file(unit.role)) for unit in units]
+    summary = {"unit": paths[0], "data": str(first.data), "envFile": str(first.environment_file), "started": now}
+    summary |= {"agentUnit": paths[1]} if units[1:] else {}
     if only_print:
-        print_json({**summary, "text": unit.text()}) if as_json else click.echo(unit.text(), nl=False)
+        # Like `systemctl cat`.
+        several = "\n".join(f"# {path}\n{unit.text()}" for path, unit in zip(paths, units, strict=True))
+        text = several if units[1:] else first.text()
+        print_json({**summary, "text": text}) if as_json else click.echo(text, nl=False)
         return
     with _exit_codes():
-        installation.check_replaceable(unit, data_given=data_given)
-    installation.install(unit, readable)
-    if names := installation.left_behind(unit, os.environ):
-        print_note(f"The service doesn't get {', '.join(names)} from this shell. Set them in {unit.environment_file}.")
-    log = installation.start(unit) if now else ""
-    for line in next_steps(unit, log, started=now):
+        installation.install_all(units, readable, before_writing, data_given=data_given)
+    if names := installation.left_behind(first, os.environ):
+        print_note(f"The service doesn't get {', '.join(names)} from this shell. Set them in {first.environment_file}.")
+    for line in next_steps(units, {unit.name: installation.start(unit) for unit in units if now}):
         print_note(line)
     if as_json:
         print_json(summary)

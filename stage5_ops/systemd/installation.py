@@ -6,19 +6,20 @@ import shlex
 import shutil
 import sys
 import sysconfig
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, Unready
 from stage5_ops.systemd.account import check_program, check_readable, ensure_account
 from stage5_ops.systemd.errors import NotInstalled, UnitConflict
-from stage5_ops.systemd.scope import Scope
+from stage5_ops.systemd.scope import TASK_ACCOUNT, Scope
 from stage5_ops.systemd.systemctl import Systemctl
-from stage5_ops.systemd.units import HEADER, Unit
+from stage5_ops.systemd.units import HEADER, LOCAL_AGENT, Unit
 
 AGENT_NEEDS = ("DTS_REDIS_URL", "DTS_RPC_SECRET")
 CLIENT_SETTINGS = {"DTS_API_URL", "DTS_API_TOKEN", "DTS_API_TOKEN_FILE", "DTS_API_CA"}
+PROXY_VARIABLES = ("HTTPS_PROXY", "https_proxy")
 NEW_ENVIRONMENT_FILE = """\
 # Settings and secrets of {name}, as NAME=value. `dts docs configuration` lists them.
 # Put values with characters like $, & or # in single quotes. After a change: {restart}
@@ -48,14 +49,37 @@ def check_replaceable(unit: Unit, *, data_given: bool) -> None:
 
 def install(unit: Unit, readable: Sequence[Path] = ()) -> None:
     """Write the unit, and create what it needs. The service must be able to read the files in `readable`."""
-    text = unit.text()
+    _prepare(unit, readable)
+    _write(unit)
+
+
+def install_all(
+    units: Sequence[Unit], readable: Sequence[Path], before_writing: Callable[[], None], *, data_given: bool
+) -> None:
+    """Check all units, call `before_writing`, and write them. So a unit that is refused uses up no join token."""
+    for unit in units:
+        check_replaceable(unit, data_given=data_given or unit.role == LOCAL_AGENT)
+    for unit in units:
+        _prepare(unit, readable)
+    before_writing()
+    for unit in units:
+        _write(unit)
+
+
+def _prepare(unit: Unit, readable: Sequence[Path] = ()) -> None:
+    unit.text()
     _prepare_environment_file(unit)
-    if unit.scope.account:
+    if unit.scope.account and unit.joined:
+        check_program(ensure_account(TASK_ACCOUNT), unit.command[:1])
+    elif unit.scope.account:
         _prepare_account(unit, readable)
+
+
+def _write(unit: Unit) -> None:
     path = unit.scope.unit_file(unit.role)
     path.parent.mkdir(parents=True, exist_ok=True)
     draft = path.with_suffix(".new")
-    draft.write_text(text)
+    draft.write_text(unit.text())
     draft.chmod(0o644)
     draft.replace(path)
     if not (systemctl := Systemctl(unit.scope)).why_unreachable():
@@ -71,20 +95,29 @@ def uninstall(scope: Scope, role: str) -> Path:
     _own_lines(path)
     if reason := systemctl.why_unreachable():
         raise BadSetting(f"{path} stays, because the service may be running: {reason}")
+    if role == "server":
+        # First, because it reports its last tasks to the server.
+        uninstall_local_agent(scope)
     systemctl.run("disable", "--now", path.name)
     path.unlink()
     systemctl.run("daemon-reload")
     return path
 
 
+def uninstall_local_agent(scope: Scope) -> None:
+    """Stop the server's agent and remove its unit, if it has one."""
+    if scope.unit_file(LOCAL_AGENT).exists():
+        uninstall(scope, LOCAL_AGENT)
+
+
 def start(unit: Unit) -> str:
     """Start or restart a service, enable it at boot, and return its first seconds' log."""
     names, systemctl = _names_in(unit.environment_file), Systemctl(unit.scope)
     missing = [name for name in AGENT_NEEDS if not {name, f"{name}_FILE"} & names]
-    if unit.role == "agent" and missing:
+    if unit.role == "agent" and not unit.joined and missing:
         raise BadSetting(
-            f"the agent needs {' and '.join(missing)}. Set them in {unit.environment_file}, and run this command "
-            "again (`dts docs deployment`)"
+            f"{unit.data} has not joined a server. Give this command the URL and the token that `dts agent token` "
+            f"prints. A direct agent needs {' and '.join(missing)} in {unit.environment_file} (`dts docs agents`)"
         )
     if reason := systemctl.why_unreachable():
         raise Unready(f"{unit.scope.unit_file(unit.role)} is written, but not started: {reason}")
@@ -94,6 +127,8 @@ def start(unit: Unit) -> str:
 def left_behind(unit: Unit, environ: Mapping[str, str]) -> list[str]:
     """Return the settings of the caller's shell that the service won't have."""
     given = {name for name, value in environ.items() if name.startswith("DTS_") and value}
+    if unit.joined and unit.role == "agent":
+        given |= {name for name in PROXY_VARIABLES if environ.get(name)}
     return sorted(given - CLIENT_SETTINGS - _names_in(unit.environment_file))
 
 

@@ -3,23 +3,41 @@
 import os
 import pwd
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 
+from stage5_ops.systemd.scope import TASK_ACCOUNT
 from stage5_ops.systemd.systemctl import lingers
 from stage5_ops.systemd.units import Unit
 
 
-def next_steps(unit: Unit, log: str, *, started: bool) -> Iterator[str]:
-    """Return the lines that say what was installed, and what to do next. `log` is that of the start."""
-    scope = unit.scope
+def next_steps(units: Sequence[Unit], logs: Mapping[str, str]) -> Iterator[str]:
+    """Return the lines that say what was installed, and what to do next. `logs` are of the started units, by name."""
+    first, scope = units[0], units[0].scope
     user = scope.account or pwd.getpwuid(os.getuid()).pw_name
-    yield f"Wrote {scope.unit_file(unit.role)}. The {unit.role} and its tasks run as {user}."
-    yield f"Data: {unit.data}"
-    yield f"Settings: {unit.environment_file}"
-    yield f"Log: {scope.command('journalctl', '-u', unit.name)}"
-    if not started:
+    for unit in units:
+        yield f"Wrote {scope.unit_file(unit.role)}. {_who(unit, user)}."
+    yield f"Data: {first.data}"
+    yield f"Settings: {first.environment_file}"
+    yield f"Log: {scope.command('journalctl', *(f'-u {unit.name}' for unit in units))}"
+    if not logs:
         yield "To start it, now and at every boot, repeat this command with --now."
-    elif log and "ready: " not in log:
+    for unit in units if logs else ():
+        yield from _state(unit, logs[unit.name])
+    if not scope.account and not lingers(user):
+        yield f"It stops when you log out, and doesn't start at boot, until you run: loginctl enable-linger {user}"
+        yield "Some systems allow that only with sudo."
+
+
+def _who(unit: Unit, user: str) -> str:
+    if unit.joined and unit.scope.account:
+        return f"The agent runs as root, and its tasks as {TASK_ACCOUNT}, unless DTS_TASK_USER names another user"
+    if {"--no-agent", "--separate-agent"} & set(unit.command):
+        return f"The server runs as {user}"
+    return f"The {'server' if unit.role == 'server' else 'agent'} and its tasks run as {user}"
+
+
+def _state(unit: Unit, log: str) -> Iterator[str]:
+    if log and "ready: " not in log:
         yield f"{unit.name} is running, but is not ready yet. Its log ends with:"
         yield from (f"  {line}" for line in log.splitlines()[-3:])
     elif unit.role == "server":
@@ -27,6 +45,3 @@ def next_steps(unit: Unit, log: str, *, started: bool) -> Iterator[str]:
         yield f"{unit.name} is running. Its log shows the console's address; the first token is in {token}."
     else:
         yield f"{unit.name} is running. `dts agent list` shows it when it has reached the servers."
-    if not scope.account and not lingers(user):
-        yield f"It stops when you log out, and doesn't start at boot, until you run: loginctl enable-linger {user}"
-        yield "Some systems allow that only with sudo."

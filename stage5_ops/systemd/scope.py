@@ -5,7 +5,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ACCOUNT = "dts"
-"""The account of system services, and of their tasks."""
+"""The account of the server and of direct agents, as system services."""
+TASK_ACCOUNT = "dts-task"
+"""The account of tasks on joined agents, which run as root."""
 SYSTEM_STATE = Path("/var/lib")
 
 
@@ -25,7 +27,7 @@ class Scope:
         return () if self.account else ("--user",)
 
     def unit_file(self, role: str) -> Path:
-        """Return the path of the unit of `server` or `agent`."""
+        """Return the path of the unit of `server`, `local-agent` or `agent`."""
         return self.units / f"dts-{role}.service"
 
     def command(self, program: str, *arguments: str) -> str:

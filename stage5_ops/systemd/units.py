@@ -8,6 +8,9 @@ from common.domain.errors import BadSetting
 from stage5_ops.systemd.scope import SYSTEM_STATE, Scope
 
 HEADER = "# Written by `dts service install`, which replaces this file. Make your changes with `systemctl edit`."
+LOCAL_AGENT = "local-agent"
+REVOKED = 77
+"""The exit code of a joined agent that was revoked."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +23,8 @@ class Unit:
     data: Path
     """The server's data directory, or the agent's home."""
     environment_file: Path
+    joined: bool = False
+    """Whether it is a joined agent. As a system service, that is root, so that it can run tasks as other users."""
 
     @property
     def name(self) -> str:
@@ -45,17 +50,20 @@ class Unit:
             "[Unit]",
             f"Description=dts {self.role}",
             *(("After=network-online.target", "Wants=network-online.target") if system else ()),
+            # At a shutdown it stops first, and can still report. It does not stop or restart with the server.
+            *(["After=dts-server.service"] if self.role == LOCAL_AGENT else ()),
             self.data_line,
             "StartLimitIntervalSec=0",
             "",
             "[Service]",
             "Type=exec",
             f"ExecStart={' '.join((program, *(one.replace('$', '$$') for one in arguments)))}",
-            *([f"Environment={_quoted(f'DTS_HOME={self.data}')}"] if self.role == "agent" else ()),
+            *([f"Environment={_quoted(f'DTS_HOME={self.data}')}"] if self._direct_agent else ()),
             # systemd reads this value as a pattern, and without quotes.
             "EnvironmentFile=" + re.sub(r"([\\*?\[])", r"\\\1", _escaped(str(self.environment_file))),
             "Restart=always",
             "RestartSec=5",
+            *([f"RestartPreventExitStatus={REVOKED}"] if self.joined else ()),
             "# Only the main process gets SIGTERM, so that running tasks can end: longer than DTS_DRAIN and DTS_GRACE.",
             "KillMode=mixed",
             "TimeoutStopSec=120",
@@ -69,10 +77,22 @@ class Unit:
         ]
         return "\n".join(lines) + "\n"
 
+    @property
+    def _direct_agent(self) -> bool:
+        return self.role == "agent" and not self.joined
+
     def _account_lines(self) -> list[str]:
+        state = (f"StateDirectory={self.name}", "StateDirectoryMode=0700") if self.has_state_directory else ()
+        if self.joined:
+            return [
+                "# Tasks run as DTS_TASK_USER, or as a user in DTS_USERS. They can't gain rights, not even with sudo.",
+                "User=root",
+                *state,
+                "NoNewPrivileges=yes",
+            ]
         return [
             f"User={self.scope.account}",
-            *((f"StateDirectory={self.name}", "StateDirectoryMode=0700") if self.has_state_directory else ()),
+            *state,
             "# Tasks can't become root, not even with sudo, and can't write to /usr, /boot and /etc.",
             "NoNewPrivileges=yes",
             "ProtectSystem=full",

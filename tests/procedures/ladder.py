@@ -13,6 +13,7 @@ from tests.house.pages import ROOT
 from tests.house.shell import Shell, commands_in
 
 NAMES = ("server-1", "server-2", "server-3", "agent-1")
+UNITS = "dts-server dts-local-agent dts-agent"
 PASSWORD = "pa$$ & #word"
 
 SYSTEMCTL = r"""
@@ -45,10 +46,11 @@ class Site:
         ports = free_ports()
         self.homes = {name: top / name for name in NAMES}
         self.api = {name: f"{LOOPBACK}:{next(ports)}" for name in NAMES}
-        self._rpc = f"{LOOPBACK}:{next(ports)}"
+        self._token = ""
+        """The join token that was printed last."""
         self._shells = {name: cleanup.enter_context(self._shell(name)) for name in NAMES}
         for name in NAMES:
-            cleanup.callback(self.run, name, "for unit in dts-server dts-agent; do systemctl --user kill $unit; done")
+            cleanup.callback(self.run, name, f"for unit in {UNITS}; do systemctl --user kill $unit; done")
 
     def run(self, machine: str, command: str) -> str:
         """Run a command that must succeed, and return its output."""
@@ -67,6 +69,7 @@ class Site:
                 for typed in commands_in(block):
                     seen = self.run(machine, self._here(machine, typed.command, servers or {}))
                     assert typed.fits(seen), f"$ {typed.command}\n--- the page says\n{typed.printed}\n--- got\n{seen}"
+                    self._token = next(iter(re.findall(r"dts_join_\S+", seen)), self._token)
 
     def logs(self) -> str:
         """Return the end of each service's log."""
@@ -80,8 +83,8 @@ class Site:
         command = command.replace("127.0.0.1:8080", self.api[machine])
         # On loopback, a server would not speak HTTPS.
         command = command.replace("0.0.0.0:8443", self.api[machine].replace(LOOPBACK, "0.0.0.0"))
-        command = re.sub(r"(server-\d)\.internal:8443", lambda found: self.api[found[1]], command)
-        return re.sub(r"[\w.-]+:7000", self._rpc, command)
+        command = command.replace("dts.internal:8443", self.api["server-1"]).replace("$TOKEN", self._token)
+        return re.sub(r"(server-\d)\.internal:8443", lambda found: self.api[found[1]], command)
 
     def _shell(self, name: str) -> Shell:
         home = self.homes[name]

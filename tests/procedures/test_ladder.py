@@ -72,8 +72,7 @@ def test_from_one_machine_to_no_single_point_of_failure(
     there.follow(1)
     assert_nothing_is_lost(there)
 
-    port = start_redis(binary_of("real"), tmp_path / "redis-1", cleanup)
-    there.follow(2, {"DTS_REDIS_URL": f"redis://{LOOPBACK}:{port}/0"})
+    there.follow(2)
     assert_nothing_is_lost(there)
 
     url = start_sentinels(binary_of("real"), tmp_path, cleanup)

@@ -6,6 +6,7 @@
 import json
 import os
 import pwd
+import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -91,10 +92,42 @@ def test_a_user_gets_a_running_service_and_learns_about_lingering(home: Path, se
     done = dts("install", "server", "--now", "--json")
     assert json.loads(done.stdout)["unit"] == str(server_unit)
     calls = (home / "calls").read_text().splitlines()
-    assert calls == ["--user daemon-reload", *(f"--user {verb} dts-server" for verb in ("enable", "stop", "start"))]
+    starts = [f"--user {verb} dts-{role}" for role in ("server", "local-agent") for verb in ("enable", "stop", "start")]
+    assert calls == ["--user daemon-reload"] * 2 + starts
     assert "not ready" not in done.stderr
     assert "loginctl enable-linger" in done.stderr
     assert (home / ".config/dts/server.env").stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("user", [0, 1000])
+def test_systemd_accepts_the_units_of_joined_agents(user: int, home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "geteuid", lambda: user)
+    both = dts("install", "server", "--print", "--separate-agent").stdout
+    texts = dict(re.findall(r"^# /.*/(dts-.*)\n((?:.*\n)*?WantedBy.*\n)", both, re.MULTILINE))
+    texts["dts-agent.service"] = dts("install", "agent", "https://dts.example", "a-secret", "--print").stdout
+    for name, text in texts.items():
+        (home / name).write_text(text)
+    verified = subprocess.run(["systemd-analyze", "verify", *texts], cwd=home, check=False, capture_output=True)
+    assert (verified.returncode, verified.stderr) == (0, b"")
+    users = [dict(lines_of(home / name)).get("User") for name in texts]
+    assert users == ([None] * 3 if user else ["dts", "root", "root"])
+    assert "a-secret" not in texts["dts-agent.service"]
+
+
+def test_the_unit_of_the_local_agent_goes_with_no_agent_and_with_the_server(home: Path, server_unit: Path) -> None:
+    agent_unit = server_unit.with_name("dts-local-agent.service")
+    for removing in (("install", "server", "--no-agent"), ("uninstall", "server")):
+        assert json.loads(dts("install", "server", "--json").stdout)["agentUnit"] == str(agent_unit)
+        assert agent_unit.exists()
+        assert dts(*removing).exit_code == 0
+        assert not agent_unit.exists()
+    assert (home / "calls").read_text().count("disable --now dts-local-agent.service") == 2
+
+
+def test_a_failed_join_installs_nothing(server_unit: Path) -> None:
+    assert "both the URL and the TOKEN" in dts("install", "agent", "https://dts.example").stderr
+    assert dts("install", "agent", "http://127.0.0.1:1", "not a token").exit_code == 2
+    assert not server_unit.parent.exists()
 
 
 def test_options_are_passed_on_with_absolute_paths(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
