@@ -75,11 +75,11 @@ class UserExecutors:
         # Otherwise nobody understands a "Permission denied" in the output.
         name = self._account.name
         if result.reason is not Reason.SPAWN_ERROR:
-            return replace(result, error=f"{result.error}; ran as the user {name}")
+            return _with_note(result, f"ran as the user {name}")
         if isinstance(executor, CallExecutor) and not self._account.can_enter(str(Path.cwd())):
             closed = f"can't enter the agent's working directory {Path.cwd()}; start the agent in another one"
-            return replace(result, error=f"{result.error}; the user {name} {closed}")
-        return replace(result, error=f"{result.error}; the task's user is {name}")
+            return _with_note(result, f"the user {name} {closed}")
+        return _with_note(result, f"the task's user is {name}")
 
     def _executor(self, type_: str) -> Executor:
         with self._lock:
@@ -144,6 +144,11 @@ class _NoPython:
         line = interpreter_of(normalize_script(str(task.spec.content)))
         names_one = line and not line[0].endswith("/env") and line[0].startswith("/")
         return (self._scripts if names_one else self._refusal).run(task, cancelled, output)
+
+
+def _with_note(result: Result, note: str) -> Result:
+    separated = f" {note[0].upper()}{note[1:]}" if result.error.endswith("?") else f"; {note}"
+    return replace(result, error=result.error + separated)
 
 
 def _environment(account: Account, agent: Mapping[str, str]) -> dict[str, str]:

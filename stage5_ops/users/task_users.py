@@ -16,7 +16,7 @@ from common.process.settings import Settings
 from stage5_ops.users.account import Account
 from stage5_ops.users.executors import UserExecutors, cant_switch, switches_user
 from stage5_ops.users.policy import AS_ROOT, Policy, read_policy
-from stage5_ops.users.work_place import WorkPlace
+from stage5_ops.users.work_place import WorkPlace, unusable
 
 log = logging.getLogger("dts.users")
 
@@ -43,9 +43,9 @@ class AgentUsers:
 
     def around(self, executors: Mapping[str, Executor], context: ExecutorContext) -> Mapping[str, Executor]:
         self._loaded, self._boot_dir = executors, context.work_dir
-        if self._place:
-            # From now on the place is not empty, so no other agent removes it.
-            self._place.prepare(self._boot_dir.parent)
+        # From now on the place is not empty, so no other agent removes it.
+        if self._place and (problem := self._place.prepare(self._boot_dir.parent)):
+            raise unusable([problem])
         made: dict[pwd.struct_passwd, UserExecutors] = {}
         for name, entry in {"": self._policy.default, **self._policy.listed}.items():
             if entry:

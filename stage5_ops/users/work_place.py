@@ -28,10 +28,7 @@ class WorkPlace:
             if not problem:
                 return
             problems.append(problem)
-        raise BadSetting(
-            f"tasks of other users can't have their directories here: {'; '.join(problems)}. "
-            "Set DTS_WORK_DIR to a directory of root that all users can enter, like /var/lib/dts-work"
-        )
+        raise unusable(problems)
 
     def prepare(self, directory: Path) -> str:
         """Create a directory in this place, and those above it. Returns why users can't use it safely, or ''."""
@@ -50,6 +47,14 @@ class WorkPlace:
             with contextlib.suppress(OSError):
                 directory.parent.rmdir()
                 self.path.rmdir()
+
+
+def unusable(problems: Sequence[str]) -> BadSetting:
+    """Return the error for an agent without a place."""
+    return BadSetting(
+        f"tasks of other users can't have their directories here: {'; '.join(problems)}. "
+        "Set DTS_WORK_DIR to a directory of root that all users can enter, like /var/lib/dts-work"
+    )
 
 
 def _candidates(settings: Settings) -> Sequence[Path]:

@@ -76,7 +76,7 @@ def test_cwd_is_entered_with_the_rights_of_the_user(
     inner = tmp_path / "open"
     inner.mkdir(0o755)
     assert agent.output("pwd", cwd=str(public)) == str(public)
-    assert "may the task's user enter it?; the task's user is nobody" in agent.run("pwd", cwd=str(inner))[0].error
+    assert "may the task's user enter it? The task's user is nobody" in agent.run("pwd", cwd=str(inner))[0].error
     # As if the directory was closed just after the check.
     monkeypatch.setattr(Account, "can_enter", lambda *_: True)
     result, output = agent.run("pwd", cwd=str(inner))
@@ -91,6 +91,7 @@ def test_the_tasks_path_finds_no_program_that_only_root_can_reach(agent: Agent, 
     assert (result.reason, output) == (Reason.SPAWN_ERROR, "")
 
 
+@pytest.mark.long
 def test_a_timeout_ends_all_its_processes(agent: Agent) -> None:
     result, output = agent.run("trap '' TERM; sleep 60 & echo $!; wait", timeout=1)
     assert result.reason is Reason.TIMEOUT

@@ -103,6 +103,12 @@ def test_a_place_that_another_user_made_is_not_used(
         WorkPlace(Settings(home=tmp_path))
 
 
+def test_an_agents_folder_that_another_user_made_is_not_used(public: Path) -> None:
+    (public / "agent-1").symlink_to("/var/tmp")
+    with pytest.raises(BadSetting, match="agent-1 is not a directory of root"):
+        Agent(public, work_dir=public)
+
+
 def test_a_work_directory_that_users_cant_enter_is_refused(tmp_path: Path) -> None:
     with pytest.raises(BadSetting, match=r"other users can't enter .* Set DTS_WORK_DIR"):
         WorkPlace(Settings(work_dir=tmp_path / "work"))
