@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 
 from common.contracts import Inbox, Info, Report
+from common.domain.errors import BadSetting
 from common.domain.result import Reason
 from common.domain.versions import FIELDS, USER
 from common.executors.call import CallExecutor
@@ -58,6 +59,9 @@ class AgentProcess:
         settings = resources.settings
         self.resources, self.signals, self.fence_link = resources, signals, fence_link
         self.runs, self.lost = RunningTasks(), threading.Event()
+        if users is None and (settings.users or settings.task_user):
+            # Otherwise tasks would get more rights than the operator meant to give them.
+            raise BadSetting("DTS_USERS and DTS_TASK_USER need an agent of stage 5. Start one, or unset both")
         self._users = users
         work_dir = (users and users.work_dir) or settings.work_dir or settings.home / "work"
         self.workplace = WorkDirectory(work_dir / resources.member, resources.boot)

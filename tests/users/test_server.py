@@ -44,6 +44,18 @@ def test_other_tasks_can_read_neither_the_agents_data_nor_the_servers(site: Site
     assert task["error"] in [f"exit code 2; ran as the user {name}" for name in WITHOUT_RIGHTS]
 
 
+def test_the_next_boot_clears_what_a_killed_agent_left(site: Site) -> None:
+    agent = site.join("app1", env={"DTS_USERS": "mail", "DTS_TASK_USER": ""})
+    site.request("POST", "/api/v1/tasks", {"content": ["sleep", "60"], "user": "mail", "onAgentLost": "fail"})
+    task = agent.part("sleep")
+    directory = Path(task.cwd())
+    assert (task.username(), directory.owner()) == ("mail", "mail")
+    agent.kill()
+    site.wait_for(agent.run())
+    until(lambda: not directory.exists(), within=60)
+    agent.stop()
+
+
 def test_a_task_of_root_waits_and_says_why(site: Site) -> None:
     submitted = site.dts("submit", "--json", "--user", "root", "id")
     assert "no agent allows the user root; add it to DTS_USERS" in submitted.stdout + submitted.stderr
