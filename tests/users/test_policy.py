@@ -75,7 +75,7 @@ def test_an_agent_of_an_earlier_stage_refuses_the_settings(redis_at: RedisServer
     }
     argv = [sys.executable, "-m", "stage1_mvp", "agent"]
     ended = subprocess.run(argv, env=env, capture_output=True, text=True, timeout=60, check=False)
-    assert ended.returncode == 2
+    assert ended.returncode == 1
     assert "need an agent of stage 5" in ended.stderr
 
 
