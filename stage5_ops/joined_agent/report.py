@@ -106,12 +106,12 @@ class GatewayReport:
             else:
                 self._refused(ends[0], error, bare=bare)
             return
-        outcomes = [(end, Answer(answer)) for end, answer in zip(ends, answers, strict=True)]
+        outcomes = [(end, answer in (Answer.OK, Answer.SAME)) for end, answer in zip(ends, answers, strict=True)]
         if log.isEnabledFor(logging.INFO):
-            log_by_outcome(log, "reported", [(e.status, e.task_id, e.attempt) for e, answer in outcomes if answer.done])
-        for end, answer in outcomes:
-            if not answer.done:
-                log.warning("report refused: %s; the task has gone on without this attempt", answer, extra=_about(end))
+            log_by_outcome(log, "reported", [(e.status, e.task_id, e.attempt) for e, stored in outcomes if stored])
+        for end, stored in outcomes:
+            if not stored:
+                log.warning("report refused: the task has gone on without this attempt", extra=_about(end))
 
     def _refused(self, end: End, error: Refused, *, bare: bool) -> None:
         """Report as much of a result as the server takes: with its status stored, the task doesn't run again."""
