@@ -4,6 +4,7 @@ import logging
 import sys
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 
 from common.domain.errors import BadSetting
 from common.executors.context import ExecutorContext
@@ -38,10 +39,14 @@ def run_joined(settings: Settings, connect: Callable[[], Connection], *, fence: 
     signals, revoked = running.prepare(settings, log, "agent"), threading.Event()
     for name in sorted({"labels", "lease"} & settings.model_fields_set):
         log.warning("DTS_%s is ignored: for a joined agent, the server decides that", name.upper())
-    try:
-        running.run(lambda: compose(settings, connect, signals, fence_link, revoked.set), signals)
-    except Revoked:
-        revoked.set()
+
+    def on_revoked() -> None:
+        if not revoked.is_set():
+            revoked.set()
+            log.error("revoked by the server; ending all tasks", extra={"agent": settings.agent})
+
+    with suppress(Revoked):
+        running.run(lambda: compose(settings, connect, signals, fence_link, on_revoked), signals)
     if revoked.is_set():
         raise Revoked(f"the agent {settings.agent} was revoked, and has ended its tasks")
     log.info("stopped", extra={"agent": settings.agent})

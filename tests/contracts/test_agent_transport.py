@@ -112,7 +112,7 @@ def test_long_binary_output_arrives_whole(agent: Agent) -> None:
 
 def test_a_late_result_changes_nothing_and_keeps_no_other_from_being_stored(agent: Agent) -> None:
     late, other = agent.running("late"), agent.running("other")
-    agent.store.requeue([late], Reason.AGENT_LOST, "test")
+    agent.store.requeue([late], "STUCK", "test")
     agent.running("late")
     agent.report.finished([ended(late), ended(other)])
     assert (agent.task("late").status, agent.task("other").status) == (Status.RUNNING, Status.SUCCESS)
