@@ -93,7 +93,9 @@ def test_an_agent_behind_two_proxies_runs_all_kinds_of_tasks_and_shows_no_secret
         }
         agent = site.agent("kinds", env).join("https://dts.test/ops/dts/", secret, "--ca", str(files.ca))
         first = submit(site, agent, "first", "seq 150000", outputLimit=2_000_000)
-        after = submit(site, agent, "after", "cat $TASK_NEEDS/*/status; cat $TASK_NEEDS/*/output | wc -l", needs=[first])
+        after = submit(
+            site, agent, "after", "cat $TASK_NEEDS/*/status; cat $TASK_NEEDS/*/output | wc -l", needs=[first]
+        )
         script = submit(site, agent, "script", "import os; print('dts_join' in str(os.environ))", type="PYTHON")
         call = submit(site, agent, "call", "math:hypot", type="CALL", args=[3, 4])
         assert reaches(site, after, "SUCCESS")["result"].split() == ["SUCCESS", "150000"]
