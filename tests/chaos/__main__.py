@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 from contextlib import AbstractContextManager, ExitStack, closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import click
@@ -23,13 +23,17 @@ from dts_tools.lab.errors import LabError
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import WaitTimeout
 from tests.chaos.faults import FaultInjector, FaultKind, FaultLoop, kinds
-from tests.chaos.load import Load, task_client
+from tests.chaos.joined import JOINED, JoinedFaults, Setting
+from tests.chaos.load import WAITING, Load, task_client
 from tests.chaos.verdict import Verdict, check_run, table_of
+from tests.chaos.witnesses import check_witnesses
 from tests.stage1.journal import Journal
 from tests.stage1.queue_client import QueueClient
 
 MAX_LOST, GRACE = 1000, 0.3
 UNGATED = "3"
+JOINED_LEASES = 2
+"""The lease of joined agents, as a multiple of T."""
 
 
 class NumberRange(click.ParamType):  # type: ignore[type-arg]  # generic only since click 8.4
@@ -54,6 +58,7 @@ class NumberRange(click.ParamType):  # type: ignore[type-arg]  # generic only si
 @click.option("--every", type=NumberRange(), default="5..10", show_default=True, help="Seconds between two faults.")
 @click.option("--profile", type=click.Choice(["embedded", "real"]), default="real", show_default=True)
 @click.option("--agents", type=click.IntRange(2), default=3, show_default=True)
+@click.option("--joined", type=click.IntRange(0), default=2, show_default=True, help="Joined agents, in stage 5.")
 @click.option("--schedulers", type=click.IntRange(1), default=2, show_default=True)
 @click.option("--managers", type=click.IntRange(1), default=2, show_default=True)
 @click.option("--apis", type=click.IntRange(1), default=2, show_default=True)
@@ -70,6 +75,7 @@ def chaos(
     every: tuple[float, float],
     profile: str,
     agents: int,
+    joined: int,
     schedulers: int,
     managers: int,
     apis: int,
@@ -83,10 +89,12 @@ def chaos(
 
     Tasks are submitted by the client library through the APIs. Some fail, take long or are cancelled. Each writes a
     journal. The faults kill, freeze or stop an agent, the leader, a manager, an API, Redis, ZooKeeper or Kafka.
+    Joined agents are also cut off, revoked and declared lost, while a task with `onAgentLost: wait` runs on them.
 
     \b
       python -m tests.chaos --minutes 10
       python -m tests.chaos --stage 3 --profile embedded --only redis --seed 7
+      python -m tests.chaos --profile embedded --only joined
 
     Exit codes: 0 nothing was lost, and no invariant violated · 1 otherwise; each violation is shown with its evidence.
     """
@@ -100,7 +108,9 @@ def chaos(
     )
     run = Run(number, profile, sizes, lease=lease, rate=rate, seed=seed)
     records = keep or Path(tempfile.gettempdir(), f"dts-chaos-{seed}-{secrets.token_hex(4)}")
-    storm, verdict, wrong = run.play(Plan(minutes * 60, most or sys.maxsize, every, only), records)
+    storm, verdict, wrong = run.play(
+        Plan(minutes * 60, most or sys.maxsize, every, only, joined if number == "5" else 0), records
+    )
     wrong += verdict.violations
     print_table(("fault", "times"), [(kind, str(times)) for kind, times in sorted(storm.counts().items())])
     print_table(("", "violations", "what holds"), table_of(verdict))
@@ -127,6 +137,8 @@ class Plan:
     most: int
     every: tuple[float, float]
     only: tuple[str, ...]
+    joined: int = 0
+    """How many joined agents there are."""
 
 
 class Run:
@@ -149,12 +161,16 @@ class Run:
                 Journal(folder),
                 FaultInjector(cluster, redis, rng, self._lease),
             )
-            storm, over = FaultLoop(faults, rng, plan.every), time.monotonic() + plan.seconds
-            wanted = _selected_kinds(cluster, plan.only)
             cleanup.callback(_save_records, folder, keep)
             load = Load(
                 task_client(cluster, queue_client.store), journal, folder / "calls.jsonl", self._rate, self._seed
             )
+            load.waiting = WAITING if self._number == "5" else 0.0
+            setting = Setting(cluster, queue_client.store, folder, journal, JOINED_LEASES * self._lease)
+            joined = JoinedFaults(setting, faults, load, self._seed, cleanup)
+            joined.join(plan.joined)
+            wanted = _selected_kinds([*kinds(cluster), *joined.kinds()], plan.only)
+            storm, over = FaultLoop(joined, rng, plan.every), time.monotonic() + plan.seconds
             load.start()
             try:
                 storm.rage(
@@ -167,25 +183,29 @@ class Run:
             finally:
                 _noted(storm, folder / "faults.jsonl")
                 faults.heal_all()
+                joined.heal_all()
                 log = load.stop()
             ended = GRACE + 4.0 + 2 * self._lease + 5.0
             verdict = check_run(
                 cluster, folder / "home", queue_client, journal, log, storm.blows,
                 gate=self._number != UNGATED, cancel_within=ended, max_lost=MAX_LOST,
             )  # fmt: skip
-        return storm, verdict, wrong
+            harmed = list(check_witnesses(joined.witnesses, queue_client.store, journal))
+            wrong += joined.ended_agents()
+        return storm, replace(verdict, witnesses=len(joined.witnesses), harmed=harmed), wrong
 
     def _cluster(self, home: Path) -> AbstractContextManager[Cluster]:
         times = {"DTS_LEASE": self._lease, "DTS_SESSION": self._lease, "DTS_GRACE": GRACE, "DTS_HEARTBEAT": 0.5}
         settings = {**times, "DTS_SLOTS": 16, "DTS_MAX_LOST": MAX_LOST, "DTS_RPC_TIMEOUT": 2}
+        settings["DTS_JOINED_LEASE"] = JOINED_LEASES * self._lease
         env = {name: str(value) for name, value in settings.items()}
         return Cluster.owned(home, stage(self._number), self._profile, sizes=self._sizes, env=env)
 
 
-def _selected_kinds(cluster: Cluster, only: tuple[str, ...]) -> list[FaultKind]:
-    found = [kind for kind in kinds(cluster) if not only or any(words in str(kind) for words in only)]
+def _selected_kinds(possible: list[FaultKind], only: tuple[str, ...]) -> list[FaultKind]:
+    found = [kind for kind in possible if not only or any(words in str(kind) for words in only)]
     if not found:
-        known = ", ".join(map(str, kinds(cluster)))
+        known = ", ".join(map(str, possible))
         raise click.UsageError(f"--only names none of: {known}")
     return found
 
@@ -206,6 +226,8 @@ def _save_records(folder: Path, keep: Path) -> None:
     ):
         if path.exists():
             shutil.copy(path, keep / path.name)
+    for path in folder.glob(f"{JOINED}-*/log"):
+        shutil.copy(path, keep / f"{path.parent.name}.log")
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Protocol
 
 from redis import Redis
 
@@ -28,10 +28,10 @@ class FaultKind:
     role: str
     """A role, `leader`, or the name of a server."""
     verb: str
-    """kill, freeze or stop."""
+    """kill, freeze or stop; joined agents have more."""
 
     def __str__(self) -> str:
-        return f"{self.role} {FAULTS[self.verb].done}"
+        return f"{self.role} {FAULTS[self.verb].done if self.verb in FAULTS else self.verb}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +49,10 @@ def kinds(cluster: Cluster) -> list[FaultKind]:
     roles = [member.role for member in cluster.members()]
     hit = [LEADER, *(role for role in dict.fromkeys(roles) if role != "scheduler")]
     return [FaultKind(role, verb) for role in hit for verb in ("kill", "freeze", "stop")]
+
+
+class Injector(Protocol):
+    def strike(self, kind: FaultKind) -> InjectedFault: ...
 
 
 class FaultInjector:
@@ -122,7 +126,7 @@ class FaultInjector:
 class FaultLoop:
     """Injects a new fault every few seconds for the given time. Each kind occurs in turn, in random order."""
 
-    def __init__(self, faults: FaultInjector, rng: random.Random, every: tuple[float, float]) -> None:
+    def __init__(self, faults: Injector, rng: random.Random, every: tuple[float, float]) -> None:
         self._faults, self._rng, self._every = faults, rng, every
         self.blows: list[InjectedFault] = []
 

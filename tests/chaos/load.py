@@ -3,7 +3,7 @@
 import random
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -25,6 +25,8 @@ AGAIN = 0.3
 """How long a client waits after an error before it repeats the request with the same requestId, in seconds."""
 CANCELLED, FAILING, LONG = 0.04, 0.08, 0.04
 """The shares of tasks that are cancelled, fail in their first attempt, or take some seconds."""
+WAITING, WAIT_TIMEOUT = 0.2, 45
+"""The share of tasks with `onAgentLost: wait`, in stage 5, and their timeout in seconds."""
 
 
 class TaskClient(Protocol):
@@ -64,6 +66,8 @@ class Load:
         ]
         self.calls: list[ClientCall] = []
         self.broken: list[BaseException] = []
+        self.waiting = 0.0
+        """The share of `wait` tasks."""
 
     def start(self) -> None:
         for thread in self._threads:
@@ -79,6 +83,16 @@ class Load:
             raise self.broken[0]
         return ClientLog(self.calls)
 
+    def submit(self, request: str, content: str, fields: Mapping[str, Any]) -> str:
+        """Submit one task, however long that takes, and return its id."""
+        body = Submission.of(content=content, request_id=request, **fields)
+
+        def submit() -> tuple[Answer, str]:
+            (submitted,) = self._tasks.submit_all([body])
+            return submitted.answer, submitted.task_id
+
+        return self._told("submit", "", request, submit)
+
     def _submit(self, number: int, rng: random.Random) -> None:
         try:
             due, count = time.monotonic() + rng.random() * self._every, 0
@@ -91,7 +105,7 @@ class Load:
 
     def _one(self, request: str, rng: random.Random) -> None:
         chance, seconds = rng.random(), rng.choice((0, 0, 0.05, 0.2))
-        fields: dict[str, Any] = {"request_id": request, "retry_delay": 0.1}
+        fields: dict[str, Any] = {"retry_delay": 0.1}
         cancelled = chance < CANCELLED
         if cancelled:
             content = self._journal.task(30)
@@ -99,13 +113,9 @@ class Load:
             content, fields["retries"] = self._journal.task(0) + "; test $TASK_ATTEMPT -gt 1", 50
         else:
             content = self._journal.task(rng.uniform(1, 4) if chance < CANCELLED + FAILING + LONG else seconds)
-        body = Submission.of(content=content, **fields)
-
-        def submit() -> tuple[Answer, str]:
-            (submitted,) = self._tasks.submit_all([body])
-            return submitted.answer, submitted.task_id
-
-        task_id = self._told("submit", "", request, submit)
+        if self.waiting and rng.random() < self.waiting:
+            fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
+        task_id = self.submit(request, content, fields)
         if cancelled:
             self._stop.wait(rng.random())
             self._told("cancel", task_id, "", lambda: (self._tasks.cancel([task_id])[0], task_id))

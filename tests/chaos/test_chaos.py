@@ -30,6 +30,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
 ) -> None:
     binary_of("real")
     words = ["--faults", str(len(HURT)), "--minutes", "3", "--every", "2..3", "--rate", "10", "--agents", "2"]
+    words += ["--joined", "0"]
     with stage_on_shared_servers(plain_topics, "5", own="zookeeper", plain=True) as spec:
         monkeypatch.setattr("tests.chaos.__main__.stage", lambda _: spec)
         shown = CliRunner().invoke(chaos, [*words, "--seed", "5", *(word for one in HURT for word in ("--only", one))])
@@ -64,7 +65,7 @@ def test_a_seed_repeats_the_same_faults_and_each_kind_occurs_in_turn(seed: int) 
     wanted = [FaultKind(role, verb) for role in ("agent", "redis") for verb in ("kill", "freeze")]
 
     def raged() -> list[str]:
-        storm = FaultLoop(RecordingInjector(), random.Random(seed), (0.0, 0.0))  # type: ignore[arg-type]
+        storm = FaultLoop(RecordingInjector(), random.Random(seed), (0.0, 0.0))
         storm.rage(wanted, lambda: len(storm.blows) >= 8, lambda _: None)
         return [str(fault.kind) for fault in storm.blows]
 

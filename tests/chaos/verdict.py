@@ -18,6 +18,7 @@ from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.faults import InjectedFault
+from tests.chaos.witnesses import HOLDS
 from tests.stage1.history_check import check_history
 from tests.stage1.journal import Journal
 from tests.stage1.queue_client import QueueClient
@@ -42,11 +43,15 @@ class Verdict:
     slowest: float
     """Seconds from storing the slowest task until it was final."""
     outcomes: Sequence[InvariantResult]
+    witnesses: int = 0
+    """How many `wait` tasks ran during a fault of their joined agent."""
+    harmed: Sequence[str] = ()
+    """What is wrong with those."""
 
     @property
     def violations(self) -> list[str]:
         """The violations with their evidence."""
-        return [str(violation) for outcome in self.outcomes for violation in outcome.violations]
+        return [*(str(violation) for outcome in self.outcomes for violation in outcome.violations), *self.harmed]
 
 
 def check_run(
@@ -144,3 +149,5 @@ def table_of(verdict: Verdict) -> Iterator[tuple[str, ...]]:
     for invariant, outcome in zip(INVARIANTS, verdict.outcomes, strict=True):
         summary = str(outcome.count) if outcome.checked else f"not checked: needs {outcome.unchecked}"
         yield invariant.name, summary, invariant.holds
+    if verdict.witnesses:
+        yield "wait", f"{len(verdict.harmed)} of {verdict.witnesses}", HOLDS

@@ -1,0 +1,210 @@
+"""Joined agents beside the direct ones of a cluster, and their faults."""
+
+import json
+import random
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import psutil
+
+from common.domain.errors import Unavailable
+from common.store.tasks import TaskStore
+from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.errors import LabError
+from dts_tools.lab.until import until
+from tests.chaos.faults import AT_ONCE, FOR_LONG, WITHIN, FaultInjector, FaultKind, InjectedFault
+from tests.chaos.load import Load
+from tests.chaos.proxy import ReverseProxy
+from tests.chaos.witnesses import Witness
+from tests.joined.servers import JoinedAgent
+from tests.server.running import PROGRAM
+from tests.stage1.journal import Journal
+
+JOINED = "joined"
+SEVERAL_LEASES = (2.0, 3.5)
+HARMLESS = ("cut off", "gets 502", "loses connections", "without APIs")
+"""Faults that end no process of the agent."""
+AGENT_SETTINGS = ("DTS_SLOTS", "DTS_GRACE", "DTS_CLUSTER")
+
+
+@dataclass(slots=True)
+class Seat:
+    """A place for one agent. After a revocation, another agent takes it and gets the same label."""
+
+    label: str
+    proxy: ReverseProxy
+    agent: JoinedAgent
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """The system in which the agents run. `lease` is that of joined agents, in seconds."""
+
+    cluster: Cluster
+    store: TaskStore
+    folder: Path
+    journal: Journal
+    lease: float
+
+
+class JoinedFaults:
+    """Runs joined agents until `cleanup` ends, and injects their faults. `others` injects all other kinds."""
+
+    def __init__(self, setting: Setting, others: FaultInjector, load: Load, seed: int, cleanup: ExitStack) -> None:
+        self._setting, self._others, self._load, self._cleanup = setting, others, load, cleanup
+        self._rng = random.Random(f"{seed}-joined")
+        self._apis = [one for one in setting.cluster.members() if one.role == "api"]
+        self._seats: list[Seat] = []
+        self._joined = 0
+        self.witnesses: list[Witness] = []
+        self._faults: Mapping[str, Callable[[Seat], None]] = {
+            "kill": self._kill,
+            "freeze": self._freeze,
+            "without power": self._cut_power,
+            "cut off": self._cut_off,
+            "gets 502": self._answer_502,
+            "loses connections": self._cut_connections,
+            "without APIs": self._kill_apis,
+            "revoked": self._revoke,
+            "declared lost": self._declare_lost,
+        }
+
+    def join(self, count: int) -> None:
+        self._seats += [self._seat(str(number + 1)) for number in range(count)]
+
+    def kinds(self) -> list[FaultKind]:
+        return [FaultKind(JOINED, verb) for verb in self._faults if self._seats]
+
+    def strike(self, kind: FaultKind) -> InjectedFault:
+        """Inject a fault while a witness runs on the agent, heal it, and return its times."""
+        if kind.role != JOINED:
+            return self._others.strike(kind)
+        seat = self._rng.choice(self._seats)
+        witness, name, begun = self._witness(seat, kind), seat.agent.name, time.time()
+        try:
+            self._faults[kind.verb](seat)
+            healed = time.time()
+            if witness.survives:
+                # The next fault might end its agent before the result is stored.
+                witness.dismiss()
+                until(lambda: self._has_ended(witness), WITHIN, every=0.1, what=f"the end of {witness.task_id}")
+        finally:
+            witness.dismiss()
+        return InjectedFault(kind, name, begun, healed)
+
+    def heal_all(self) -> None:
+        for seat in self._seats:
+            seat.proxy.fault = ""
+            seat.proxy.mend()
+
+    def ended_agents(self) -> list[str]:
+        """Return a sentence for each agent that has exited by itself."""
+        ended = [seat.agent for seat in self._seats if seat.agent.process and seat.agent.process.poll() is not None]
+        return [f"{agent.name} has exited: {agent.log[-500:]}" for agent in ended]
+
+    def _kill(self, seat: Seat) -> None:
+        seat.agent.part().kill()
+        self._pass(AT_ONCE, 1)
+
+    def _freeze(self, seat: Seat) -> None:
+        frozen = seat.agent.part()
+        frozen.suspend()
+        self._pass(FOR_LONG)
+        # The fence may have killed it.
+        with suppress(psutil.NoSuchProcess):
+            frozen.resume()
+
+    def _cut_power(self, seat: Seat) -> None:
+        seat.agent.kill()
+        self._pass((0.1, 1.5))
+        seat.agent.run()
+
+    def _cut_off(self, seat: Seat) -> None:
+        seat.proxy.cut()
+        self._pass(SEVERAL_LEASES)
+        seat.proxy.mend()
+
+    def _answer_502(self, seat: Seat) -> None:
+        seat.proxy.fault = "502"
+        self._pass((0.3, 2.5))
+        seat.proxy.fault = ""
+
+    def _cut_connections(self, seat: Seat) -> None:
+        seat.proxy.fault = "cuts"
+        seat.proxy.drop()
+        self._pass(FOR_LONG)
+        seat.proxy.fault = ""
+
+    def _kill_apis(self, _: Seat) -> None:
+        for api in self._apis:
+            self._setting.cluster.fault("kill", api.name)
+        self._pass(FOR_LONG)
+        self._others.heal_all()
+
+    def _revoke(self, seat: Seat) -> None:
+        """The agent is cut off and runs on. If the store released its witness now, the successor would start it."""
+        old, proxy = seat.agent, seat.proxy
+        proxy.cut()
+        self._dts("agent", "revoke", old.name)
+        successor = self._seat(seat.label)
+        seat.agent, seat.proxy = successor.agent, successor.proxy
+        self._pass(FOR_LONG)
+        proxy.mend()
+        until(lambda: old.process and old.process.poll() is not None, WITHIN, what=f"the exit of {old.name}")
+        self._dts("agent", "lost", old.name, "--yes")
+
+    def _declare_lost(self, seat: Seat) -> None:
+        seat.agent.kill()
+        self._pass(FOR_LONG)
+        self._dts("agent", "lost", seat.agent.name, "--yes")
+        self._pass(AT_ONCE, 1)
+        seat.agent.run()
+
+    def _seat(self, label: str) -> Seat:
+        self._joined += 1
+        name, cluster = f"{JOINED}-{self._joined}", self._setting.cluster
+        proxy = ReverseProxy([api.port or 0 for api in self._apis], random.Random(self._rng.random()))
+        self._cleanup.callback(proxy.close)
+        env = {name: cluster.environment.get(name, "") for name in AGENT_SETTINGS}
+        agent = self._cleanup.enter_context(JoinedAgent(name, self._setting.folder / name, env))
+        made = self._dts("agent", "token", "--json", f"--label=seat={label}", "--url", proxy.url)
+        return Seat(label, proxy, agent.join(proxy.url, json.loads(made)["token"]))
+
+    def _witness(self, seat: Seat, kind: FaultKind) -> Witness:
+        name = f"witness-{len(self.witnesses) + 1}"
+        witness = Witness(self._setting.folder / name, str(kind), kind.verb in HARMLESS)
+        fields = {"on_agent_lost": "wait", "timeout": 600, "labels": {"seat": seat.label}, "priority": 9}
+        witness = replace(witness, task_id=self._load.submit(name, witness.command(self._setting.journal), fields))
+        self.witnesses.append(witness)
+        try:
+            until(witness.copy.exists, WITHIN, every=0.05, what=f"the start of {witness.task_id} on {seat.agent.name}")
+        except BaseException:
+            witness.dismiss()
+            raise
+        return witness
+
+    def _has_ended(self, witness: Witness) -> bool:
+        with suppress(Unavailable):
+            return (task := self._setting.store.get(witness.task_id)) is not None and task.status.final
+        return False
+
+    def _dts(self, *words: str) -> str:
+        """Run a command as an admin, and repeat it while the system recovers from the fault before."""
+        apis = ",".join(f"http://127.0.0.1:{api.port}" for api in self._apis)
+        env = {"DTS_API_URL": apis, "DTS_API_TOKEN": self._setting.cluster.environment["DTS_API_TOKEN"]}
+        over = time.monotonic() + WITHIN
+        while True:
+            done = subprocess.run([PROGRAM, *words], env=env, capture_output=True, text=True, check=False)
+            if not done.returncode:
+                return done.stdout
+            if done.returncode != 5 or time.monotonic() > over:
+                raise LabError(f"dts {' '.join(words)}: {done.stderr}")
+
+    def _pass(self, span: tuple[float, float], unit: float = 0) -> None:
+        """Let a random time pass, by default in leases."""
+        threading.Event().wait(self._rng.uniform(*span) * (unit or self._setting.lease))
