@@ -85,7 +85,7 @@ def chaos(
     seed: int | None,
     keep: Path | None,
 ) -> None:
-    """Inject all kinds of faults under load, heal them, and check every task by the invariants I1 to I15.
+    """Inject all kinds of faults under load, heal them, and check every task by the invariants.
 
     Tasks are submitted by the client library through the APIs. Some fail, take long or are cancelled. Each writes a
     journal. The faults kill, freeze or stop an agent, the leader, a manager, an API, Redis, ZooKeeper or Kafka.

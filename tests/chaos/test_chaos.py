@@ -41,6 +41,15 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
 
 
 @pytest.mark.long
+def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_a_revocation() -> None:
+    faults = ["--only", "joined cut off", "--only", "joined revoked", "--faults", "2", "--every", "0", "--lease", "1.5"]
+    sizes = ["--joined", "1", "--agents", "2", "--schedulers", "1", "--managers", "1", "--apis", "1", "--rate", "3"]
+    shown = CliRunner().invoke(chaos, ["--profile", "embedded", "--seed", "1", *faults, *sizes])
+    assert shown.exit_code == 0, shown.output
+    assert "wait\t0 of 2" in shown.stdout
+
+
+@pytest.mark.long
 def test_an_unknown_fault_is_refused_with_the_known_ones(binary_of: Callable[[str], Path]) -> None:
     binary_of("real")
     shown = CliRunner().invoke(chaos, ["--stage", "2", "--profile", "embedded", "--only", "moon", "--faults", "1"])
