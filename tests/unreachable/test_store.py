@@ -12,6 +12,7 @@ from common.service.documents import latest_decision, task_document
 from common.store.attempts import Assignment
 from common.store.unreachable import unreachable_agents
 from common.store.writing import BATCH
+from dts_tools.doctor.task_data import TaskInspector
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
 from stage5_ops.unreachable.services import UnreachableScan
 from tests.stage2.conftest import EPOCH
@@ -34,6 +35,16 @@ def test_no_reason_takes_it_back_not_even_after_an_eviction(outage: Outage, reas
     (task,) = outage.run()
     outage.store.evict("db1", "b", "leader", EPOCH)
     assert outage.store.requeue([task], reason, "leader", EPOCH) == [(Answer.STALE_STATE, "RUNNING")]
+
+
+def test_the_doctor_puts_it_back_on_its_agents_list_and_not_into_the_queue(outage: Outage) -> None:
+    (task,) = outage.run()
+    outage.cut_off()
+    outage.redis.delete(outage.keys.held_tasks("db1"))
+    inspector = TaskInspector(outage.redis, outage.keys)
+    assert inspector.mend(inspector.look([task.task_id])) == ["put into agent:db1:tasks"]
+    outage.scan()
+    assert outage.status(task) == "RUNNING"
 
 
 def test_an_attempt_that_has_not_started_is_taken_back(outage: Outage) -> None:
