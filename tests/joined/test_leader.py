@@ -1,14 +1,16 @@
 """Joined agents and the processes of stage 5, each started by itself."""
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 import urllib3
 
 from dts_tools.lab.until import until
-from tests.conftest import OwnRedis
+from tests.conftest import AddressOf, OwnRedis
 from tests.joined.by_hand import AgentByHand
+from tests.shared_stage import stage_on_shared_servers
 from tests.stage5.roles import WITHIN, Roles, roles
 from tests.upgrade.conftest import SETTINGS
 
@@ -16,8 +18,14 @@ pytestmark = pytest.mark.long
 
 
 @pytest.fixture
-def system(own_redis: OwnRedis, tmp_path: Path) -> Iterator[Roles]:
-    with roles(tmp_path, SETTINGS | {"DTS_REDIS_URL": own_redis().url, "DTS_JOINED_LEASE": "4"}) as running:
+def system(
+    request: pytest.FixtureRequest, own_redis: OwnRedis, server_address: AddressOf, tmp_path: Path
+) -> Iterator[Roles]:
+    with ExitStack() as stack:
+        environ = SETTINGS | {"DTS_REDIS_URL": own_redis().url, "DTS_JOINED_LEASE": "4"}
+        if hasattr(request, "param"):
+            environ |= stack.enter_context(stage_on_shared_servers(server_address, "5")).borrowed
+        running = stack.enter_context(roles(tmp_path, environ))
         running.start("manager-1", "scheduler-1", "api-1")
         yield running
 
@@ -30,6 +38,7 @@ def metrics(system: Roles) -> list[str]:
         return [line for one in targets for line in pool.request("GET", f"{one}/metrics").data.decode().splitlines()]
 
 
+@pytest.mark.parametrize("system", ["ZooKeeper and Kafka"], indirect=True)
 def test_without_the_api_no_agent_is_lost_and_afterwards_only_the_dead_one(system: Roles) -> None:
     agents, attempts = {name: AgentByHand(system, name) for name in ("alive", "dead")}, {}
     for name, agent in agents.items():
