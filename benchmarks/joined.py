@@ -15,8 +15,9 @@ import sys
 import tempfile
 import threading
 import time
+from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
@@ -111,14 +112,28 @@ def commands(tasks: int, turns: int, slots: int) -> None:
         rates: dict[str, list[float]] = {"direct": [], "joined": []}
         for agent in rates:
             _rate(store, agent, 100)
+        spent: dict[str, Counter[str]] = {agent: Counter() for agent in rates}
         for _ in range(turns):
             for agent, found in rates.items():
+                before = _microseconds_by_name()
                 found.append(_rate(store, agent, tasks))
+                spent[agent] += _microseconds_by_name() - before
     for agent, found in rates.items():
         each = " ".join(f"{one:.0f}" for one in found)
         click.echo(f"{agent}: {statistics.median(found):.0f} commands a second ({each})")
+        shares = (f"{name} {total / tasks / turns:.0f}" for name, total in spent[agent].most_common(4))
+        click.echo(f"  µs of processor time for each: {', '.join(shares)}")
     ratio = statistics.median(joined / direct for direct, joined in zip(*rates.values(), strict=True))
     click.echo(f"joined / direct: {ratio:.2f} (aim 0.7)")
+
+
+def _microseconds_by_name() -> Counter[str]:
+    """Return the processor time of the server's parts and the agents, without that of tasks."""
+    spent: Counter[str] = Counter()
+    for process in psutil.Process().children(recursive=True):
+        with suppress(psutil.Error, OSError):
+            spent[process.name()] += int(1e6 * _processor_seconds(process))
+    return spent
 
 
 def _rate(store: TaskStore, agent: str, tasks: int) -> float:
