@@ -1,6 +1,7 @@
 """`dts agent token`, `tokens`, `revoke-token` and `revoke`: decide which machines may run tasks."""
 
 import os
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from math import ceil, isfinite
@@ -17,6 +18,7 @@ from stage5_ops.server.options import data_option, default_path
 if TYPE_CHECKING:
     from stage5_ops.enrollment.places import ApiPlace, StorePlace
 
+_ACCESS = "Log in with an admin token: `dts login URL`. Or run this on the server, with --data DIR"
 _WARNINGS = {
     "loopback": (
         "Only this machine can join at {url}. For other machines, start the server with "
@@ -153,7 +155,7 @@ def revoke_token(token_id: str, as_json: bool, **where: Any) -> None:
         # The secret itself must not become part of a URL.
         token_id = JoinToken.parse(token_id).digest[:ID_LENGTH]
     with _open(**where) as place:
-        if not place.revoke_join_token(token_id):
+        if not (token_id.isalnum() and place.revoke_join_token(token_id)):
             raise NotFound("there is no join token with this id; `dts agent tokens` lists them")
     if as_json:
         print_json({"tokenId": token_id})
@@ -177,9 +179,10 @@ def revoke(agent: str, as_json: bool, **where: Any) -> None:
     """
     from dts_tools.cli.errors import NotFound
     from dts_tools.cli.views.console import print_json, print_note
+    from stage5_ops.enrollment.models import AGENT_ID
 
     with _open(**where) as place:
-        if not place.revoke_agent(agent):
+        if not (re.fullmatch(AGENT_ID, agent) and place.revoke_agent(agent)):
             raise NotFound(
                 f"no agent has joined as {agent!r}; `dts agent list` shows the names. A direct agent can't be revoked: "
                 "stop it, and change the password of Redis"
@@ -200,7 +203,7 @@ def _open(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace | Stor
     from common.domain.errors import NotAllowed, Unavailable
     from common.domain.tracing import called_by
     from dts_tools.cli.connection import current_caller, open_connection
-    from dts_tools.cli.errors import Refused
+    from dts_tools.cli.errors import Refused, Unreachable
     from stage5_ops.enrollment.places import ApiPlace, StorePlace
 
     ctx = click.get_current_context()
@@ -209,9 +212,9 @@ def _open(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace | Stor
     with ExitStack() as stack:
         try:
             found = None if data else stack.enter_context(open_connection(ctx, redis_url))
-        except Unavailable:
+        except Unavailable as error:
             if not (hasattr(os, "geteuid") and os.access(default_path(), os.R_OK)):
-                raise
+                raise Unreachable(f"no server is set. {_ACCESS}") from error
             found = None
         try:
             if found:
@@ -222,6 +225,4 @@ def _open(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace | Stor
                 with service_of_directory(data or default_path()) as service, called_by(current_caller()):
                     yield StorePlace(service)
         except NotAllowed as error:
-            raise Refused(
-                f"{error}. Log in with an admin token: `dts login URL`. Or run this on the server, with --data DIR"
-            ) from error
+            raise Refused(f"{error}. {_ACCESS}") from error
