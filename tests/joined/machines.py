@@ -42,7 +42,9 @@ class Network:
 
     def add(self, name: str) -> None:
         self._create(name)
-        self.run("server", f"ip link add name {name} up master lan type veth peer name eth0 netns {self._prefix}-{name}")
+        self.run(
+            "server", f"ip link add name {name} up master lan type veth peer name eth0 netns {self._prefix}-{name}"
+        )
         self.run(name, f"ip address add 192.0.2.{self._machines}/24 dev eth0")
         self.run(name, "ip link set eth0 up")
 

@@ -92,6 +92,8 @@ def test_machines_join_run_a_crontab_outlast_the_server_and_are_revoked(company:
     web1, _ = company.join("web1", "role=web")
     assert bool(token.fingerprint) == bool(company.site.ca)
     assert company.network.listening("db1") == company.network.listening("web1") == []
+    public = [address for address in company.network.listening("server") if not address.startswith("127.")]
+    assert public == [f"0.0.0.0:{company.url.partition(f'{SERVER}:')[2] or 443}"]
     run_a_system_crontab(company, db1, home)
     restart_the_server_during_a_task(company, home)
     revoke_a_busy_agent(company, web1, home)
