@@ -39,9 +39,7 @@ class Enrollment:
         address, earlier, ca = ServerAddress.parse(wanted.url), self.directory.membership(), wanted.ca
         if not ca and address.secure and token.fingerprint:
             ca = self._patiently(partial(address.fetch_ca, token.fingerprint, self.environ))
-        if earlier and earlier.url == address.url:
-            ca = ca or earlier.ca
-        elif earlier and not (ca and ca == earlier.ca):
+        if earlier and earlier.url != address.url and not (ca and ca == earlier.ca):
             # Another server would see the credential, and could use it at the first one.
             raise BadSetting(
                 f"this machine has joined {earlier.url}. For another server, choose another --data. If that server "
