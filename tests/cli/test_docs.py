@@ -35,7 +35,7 @@ def test_each_alert_refers_to_an_existing_section() -> None:
 def test_an_unknown_page_is_answered_with_the_existing_ones(page: str) -> None:
     shown = dts(page)
     assert (shown.exit_code, shown.stdout) == (ExitCode.NOT_FOUND, "")
-    assert re.search("there are architecture|it has runbooks", shown.stderr)
+    assert re.search("there are .*architecture|it has runbooks", shown.stderr)
 
 
 def test_messages_refer_to_pages_that_are_installed() -> None:
