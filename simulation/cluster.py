@@ -182,7 +182,7 @@ class Cluster:
         self.apis = [name for name, member in self.members.items() if member.role == "api"]
         self.overlaps: list[str] = []
         """Commands that started while another one of their task ran."""
-        self.admin = Admin(DirectRedisClient(self.servers["redis"]), self.keys)
+        self.admin = Admin(DirectRedisClient(self), self.keys)
         for name, member in self.members.items():
             if plan.joins(name):
                 member.credential = self.admin.enroll(name)

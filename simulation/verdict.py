@@ -49,7 +49,7 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
 
     `broken`: the beginning and end of each fault, in seconds since the run began.
     """
-    redis = DirectRedisClient(cluster.servers["redis"])
+    redis = DirectRedisClient(cluster)
     lives, log = TaskRecordsReader(redis, cluster.keys), ClientLog(calls)  # type: ignore[arg-type]
     terms = CheckSettings(
         lives.now(),

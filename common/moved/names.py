@@ -670,7 +670,12 @@ RENAMED = {
     "dts_tools.lab.stages": {"Sizes": "RoleCounts"},
     "dts_tools.lab.until": {"NotYet": "WaitTimeout"},
     "simulation.api_server": {"Front": "SimulatedApiServer"},
-    "simulation.cluster": {"Clients": "RedisClientFactory", "Member": "SimulatedMember"},
+    "simulation.cluster": {
+        "ApiClient": "simulation.clients:ApiClient",
+        "Clients": "RedisClientFactory",
+        "Member": "SimulatedMember",
+        "StoreClient": "simulation.clients:StoreClient",
+    },
     "simulation.command": {"Unable": "MissingLibrary"},
     "simulation.disk": {"Fcntl": "FakeFcntl", "Opened": "OpenFile", "Os": "FakeOs"},
     "simulation.fakes": {"parts": "replacements"},

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
-from typing import Any, Self
+from typing import Any, Protocol, Self
 
 from simulation.network import NetworkConnection
 from simulation.redis.server import SimulatedRedisServer
@@ -248,11 +248,15 @@ class SimulatedRedis(RedisCommands):
         return taken[0] if taken else None
 
 
+class _HasServers(Protocol):
+    servers: dict[str, SimulatedRedisServer]
+
+
 class DirectRedisClient(SimulatedRedis):
     """A Redis client that does not use the simulated network, so that its requests never fail."""
 
-    def __init__(self, server: SimulatedRedisServer) -> None:
-        super().__init__(None, server, blocking=False, repeats=0, answer_within=0)  # type: ignore[arg-type]
+    def __init__(self, cluster: _HasServers) -> None:
+        super().__init__(None, cluster.servers["redis"], blocking=False, repeats=0, answer_within=0)  # type: ignore[arg-type]
 
     def ask(self, what: str, act: Callable[[], Any], about: object = "") -> Any:
         return act()

@@ -22,6 +22,7 @@ POINTS = {
     3: f"{AGENT} {ORDERED} {MANAGER}".split(),
     4: f"{AGENT} {ORDERED} {MANAGER} {CALLED}".split(),
 }
+POINTS[5] = POINTS[4]
 """Those of each stage that simulated clusters reach. Nobody pushes tasks into Redis there, or is notified."""
 ANSWERED = (
     *("work-received", "start-granted", "end-spooled", "end-reported", "assignment-stored", "assignment-sent"),

@@ -118,6 +118,7 @@ GUARDS = (
         f"{SCRIPTS}/requeue.lua",
         ("if waits and not released then", "if false then"),
         stage=5,
+        seed=2,
     ),
     _needed(
         "a wait task outlasts an outage",

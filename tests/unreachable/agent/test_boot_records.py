@@ -81,10 +81,10 @@ def test_empty_control_groups_prove_the_end_of_a_dead_boot_only(tmp_path: Path, 
     old = alive(tmp_path, "old", [group])
     assert proofs(tmp_path) == {}
     old.leave()
-    assert proofs(tmp_path, replace(HERE, namespace="pid:[2]")) == {}
     (group / "slot" / "a process").touch()
     assert proofs(tmp_path) == {}
     shutil.rmtree(group)
+    assert proofs(tmp_path, replace(HERE, namespace="pid:[2]")) == {}
     assert proofs(tmp_path) == {"old": "recovery"}
 
 
