@@ -223,6 +223,7 @@ def _waits(run: RunningTask) -> bool:
 
 
 def _kill(runs: Iterable[RunningTask]) -> None:
-    for run in runs:
+    # Sorted, so that a simulation repeats itself.
+    for run in sorted(runs, key=lambda run: run.task.task_id):
         mark = {"DTS_BOOT": run.task.boot, "TASK_ID": run.task.task_id, "TASK_ATTEMPT": str(run.task.attempt)}
         kill_marked(mark, spare=os.getpid())
