@@ -29,6 +29,8 @@ JOINED = "joined"
 SEVERAL_LEASES = (2.0, 3.5)
 HARMLESS = ("cut off", "gets 502", "loses connections", "without APIs")
 """Faults that end no process of the agent."""
+REFUSED, UNAVAILABLE = 4, 5
+"""Exit codes of `dts`. `dts agent lost` is refused until the lease has ended."""
 AGENT_SETTINGS = ("DTS_SLOTS", "DTS_GRACE", "DTS_CLUSTER")
 
 
@@ -178,7 +180,7 @@ class JoinedFaults:
     def _witness(self, seat: Seat, kind: FaultKind) -> Witness:
         name = f"witness-{len(self.witnesses) + 1}"
         witness = Witness(self._setting.folder / name, str(kind), kind.verb in HARMLESS)
-        fields = {"on_agent_lost": "wait", "timeout": 600, "labels": {"seat": seat.label}, "priority": 9}
+        fields = {"on_agent_lost": "wait", "timeout": 90, "labels": {"seat": seat.label}, "priority": 9}
         witness = replace(witness, task_id=self._load.submit(name, witness.command(self._setting.journal), fields))
         self.witnesses.append(witness)
         try:
@@ -202,7 +204,7 @@ class JoinedFaults:
             done = subprocess.run([PROGRAM, *words], env=env, capture_output=True, text=True, check=False)
             if not done.returncode:
                 return done.stdout
-            if done.returncode != 5 or time.monotonic() > over:
+            if done.returncode not in (REFUSED, UNAVAILABLE) or time.monotonic() > over:
                 raise LabError(f"dts {' '.join(words)}: {done.stderr}")
 
     def _pass(self, span: tuple[float, float], unit: float = 0) -> None:

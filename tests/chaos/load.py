@@ -58,7 +58,7 @@ class Load:
 
     def __init__(self, tasks: TaskClient, journal: Journal, path: Path, rate: float, seed: int) -> None:
         self._tasks, self._journal, self._every = tasks, journal, THREADS / rate
-        self._log, self._lock = path.open("w", buffering=1), threading.Lock()
+        self._path, self._lock = path, threading.Lock()
         self._stop = threading.Event()
         self._threads = [
             threading.Thread(target=self._submit, args=(number, random.Random(f"{seed}-{number}")))
@@ -70,6 +70,7 @@ class Load:
         """The share of `wait` tasks."""
 
     def start(self) -> None:
+        self._log = self._path.open("w", buffering=1)
         for thread in self._threads:
             thread.start()
 

@@ -23,8 +23,11 @@ from tests.stage1.history_check import check_history
 from tests.stage1.journal import Journal
 from tests.stage1.queue_client import QueueClient
 
-PATIENCE, AT_MOST = 60.0, 900.0
-"""Time limits in seconds: without any further result, and in total. Then tasks that have not ended count as lost."""
+PATIENCE, AT_MOST = 120.0, 900.0
+"""Time limits in seconds: without any further result, and in total. Then tasks that have not ended count as lost.
+
+An agent without control groups can't prove the end of a `wait` task after a power cut, so that waits for its timeout.
+"""
 RETENTION = 7 * 86_400.0
 
 
