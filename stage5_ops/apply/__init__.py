@@ -1,0 +1,1 @@
+"""`dts apply`: makes jobs and schedules match the files in a folder."""

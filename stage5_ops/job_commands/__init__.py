@@ -1,0 +1,1 @@
+"""The commands for jobs: `dts run` and `dts job`."""

@@ -1,0 +1,1 @@
+"""Jobs: tasks and workflows with a name, parameters and revisions."""

@@ -1,0 +1,1 @@
+"""Secrets: stored encrypted, given to a task when it starts, and masked in its output."""
