@@ -20,6 +20,7 @@ _VARIABLE = r"^[A-Za-z_][A-Za-z0-9_]*$"
 _STRATEGY = r"^([a-z0-9][a-z0-9._-]{0,63})?$"
 _USER = r"^([A-Za-z_][A-Za-z0-9._-]{0,30}[A-Za-z0-9._$-]?)?$"
 _MEMBER = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
+_SECRET = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$"  # noqa: S105
 _WORKFLOW_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,83}$"
 _TAG = rf"^[^{_UNSEEN}:=,]{{1,63}}$"
 _TAG_VALUE = rf"^[^{_UNSEEN}]{{0,200}}$"
@@ -52,6 +53,11 @@ WORDS: Mapping[str, str] = {
         "field.user-name",
         "must be a user name like postgres: a letter (A to Z) or '_', then letters, digits, '.', '_' and '-', "
         "32 at most",
+    ),
+    _SECRET: phrase(
+        "field.secret-name",
+        "must be the name of a secret, like reports-db: a letter or digit, then letters, digits, '.', '_' and '-', "
+        "100 at most",
     ),
     _MEMBER: "must begin with a letter or digit (A to Z, 0 to 9); then up to 63 letters, digits, '.', '_' and '-'",
     _WORKFLOW_ID: "must be up to 84 letters (A to Z), digits, '.', '_' and '-', with a letter or digit first",
@@ -88,6 +94,7 @@ TypeName = Annotated[
 EnvName = Annotated[str, StringConstraints(pattern=_VARIABLE, max_length=200)]
 StrategyName = Annotated[str, StringConstraints(pattern=_STRATEGY)]
 UserName = Annotated[str, StringConstraints(pattern=_USER)]
+SecretName = Annotated[str, StringConstraints(pattern=_SECRET)]
 LabelName = Annotated[str, BeforeValidator(_trimmed), StringConstraints(pattern=_TAG)]
 TagName = Annotated[str, BeforeValidator(_trimmed), StringConstraints(pattern=_TAG)]
 LabelValue = Annotated[str, BeforeValidator(_trimmed), StringConstraints(pattern=_LABEL_VALUE)]

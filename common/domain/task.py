@@ -1,7 +1,7 @@
 """The data types of a task: its fields (`TaskSpec`), a request to run it (`Submission`), and its state (`Task`)."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from difflib import get_close_matches
 from typing import Any, Self, TypeVar
 
@@ -20,6 +20,7 @@ from common.domain.names import (
 from common.domain.notify import NotifyValue
 from common.domain.notify_headers import check_not_hidden
 from common.domain.result import Result
+from common.domain.secret_values import NO_SECRETS, SecretValues
 from common.domain.status import Status
 from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.task_spec import (
@@ -150,6 +151,8 @@ class Task:
     """While it runs with `onAgentLost: wait`: until when dts would wait for its agent. Otherwise empty."""
     unreachable_since: str = ""
     """While dts waits for its agent: since when that is unreachable. Otherwise empty."""
+    secret_values: SecretValues = field(default=NO_SECRETS, kw_only=True, repr=False, compare=False)
+    """The values of its secrets, by their names. Only agents get this, with the permission to start."""
 
 
 def _checked(build: Callable[[], S]) -> S:

@@ -17,6 +17,7 @@ from common.domain.names import (
     LabelName,
     LabelValue,
     Name,
+    SecretName,
     StrategyName,
     TagName,
     TagValue,
@@ -41,7 +42,10 @@ OUTPUT_LIMIT, LARGEST_OUTPUT = 8 * 1_048_576, 64 * 1_048_576
 """Bytes of output that are kept for each attempt: the default and the maximum."""
 
 _set = object.__setattr__
-_LATER = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs", "user")
+_LATER = (
+    *("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs"),
+    *("user", "secrets", "secret_files"),
+)
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
 _USUALLY_LEFT_OUT = {"task_id", "request_id", "when", *_LATER}
@@ -88,7 +92,8 @@ class TaskSpec(BaseModel):
     `notify` says who is notified when the task fails (common.domain.notify).
 
     Only stage 5 takes `user`, the account that runs the task, and `on_agent_lost="wait"`, with which the task keeps
-    running while its agent is unreachable.
+    running while its agent is unreachable. So it is with `secrets` and `secret_files`, which map variables to the names
+    of secrets: the variable gets the value, or the path of a private file with the value.
     """
 
     model_config = ConfigDict(
@@ -132,6 +137,13 @@ class TaskSpec(BaseModel):
     when: Literal["success", "failure", "always"] = "success"
     notify: NotifyField | None = None
     user: UserName = ""
+    secrets: dict[EnvName, SecretName] = Field(default_factory=dict, max_length=50)
+    secret_files: dict[EnvName, SecretName] = Field(default_factory=dict, max_length=50)
+
+    @property
+    def secret_names(self) -> list[str]:
+        """The names of all secrets that it uses, sorted."""
+        return sorted({*self.secrets.values(), *self.secret_files.values()})
 
     @field_validator("content")
     @classmethod
@@ -155,7 +167,7 @@ class TaskSpec(BaseModel):
         _check_texts(args)
         return args
 
-    @field_validator("labels", "tags", "limits")
+    @field_validator("labels", "tags", "limits", "secrets", "secret_files")
     @classmethod
     def _in_order(cls, labels: dict[str, Any]) -> dict[str, Any]:
         return dict(sorted(labels.items()))
@@ -177,7 +189,15 @@ class TaskSpec(BaseModel):
             self._check_times()
         if self.needs or self.when == "failure":
             self._check_needs()
+        if self.secrets or self.secret_files:
+            self._check_variables()
         return self
+
+    def _check_variables(self) -> None:
+        both = self.secrets.keys() & self.secret_files.keys()
+        if twice := both | self.env.keys() & {*self.secrets, *self.secret_files}:
+            english = "the variable {} is set twice: keep it in only one of env, secrets and secretFiles"
+            raise ValueError(phrase("field.variable-twice", english, min(twice)))
 
     def _check_size(self) -> None:
         if self.kwargs and self.type != CALL:

@@ -18,9 +18,12 @@ from common.domain.notify import NotifyValue, needs_0_3
 from common.domain.task import TaskSpec
 
 WAIT, USER = "onAgentLost:wait", "user"
+SECRETS, SECRET_FILES = "secrets", "secretFiles"
 STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     WAIT: lambda spec: spec.on_agent_lost == "wait",
     USER: lambda spec: spec.user,
+    SECRETS: lambda spec: spec.secrets,
+    SECRET_FILES: lambda spec: spec.secret_files,
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
 JOINED_AGENTS = "joined-agents"

@@ -13,6 +13,7 @@ from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, is_complete
 from common.domain.phrases import decode_phrases, with_phrases
 from common.domain.result import Reason, Result
+from common.domain.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
@@ -96,6 +97,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             get("tracestate", ""),
             get("waitUntil", "") if running else "",
             get("unreachableSince", "") if running else "",
+            secret_values=SecretValues(json.loads(fields[GRANTED])) if GRANTED in fields else NO_SECRETS,
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
         raise CorruptTask(
@@ -133,7 +135,7 @@ def _waiting_reason(fields: dict[str, str]) -> str:
 
 _ASKED = (
     *("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
-    *("labels", "strategy", "user"),
+    *("labels", "strategy", "user", "secrets", "secretFiles"),
 )
 BRIEF = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent", *_ASKED)
 """The fields that can affect the choice of an agent: all except the task's content and result."""
@@ -181,6 +183,7 @@ _KINDS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded"), int),
     **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin"), float),
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
+    **dict.fromkeys(("secrets", "secretFiles"), json.loads),
     "status": Status,
     "reason": Reason,
 }
@@ -208,6 +211,7 @@ def _spec(fields: dict[str, str]) -> TaskSpec:
     # Each task has its own lists and dicts.
     values["args"], values["needs"] = [], []
     values["kwargs"], values["env"], values["labels"], values["tags"], values["limits"] = {}, {}, {}, {}, {}
+    values["secrets"], values["secret_files"] = {}, {}
     for name in fields.keys() & _OPTIONAL.keys():
         if text := fields[name]:
             values[_OPTIONAL[name][0]] = _KINDS.get(name, str)(text)
@@ -258,6 +262,7 @@ def _number(value: float) -> str:
 
 _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify"), _json),
+    **dict.fromkeys(("secrets", "secret_files"), _json),
     **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when"), str),
     **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user"), str),
     **dict.fromkeys(("max_retry_delay", "delay", "start_within"), _number),

@@ -182,6 +182,8 @@ _LISTED = (
     Field("args", "environment", _json, _as_json, hint='["--all", "a b"]'),
     Field("kwargs", "environment", _json, _as_json, hint='{"currency": "EUR"}'),
     Field("env", "environment", _lines, _as_lines, hint="NAME=value", exact=True, kind="text"),
+    Field("secrets", "environment", _lines, _as_lines, hint="PGPASSWORD=reports-db", kind="text"),
+    Field("secretFiles", "environment", _lines, _as_lines, hint="KEY_FILE=deploy-key", kind="text"),
     Field("scriptEncoding", "environment", hint="utf-8"),
     Field("outputEncoding", "output", hint="utf-8"),
     Field("outputLimit", "output", _bytes, hint="8388608"),

@@ -45,6 +45,22 @@ BY = "cli"
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
 @click.option("--user", metavar="NAME", help="Run it as this user, on an agent that lists it in DTS_USERS (stage 5).")
 @click.option("-e", "--env", type=PairType(), multiple=True, help="Set an environment variable (repeatable).")
+@click.option(
+    "--secret",
+    "secrets",
+    type=PairType(),
+    metavar="VAR=NAME",
+    multiple=True,
+    help="Set a variable to the value of the secret with this name (repeatable; stage 5).",
+)
+@click.option(
+    "--secret-file",
+    "secret_files",
+    type=PairType(),
+    metavar="VAR=NAME",
+    multiple=True,
+    help="Set a variable to the path of a private file with that value (repeatable; stage 5).",
+)
 @click.option("-a", "--arg", "args", metavar="ARG", multiple=True, help="An argument for the script (repeatable).")
 @click.option(
     "--args",
