@@ -1,6 +1,7 @@
 """Bearer tokens for the API. A file has one line for each, with the hash instead of the token.
 
     ci-runner operator sha256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08 until 2027-01-31
+    sales runner sha256:60303ae22b998861bce3b28f33eec1be758a213c86c93c076dbe9f558c11c752 jobs report*,export
 
 Blank lines and lines that begin with # are ignored. A token is valid until the end of its last day, in UTC.
 """
@@ -21,6 +22,7 @@ from pathlib import Path
 
 from common.clock import Clock
 from common.domain.errors import BadSetting
+from common.domain.job_patterns import checked_patterns
 from common.domain.text import decode_by_bom, trimmed
 
 log = logging.getLogger("dts.tokens")
@@ -31,7 +33,7 @@ POLL_INTERVAL = 1.0
 
 
 class Role(StrEnum):
-    """The permissions of a token. Each role includes those before it."""
+    """The permissions of a token. Operator includes viewer and runner, and admin includes all."""
 
     VIEWER = "viewer"
     """Read only."""
@@ -39,11 +41,12 @@ class Role(StrEnum):
     """Also submit, cancel and retry tasks."""
     ADMIN = "admin"
     """Also drain and resume agents, read the audit log, and manage stored tokens."""
+    RUNNER = "runner"
+    """Only run some jobs, and read and cancel their runs. Stage 5 has the rules for it."""
 
     def covers(self, needed: "Role") -> bool:
         """Return whether this role includes the permissions of `needed`."""
-        order = list(Role)
-        return order.index(self) >= order.index(needed)
+        return self in (needed, Role.ADMIN) or (self == Role.OPERATOR and needed != Role.ADMIN)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +59,8 @@ class Token:
     until: date | None = None
     stored: bool = False
     """Whether it is in the store, and not in a file."""
+    jobs: tuple[str, ...] = ()
+    """The patterns of a runner's jobs."""
 
     def expired(self, now: float) -> bool:
         """Return whether it has expired. `now` is in seconds since 1970."""
@@ -63,13 +68,23 @@ class Token:
 
     def line(self) -> str:
         """Return its line in the file."""
-        return f"{self.name} {self.role} sha256:{self.digest}" + (f" until {self.until}" if self.until else "")
+        until, jobs = f" until {self.until}" if self.until else "", f" jobs {','.join(self.jobs)}" if self.jobs else ""
+        return f"{self.name} {self.role} sha256:{self.digest}{until}{jobs}"
 
 
-def new_token(name: str, role: Role, until: date | None = None) -> tuple[str, Token]:
+def new_token(name: str, role: Role, until: date | None = None, jobs: Sequence[str] = ()) -> tuple[str, Token]:
     """Create a token. Returns its secret, which is not stored, and the Token."""
     secret = f"dts_{secrets.token_urlsafe(32)}"
-    return secret, Token(name, role, hash_secret(secret), until)
+    return secret, Token(name, role, hash_secret(secret), until, jobs=tuple(jobs))
+
+
+def jobs_of_role(role: str, jobs: Sequence[str]) -> tuple[str, ...]:
+    """Return the job patterns for a token. Raises ValueError if one is invalid, or they don't fit the role."""
+    if role == Role.RUNNER and not jobs:
+        raise ValueError("the role runner needs the jobs that it may run, like report*")
+    if role != Role.RUNNER and jobs:
+        raise ValueError(f"the role {role} can't be limited to some jobs; use the role runner")
+    return checked_patterns(jobs)
 
 
 def hash_secret(secret: str) -> str:
@@ -80,8 +95,8 @@ def hash_secret(secret: str) -> str:
 def parse_token(line: str) -> Token:
     """Parse a line of the file. Raises ValueError with the reason."""
     words = trimmed(line).split()
-    if len(words) not in (3, 5) or words[3:4] not in ([], ["until"]):
-        raise ValueError("the line is not: name role sha256:<hex> [until <date>]")
+    if len(words) not in (3, 5, 7) or words[3::2] not in ([], ["until"], ["jobs"], ["until", "jobs"]):
+        raise ValueError("the line is not: name role sha256:<hex> [until <date>] [jobs <pattern>,<pattern>]")
     name, role, digest = words[0], words[1], words[2].removeprefix("sha256:")
     if not NAME.fullmatch(name):
         raise ValueError(f"{name!r} is not a valid name")
@@ -89,7 +104,10 @@ def parse_token(line: str) -> Token:
         raise ValueError(f"{role!r} is not one of the roles {', '.join(Role)}")
     if not re.fullmatch(r"sha256:[0-9a-f]{64}", words[2]):
         raise ValueError("the third word is not sha256: and 64 hex digits")
-    return Token(name, Role(role), digest, date.fromisoformat(words[4]) if len(words) == 5 else None)
+    more = dict(zip(words[3::2], words[4::2], strict=True))
+    until = date.fromisoformat(more["until"]) if "until" in more else None
+    jobs = jobs_of_role(role, more["jobs"].split(",") if "jobs" in more else ())
+    return Token(name, Role(role), digest, until, jobs=jobs)
 
 
 def read_tokens(path: Path) -> tuple[list[Token], list[str]]:

@@ -4,7 +4,7 @@ import codecs
 import ipaddress
 import re
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Protocol
 from urllib.parse import urlsplit
 
@@ -25,6 +25,7 @@ from stage4_api.api.problems import (
     Problem,
     ProblemType,
 )
+from stage4_api.api.routes import Context
 
 MARK = codecs.BOM_UTF8.decode("latin-1")
 """A byte-order mark in a header. Clients send it if they read their token from a file that Windows wrote."""
@@ -45,6 +46,16 @@ class StoredTokens(Protocol):
         """Record that a token was accepted. Does not block."""
 
 
+class RunnerRules(Protocol):
+    """What the role runner may do, which a plug-in provides. Without one it may do nothing."""
+
+    def allows(self, route: str) -> bool:
+        """Return whether runners may use a route or page, like `GET /api/v1/tasks/{taskId}`."""
+
+    def confine(self, context: Context, name: str, jobs: Sequence[str]) -> Context:
+        """Return the context for a runner's request: its service has only these jobs and their runs."""
+
+
 class AccessControl:
     """Checks requests, and raises Problem if they are refused. Thread-safe."""
 
@@ -54,9 +65,11 @@ class AccessControl:
         clock: Clock,
         refused: Callable[[str, str], object],
         stored: StoredTokens | None = None,
+        runners: RunnerRules | None = None,
     ) -> None:
         """`refused` is called with the code of each refusal, and the name of the token if it is known."""
         self._refused, self._stored, self._required = refused, stored, settings.api_require_token
+        self._runners = runners
         self._tokens = Tokens(settings.api_tokens, settings.api_token, clock)
         self._rates = RateLimiter(settings.api_rate, clock)
         self._origins, self._clock = frozenset(settings.api_origins), clock
@@ -84,15 +97,26 @@ class AccessControl:
 
     def admit(self, headers: Headers, role: Role, address: str) -> str:
         """Return the name of the request's token; '' if none is needed."""
+        token = self.token_of(headers, role, address)
+        return token.name if token else ""
+
+    def token_of(self, headers: Headers, role: Role, address: str, route: str = "") -> Token | None:
+        """Return the token of a request to this route, if `allow` accepts it; None if none is needed."""
         if self.open:
             self._count(address, "")
-            return ""
+            return None
         scheme, _, secret = headers.get("Authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not secret.strip():
             raise self._refusal(UNAUTHENTICATED, "send the header `Authorization: Bearer <token>`")
         token = self._whose(secret.removeprefix(MARK).strip())
-        self.allow(token, role)
-        return token.name
+        self.allow(token, role, route)
+        return token
+
+    def context_for(self, token: Token | None, context: Context) -> Context:
+        """Return the context for the handler of a request with this token."""
+        if token and token.role is Role.RUNNER and self._runners:
+            return self._runners.confine(context, token.name, token.jobs)
+        return context
 
     def proved(self, secret: str) -> Token:
         """Return the token with this secret, which somebody typed. Raises Problem if it is unknown or has expired."""
@@ -106,12 +130,14 @@ class AccessControl:
         """Like `named`, for a token in the store."""
         return self._holding(self._from_store(lambda stored: stored.named(name, matches)))
 
-    def allow(self, token: Token, role: Role) -> None:
+    def allow(self, token: Token, role: Role, route: str = "") -> None:
         """Count a request with this token. Raises Problem if its rate or role does not allow it."""
         # A stored token and one in the file can have the same name.
         self._count(token.digest if token.stored else token.name, token.name)
         if token.stored and self._stored:
             self._stored.used(token)
+        if token.role is Role.RUNNER and self._runners and self._runners.allows(route):
+            return
         if not token.role.covers(role):
             why = f"token {token.name!r} has the role {token.role}; this needs the role {role}"
             raise self._refusal(FORBIDDEN, why, token.name)

@@ -130,8 +130,10 @@ def create_app(
     """
     routes = [*ROUTES, *more]
     refusals = DenialLog(service, settings.api, clock)
-    stored = next((module.STORED_TOKENS(service, clock) for module in plugin_modules("access")), None)
-    access = AccessControl(settings, clock, refusals.note, stored)
+    stored = _from_plugin("STORED_TOKENS")
+    access = AccessControl(
+        settings, clock, refusals.note, stored and stored(service, clock), _from_plugin("RUNNER_RULES")
+    )
     app = Api("dts.api", static_folder=None)
     app.access, app.refusals = access, refusals
     app.context = Context(
@@ -154,24 +156,30 @@ def create_app(
     return app
 
 
+def _from_plugin(name: str) -> Any:
+    """Return what the `access.py` of a plug-in defines under this name, or None."""
+    return next((getattr(module, name) for module in plugin_modules("access") if hasattr(module, name)), None)
+
+
 def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> None:
     largest = min(route.body.largest or settings.api_body, settings.api_body) if route.body else 1024
+    endpoint = f"{route.method} {route.path}"
 
     def view(**path: str) -> Response:
         sent = flask.request
-        name = access.admit(sent.headers, route.role, sent.remote_addr or "") if route.role else ""
+        token = access.token_of(sent.headers, route.role, sent.remote_addr or "", endpoint) if route.role else None
+        name, jobs = (token.name, token.jobs or None) if token else ("", None)
         by = f"{settings.api}/{name}" if name else settings.api
         query = parse_query(route.query, sent.args) if sent.args else route.query()
         raw = read_body(sent, largest, route.body)
-        request = Request(parse_path(path, route.ids), query, parse_body(route.body, raw), sent.headers, by, name)
+        request = Request(parse_path(path, route.ids), query, parse_body(route.body, raw), sent.headers, by, name, jobs)
         # Health checks are answered even if the API is busy.
         with app.context.working if route.role else nullcontext():
-            answer = route.handler(app.context, request)
+            answer = route.handler(access.context_for(token, app.context), request)
         return answer if isinstance(answer, Response) else make_response(answer)
 
     rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path)
-    name = f"{route.method} {route.path}"
-    app.add_url_rule(rule, name, view, methods=[route.method], provide_automatic_options=False)
+    app.add_url_rule(rule, endpoint, view, methods=[route.method], provide_automatic_options=False)
 
 
 def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins: Collection[str]) -> None:

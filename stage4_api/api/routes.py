@@ -124,6 +124,8 @@ class Request:
     """The caller's name, for the histories of tasks."""
     token: str = ""
     """The name of the caller's token; '' if the route or the API needs none."""
+    jobs: Sequence[str] | None = None
+    """The job patterns of the caller if it is a runner; otherwise None."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -60,7 +60,7 @@ class _OpenPage:
                 return encode_json(self._page.handler(visit).get_data(as_text=True)) + b"\n"
 
         # Pages show their own address in commands, so visitors who use different ones must not share them.
-        name = (origin() + request.full_path, visit.words.language, visit.role)
+        name = (origin() + request.full_path, visit.words.language, visit.role, visit.jobs)
         key = visit.session.form_key(self._console.seal)
         newest = newest or self._newest_mark()
         text, (self._mark, self._stale) = self._console.sheets.latest(name, newest, key.encode(), render, since)

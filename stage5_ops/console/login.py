@@ -4,7 +4,6 @@ from collections.abc import Mapping
 
 from flask import Response, request
 
-from common.process.tokens import Role
 from stage4_api.api.problems import Problem
 from stage5_ops.console.catalogue import LANGUAGES
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -38,7 +37,7 @@ def submit_login(visit: PageRequest) -> Response:
         return visit.then(back)
     try:
         token = console.access.proved(request.form.get("token", ""))
-        console.access.allow(token, Role.VIEWER)
+        console.access.allow(token, token.role)
     except Problem as problem:
         status, wrong = problem.kind.status, problem.detail
         return visit.page("login.html", status, back=back, wrong=wrong, unchecked=status == 503, live=False, kept=kept)

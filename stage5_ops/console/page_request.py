@@ -9,7 +9,7 @@ from jinja2 import Environment
 
 from common.domain.errors import DtsError
 from common.process.settings import Settings
-from common.process.tokens import Role
+from common.process.tokens import Role, Token
 from stage4_api.api.access import AccessControl
 from stage4_api.api.routes import Context
 from stage4_api.api.task_watcher import TaskWatcher
@@ -70,13 +70,21 @@ class PageRequest:
     path: Mapping[str, str] = field(default_factory=dict)
     unchecked: str = ""
     """Why no task-manager could check the session's token; the page then shows only that."""
+    token: Token | None = None
+    """That of the session."""
 
     @property
     def context(self) -> Context:
-        return self.console.context
+        """For a runner, its service has only the runner's jobs and their runs."""
+        return self.console.access.context_for(self.token, self.console.context)
+
+    @property
+    def jobs(self) -> Sequence[str] | None:
+        """The job patterns of the user if it is a runner; otherwise None."""
+        return self.token.jobs if self.token and self.role is Role.RUNNER else None
 
     def may(self, role: str) -> bool:
-        """Return whether the user's role includes this role."""
+        """Return whether the user's role includes this role. "runner" means that it may run jobs and cancel runs."""
         return self.role is not None and self.role.covers(Role(role))
 
     def page(self, template: str, status: int = 200, **values: Any) -> Response:
@@ -94,8 +102,11 @@ class PageRequest:
     def _alarms(self, now: float) -> Sequence[Alarm]:
         if self.unchecked:
             return [outage(self.unchecked)]
+        if not self.may(Role.VIEWER):
+            # Alarms tell of agents and of other tasks. A runner learns only that its page is not up to date.
+            return [outage("")] if self.role and stale() else ()
         try:
-            return alarms(self.overview(), stale(), now) if self.role else ()
+            return alarms(self.overview(), stale(), now)
         except DtsError:
             # There is no data at all, and the page says so.
             return ()

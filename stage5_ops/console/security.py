@@ -49,7 +49,7 @@ def authorize_request(console: Console, page: PageRoute) -> PageRequest:
     visit = PageRequest(console, session, request_catalogue(request), None, console.settings.api)
     visit.messages = _messages(console)
     g.visit, g.new_session = visit, kept is None
-    _check_session(visit, page.role)
+    _check_session(visit, page)
     if request.method == "POST":
         _check_post(visit, page)
     return visit
@@ -118,8 +118,8 @@ def submitted_fields() -> dict[str, str]:
     return {name: text for name, text in request.form.items() if name != "form_key" and text}
 
 
-def _check_session(visit: PageRequest, role: Role | None) -> None:
-    console, name = visit.console, visit.session.name
+def _check_session(visit: PageRequest, page: PageRoute) -> None:
+    console, name, role = visit.console, visit.session.name, page.role
     if console.access.open:
         console.access.admit(request.headers, role or Role.VIEWER, request.remote_addr or "")
         visit.role = Role.ADMIN
@@ -136,20 +136,20 @@ def _check_session(visit: PageRequest, role: Role | None) -> None:
         if role is not None:
             raise
     else:
-        _continue_session(visit, token, role)
+        _continue_session(visit, token, page)
 
 
-def _continue_session(visit: PageRequest, token: Token | None, role: Role | None) -> None:
-    console = visit.console
+def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute) -> None:
+    console, role = visit.console, page.role
     if token is None:
         # The token was removed or has expired. A new token with the same name does not continue the session.
         log_in(visit, new_session(console.seal, console.context.clock.time()))
         if role is None:
             return
         raise NoSession("login.over")
-    visit.role, visit.by = token.role, f"{console.settings.api}/{token.name}"
+    visit.token, visit.role, visit.by = token, token.role, f"{console.settings.api}/{token.name}"
     if role is not None:
-        console.access.allow(token, role)
+        console.access.allow(token, role, f"{page.method} {page.path}")
 
 
 def _token_of(session: Session, console: Console) -> Token | None:

@@ -22,7 +22,7 @@ def guarded(make_api: MakeApi, tmp_path: Path) -> tuple[ApiClient, dict[str, str
     """An API with tokens: one for each role, and an expired one."""
     secrets = {}
     for role in Role:
-        secrets[role.value], token = new_token(f"a-{role}", role)
+        secrets[role.value], token = new_token(f"a-{role}", role, jobs=["*"] if role is Role.RUNNER else [])
         append_token(tmp_path / "tokens", token)
     from datetime import UTC, datetime
 
@@ -40,6 +40,7 @@ def test_each_role_has_its_permissions(guarded: tuple[ApiClient, dict[str, str]]
     backend.agent()
     acts = [("GET", TASKS, None), ("POST", TASKS, {"content": "x"}), ("POST", "/api/v1/agents/agent-1/drain", None)]
     may = {role: [asked(api, secrets[role], *act).status < 400 for act in acts] for role in Role}
+    assert may.pop(Role.RUNNER) == [False, False, False]
     assert may == {"viewer": [True, False, False], "operator": [True, True, False], "admin": [True, True, True]}
     refused = asked(api, secrets["viewer"], "POST", TASKS, {"content": "x"})
     assert (refused.status, refused.code) == (403, "FORBIDDEN")

@@ -200,7 +200,7 @@ class Tokens:
 @pytest.fixture
 def tokens(tmp_path: Any) -> Tokens:
     path, secrets = tmp_path / "tokens", {}
-    for role in Role:
+    for role in (Role.VIEWER, Role.OPERATOR, Role.ADMIN):
         secret, token = new_token(f"the-{role}", role)
         append_token(path, token)
         secrets[role.value] = secret

@@ -1,0 +1,39 @@
+"""Internal. The routes and pages that runners may use. All others answer them with 403.
+
+Their handlers need no checks of their own: they get a RunnerService, which has only the runner's jobs and runs.
+"""
+
+ROUTES = frozenset(
+    {
+        "GET /api/v1/jobs",
+        "GET /api/v1/jobs/{jobId}",
+        "GET /api/v1/jobs/{jobId}/schema",
+        "GET /api/v1/jobs/{jobId}/runs",
+        "POST /api/v1/jobs/{jobId}/runs",
+        "GET /api/v1/tasks",
+        "GET /api/v1/tasks/{taskId}",
+        "DELETE /api/v1/tasks/{taskId}",
+        "GET /api/v1/tasks/{taskId}/log",
+        "GET /api/v1/tasks/{taskId}/log/raw",
+        "GET /api/v1/tasks/{taskId}/log/stream",
+        "GET /api/v1/tasks/{taskId}/history",
+        "GET /api/v1/tasks/{taskId}/attempts",
+        "GET /api/v1/tasks/{taskId}/explain",
+        "GET /api/v1/workflows/{workflowId}",
+        "DELETE /api/v1/workflows/{workflowId}",
+    }
+)
+PAGES = frozenset(
+    {
+        "GET /",
+        "GET /jobs",
+        "GET /jobs/<job_id>",
+        "POST /jobs/<job_id>/run",
+        "GET /tasks/<task_id>",
+        "POST /tasks/<task_id>/cancel",
+        "GET /tasks/<task_id>/log",
+        "GET /tasks/<task_id>/log/stream",
+        "GET /workflows/<workflow_id>",
+        "POST /workflows/<workflow_id>/cancel",
+    }
+)
