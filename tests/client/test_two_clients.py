@@ -72,6 +72,12 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "test_notification": lambda dts: dts.test_notification(HOOK, NO_TIME)["state"],
     "notification": lambda dts: dts.notification(dts.test_notification(HOOK, timeout=0)["notificationId"])["event"],
     "notifications": lambda dts: dts.notifications(),
+    "create_join_token": lambda dts: dts.create_join_token({"role": "db"}, expires=timedelta(days=1))["labels"],
+    "join_tokens": lambda dts: dts.create_join_token(uses=2) and [one["state"] for one in dts.join_tokens()],
+    "revoke_join_token": lambda dts: dts.revoke_join_token(dts.create_join_token()["tokenId"]),
+    "joined_agents": lambda dts: dts.joined_agents(),
+    "revoke_agent": lambda dts: dts.revoke_agent("none"),
+    "declare_agent_lost": lambda dts: dts.declare_agent_lost("none"),
 }
 OTHER_TYPES = between(ROOT / "dts_client" / "README.md", "other types")
 

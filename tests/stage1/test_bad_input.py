@@ -74,7 +74,7 @@ UNREADABLE: dict[str, tuple[str | bytes, str]] = {
     "retryDelay negative": (TASK + '"retryDelay":-0.1}', "retryDelay: "),
     "outputLimit tiny": (TASK + '"outputLimit":1}', "outputLimit: "),
     "outputLimit huge": (TASK + '"outputLimit":1e12}', "outputLimit: "),
-    "onAgentLost else": (TASK + '"onAgentLost":"shrug"}', "onAgentLost: input should be 'requeue' or 'fail'"),
+    "onAgentLost else": (TASK + '"onAgentLost":"shrug"}', "onAgentLost: input should be 'requeue', 'fail'"),
     "args a text": (TASK + '"args":"a b"}', "args: "),
     "args null": (TASK + '"args":[null]}', "args.0: "),
     "too many args": (json.dumps({"content": "true", "args": ["x"] * (MAX_ARGUMENTS + 1)}), "args: "),
