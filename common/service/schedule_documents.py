@@ -41,6 +41,8 @@ def schedule_document(kept: StoredSchedule, now: float) -> dict[str, Any]:
         "scheduleId": fields.get("scheduleId", ""),
         **definition,
         "revision": fields.get("revision", ""),
+        # Only if it has one, because older versions read this document back and refuse unknown fields.
+        **({"source": fields["source"]} if fields.get("source") else {}),
         **{name: fields.get(name, "") for name in _TIMES},
         "words": schedule.timing.words if schedule else "",
         "next": following,

@@ -102,30 +102,32 @@ class ScheduleOperations(ResultReader):
             seconds, micros = self._redis.time()
         return float(seconds + micros / 1_000_000)
 
-    def put_schedule(
-        self, schedule_id: str, schedule: Schedule, decision: Decision, by: str, revision: str = ""
+    def put_schedule(  # released with five
+        self, schedule_id: str, schedule: Schedule, decision: Decision, by: str, revision: str = "", *, source: str = ""
     ) -> tuple[Answer, str]:
         """Create or replace a schedule with the times in `decision`. Returns its revision.
 
-        SAME means that nothing changed; CONFLICT or NOT_FOUND that it does not have the given `revision`.
+        SAME means that nothing changed; CONFLICT or NOT_FOUND that it does not have the given `revision`. With the
+        revision "0" it must not exist yet. `source` is stored even if the answer is SAME; '' keeps the stored one.
         """
         document = schedule.document()
         args = [
             *(schedule_id, revision, json.dumps(document, ensure_ascii=False), schedule.digest(), schedule.overlap),
             *(json.dumps(document.get("paused", False)), format_time(decision.last), _stamp(decision.next)),
-            _ms(decision.looks_at),
+            *(_ms(decision.looks_at), source),
         ]
         shared = [self.keys.schedules, self.keys.schedule_outcomes]
         keys = [*shared, self.keys.schedule(schedule_id), self.keys.schedule_history(schedule_id)]
         ((answer, now),) = self._scripts.call("schedule", by, keys, args)
         return Answer(answer), now
 
-    def delete_schedules(self, schedule_ids: Sequence[str], by: str) -> list[Answer]:
-        """Delete schedules. The tasks that they created stay. OK or NOT_FOUND for each."""
+    def delete_schedules(self, schedule_ids: Sequence[str], by: str, revision: str = "") -> list[Answer]:
+        """Delete schedules. Their tasks stay. OK, NOT_FOUND, or CONFLICT if one does not have the given `revision`."""
         keys = [self.keys.schedules]
         for one in schedule_ids:
             keys += [self.keys.schedule(one), self.keys.schedule_history(one)]
-        return [Answer(answer) for answer in self._scripts.call("unschedule", by, keys, list(schedule_ids))]
+        args = [value for one in schedule_ids for value in (one, revision)]
+        return [Answer(answer) for answer in self._scripts.call("unschedule", by, keys, args)]
 
     def schedule_ids(self) -> list[str]:
         """Return the ids of all schedules, sorted by the leader's next check."""

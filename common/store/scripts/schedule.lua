@@ -1,11 +1,12 @@
 -- schedule: creates or replaces schedules. Their times count from now on, and waiting runs are dropped.
 -- KEYS    8 schedules:next  9 schedules:outcomes
 --         then per schedule: hash, history
--- ARGV    per schedule, from 3 on: id, revision as the caller saw it ('' for any), spec as JSON, its digest, overlap,
---         paused as JSON, since when its times count, the next time or '', when to check it (ms, or '' for never)
+-- ARGV    per schedule, from 3 on: id, revision as the caller saw it ('' for any, '0' for none), spec as JSON, its
+--         digest, overlap, paused as JSON, since when its times count, the next time or '', when to check it (ms, or ''
+--         for never), its source ('' leaves it as it is)
 -- Returns per schedule {answer, revision}
 --         OK; SAME: nothing changed; CONFLICT: it has another revision; NOT_FOUND: it was deleted
-local FIELDS = 9
+local FIELDS = 10
 local answers = {}
 local k = 10
 
@@ -22,13 +23,17 @@ local function drop(id, schedule, history, waiting)
   end
 end
 
-local function put(schedule, history, id, seen, spec, digest, overlap, paused, since, following, look)
+local function put(schedule, history, id, seen, spec, digest, overlap, paused, since, following, look, source)
   local found = fields(schedule, 'revision', 'digest', 'paused', 'waiting')
-  if seen ~= '' and not found[1] then
+  if seen ~= '' and seen ~= '0' and not found[1] then
     return { 'NOT_FOUND', '' }
-  elseif seen ~= '' and found[1] ~= seen then
+  elseif seen ~= '' and (found[1] or '0') ~= seen then
     return { 'CONFLICT', found[1] }
-  elseif found[1] and found[2] == digest and found[3] == paused then
+  end
+  if source ~= '' then
+    redis.call('HSET', schedule, 'source', source)
+  end
+  if found[1] and found[2] == digest and found[3] == paused then
     return { 'SAME', found[1] }
   end
   drop(id, schedule, history, found[4])

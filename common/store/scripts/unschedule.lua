@@ -1,13 +1,18 @@
 -- unschedule: deletes schedules with their histories. The tasks that they created stay.
 -- KEYS    8 schedules:next
 --         then per schedule: hash, history
--- ARGV    the ids, from 3 on
--- Returns per schedule OK; NOT_FOUND
+-- ARGV    per schedule, from 3 on: id, revision as the caller saw it ('' for any)
+-- Returns per schedule OK; NOT_FOUND; CONFLICT: it has another revision
 local answers = {}
-for at = 3, #ARGV do
-  local k = 9 + 2 * (at - 3)
-  answers[#answers + 1] = redis.call('EXISTS', KEYS[k]) == 1 and 'OK' or 'NOT_FOUND'
-  redis.call('UNLINK', KEYS[k], KEYS[k + 1])
-  redis.call('ZREM', KEYS[8], ARGV[at])
+for at = 3, #ARGV, 2 do
+  local k, seen = at + 6, ARGV[at + 1]
+  local exists = redis.call('EXISTS', KEYS[k]) == 1
+  if exists and seen ~= '' and redis.call('HGET', KEYS[k], 'revision') ~= seen then
+    answers[#answers + 1] = 'CONFLICT'
+  else
+    answers[#answers + 1] = exists and 'OK' or 'NOT_FOUND'
+    redis.call('UNLINK', KEYS[k], KEYS[k + 1])
+    redis.call('ZREM', KEYS[8], ARGV[at])
+  end
 end
 return answers
