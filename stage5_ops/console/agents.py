@@ -11,6 +11,7 @@ from common.service.store_service import StoreService
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
+from stage5_ops.console.alarms import is_stopping
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
 from stage5_ops.console.task_summary import last_line, reason
@@ -87,7 +88,7 @@ def _agents(visit: PageRequest) -> list[Document]:
     for name, identity in joined.items():
         one = seen.get(name) or _NEVER_RAN | {"agent": name}
         seen[name] = one | {"labels": one["labels"] or identity["labels"]}
-    return [one | {"identity": joined.get(name)} for name, one in seen.items()]
+    return [one | {"identity": joined.get(name), "stopping": is_stopping(one)} for name, one in seen.items()]
 
 
 def _agent(visit: PageRequest) -> str:

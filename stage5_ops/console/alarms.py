@@ -8,6 +8,7 @@ from common.domain.phrases import id_of
 from common.transports.redis.errors import ERROR_TABLE, STORE_ERROR
 from stage5_ops.console.caching_service import Stale
 from stage5_ops.console.formats import parse_timestamp
+from stage5_ops.gateway.protocol import STOPPING
 
 LOST_FOR = 3600.0
 """For how many seconds a lost agent is reported. After that, it was probably removed on purpose."""
@@ -78,13 +79,18 @@ def _agents(seen: Mapping[str, Any], now: float) -> Iterator[Alarm]:
         yield Alarm("no-agents", "noagents", path="/agents")
     elif lost:
         yield Alarm("lost-agents", "agentsmissing", {"agents": _abbreviate(lost)}, "/agents")
-    if unready := [one["agent"] for one in agents if one["state"] == "unready"]:
+    if unready := [one["agent"] for one in agents if one["state"] == "unready" and not is_stopping(one)]:
         yield Alarm("unready-agents", "agentsmissing", {"agents": _abbreviate(unready)}, "/agents")
 
 
 def _abbreviate(names: Sequence[str]) -> str:
     others = len(names) - 3
     return ", ".join(names[:3]) + (f" + {others}" if others > 0 else "")
+
+
+def is_stopping(agent: Mapping[str, Any]) -> bool:
+    """Return whether a joined agent was asked to stop, and only finishes its tasks."""
+    return agent.get("unready") == STOPPING
 
 
 def is_lost(agent: Mapping[str, Any], now: float) -> bool:

@@ -34,6 +34,8 @@ MAX_TEXT = 8192
 """The most characters in `error` and `result` of an end."""
 NEEDS_PAGE = 50
 """How many needed tasks one answer describes."""
+STOPPING = "it is stopping"
+"""The `unready` of a stopping agent, which has no registration that it could leave. The console raises no alarm."""
 DRAINED = "drained-"
 """How the server begins the versions of desired states with `drain`. Agents need not know."""
 

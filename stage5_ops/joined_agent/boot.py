@@ -18,6 +18,7 @@ from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage3_kafka.agent.heartbeat import LoadMeter
+from stage5_ops.gateway.protocol import STOPPING
 from stage5_ops.joined_agent.backend import GatewayBackend
 from stage5_ops.joined_agent.client import GatewayClient
 from stage5_ops.joined_agent.http import Connection
@@ -27,8 +28,6 @@ from stage5_ops.joined_agent.report import GatewayReport
 from stage5_ops.unreachable.agent.wiring import support_wait
 from stage5_ops.users.task_users import task_users
 
-STOPPING = "it is stopping"
-"""Why a stopping agent takes no tasks. It has no registration that it could leave."""
 
 
 def compose(

@@ -10,6 +10,7 @@ import pytest
 
 from common.service.tasks import TaskService
 from stage5_ops.console.caching_service import IN_TROUBLE, WITHIN
+from stage5_ops.gateway.protocol import STOPPING
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 
 CALM = {"leader": {"scheduler": "s", "epoch": 1}, "schedulers": [], "health": []}
@@ -64,6 +65,15 @@ def test_a_lost_agent_is_reported_but_not_a_stopped_one(browser: Browser, backen
     backend.redis.delete(backend.keys.agent("agent-3"))
     backend.service.around = CALM
     assert "Lost: agent-3." in banner(browser.get("/").text)
+
+
+def test_a_stopping_agent_raises_no_banner(browser: Browser, backend: ConsoleBackend) -> None:
+    backend.agent("agent-1")
+    backend.leases.set_unready("agent-1", "b", STOPPING)
+    backend.service.around = CALM
+    for path in ("/agents", "/agents/agent-1"):
+        page = browser.get(path, **{"Accept-Language": "zh"}).text
+        assert (banner(page), "正在停止" in page, STOPPING in page) == ("", True, False)
 
 
 class Frozen:
