@@ -18,7 +18,7 @@ DAY = 86_400
 
 
 def overview(visit: PageRequest) -> Response:
-    """Show the page at `/`."""
+    """Show the page at `/overview`."""
     seen, now = visit.overview(), visit.context.clock.time()
     service, hours = visit.context.service, 24 if request.args.get("hours") == "24" else 1
     activity = _optional(service.activity) or {"minutes": [], "upcoming": []}
@@ -70,4 +70,4 @@ def live_destinations(traffic: list[dict[str, object]]) -> list[dict[str, int]]:
     return [one for one in traffic if not str(one["name"]).endswith((".dlq", ":dead"))]  # type: ignore[misc]
 
 
-PAGES = [PageRoute("GET", "/", role_of(StoreService.overview), overview)]
+PAGES = [PageRoute("GET", path, role_of(StoreService.overview), overview) for path in ("/", "/overview")]

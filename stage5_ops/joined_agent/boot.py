@@ -29,7 +29,6 @@ from stage5_ops.unreachable.agent.wiring import support_wait
 from stage5_ops.users.task_users import task_users
 
 
-
 def compose(
     settings: Settings,
     connect: Callable[[], Connection],

@@ -262,6 +262,29 @@ const choose = (event) => {
   if (event.target.matches(".statuses input")) event.target.form.requestSubmit();
 };
 
+// A date is either a word like "today", or a day of the calendar.
+const chooseDay = ({ target }) => {
+  const days = target.closest(".days");
+  if (!days) return;
+  if (target.type === "date") days.querySelector("[type=radio][value='']").checked = true;
+  else if (target.value) days.querySelector("[type=date]").value = "";
+};
+
+// Tab stops only at the newest run of a job, and the arrow keys lead to the others.
+const moveInMarks = ({ target, key }) => {
+  const next = { ArrowLeft: target.previousElementSibling, ArrowRight: target.nextElementSibling }[key];
+  if (next && target.matches(".mark")) next.focus();
+};
+
+// Selects the line of an editor that has an error.
+const selectLine = (editor) => {
+  const lines = editor.value.split("\n");
+  const before = lines.slice(0, editor.dataset.line - 1);
+  const start = before.reduce((sum, line) => sum + line.length + 1, 0);
+  editor.setSelectionRange(start, start + (lines[before.length] || "").length);
+  editor.scrollTop = (editor.scrollHeight * before.length) / lines.length - editor.clientHeight / 2;
+};
+
 // Shows the server's preview of a form while the user types.
 const preview = (form) => {
   const shown = document.getElementById("preview");
@@ -289,6 +312,9 @@ document.addEventListener("submit", (event) => {
 });
 document.addEventListener("fresh", tickAll);
 document.addEventListener("change", choose);
+document.addEventListener("input", chooseDay);
+document.addEventListener("keydown", moveInMarks);
+document.querySelectorAll("textarea[data-line]").forEach(selectLine);
 
 for (const button of document.querySelectorAll("[data-copy]")) {
   button.hidden = false;

@@ -55,7 +55,7 @@ def test_after_the_login_the_requested_page_opens_and_logging_out_works(
 
 
 def test_changes_are_shown_without_reloading(page: Page, backend: ConsoleBackend) -> None:
-    page.open("/")
+    page.open("/overview")
     page.shows("#pulse", "live")
     page.run("window.stays = true")
     backend.submit("t", name="fresh-one")
@@ -158,7 +158,7 @@ def test_an_open_page_shows_that_its_session_has_ended(
 
 
 def test_an_outage_and_its_end_are_shown(page: Page, backend: ConsoleBackend) -> None:
-    page.open("/")
+    page.open("/overview")
     page.shows("#pulse", "live")
     backend.service.away = "no task-manager answers"
     page.shows("#pulse", "no answer")
