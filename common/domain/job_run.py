@@ -1,0 +1,53 @@
+"""What a task or workflow records if it is a run of a job. Jobs themselves are in stage5_ops/jobs. Internal."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import Any, Self, TypeVar
+
+from pydantic import BaseModel
+
+M = TypeVar("M", bound=BaseModel)
+_ATTRIBUTE = "job_run"
+
+
+@dataclass(frozen=True, slots=True)
+class JobRun:
+    """The job of a run, and how it was started. Only the server sets it."""
+
+    job_id: str
+    revision: int
+    params: Mapping[str, Any]
+    """The value of each parameter, with defaults filled in and `today` converted to a date."""
+    started_by: str
+
+    def document(self) -> dict[str, Any]:
+        return {
+            "jobId": self.job_id,
+            "revision": self.revision,
+            "params": dict(self.params),
+            "startedBy": self.started_by,
+        }
+
+    @classmethod
+    def of(cls, document: Mapping[str, Any]) -> Self:
+        """Read what `document` returned."""
+        return cls(document["jobId"], document["revision"], document["params"], document["startedBy"])
+
+
+def with_job(request: M, run: JobRun) -> M:
+    """Return a copy of a task or workflow that the store records as this run.
+
+    The mark is not a field of the model, so no request can set it, and it is never serialized.
+    """
+    return request.model_copy(update={_ATTRIBUTE: run})
+
+
+def job_of(request: BaseModel) -> JobRun | None:
+    """Return what `with_job` has set."""
+    return request.__dict__.get(_ATTRIBUTE)
+
+
+def job_matches(job_id: str, patterns: Iterable[str] | None) -> bool:
+    """Return whether one of the patterns, like `report*`, matches the id. None matches all ids; '' never matches."""
+    return bool(job_id) and (patterns is None or any(fnmatchcase(job_id, pattern) for pattern in patterns))

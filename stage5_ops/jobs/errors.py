@@ -1,0 +1,18 @@
+"""The errors of jobs. Internal."""
+
+from collections.abc import Mapping
+
+from common.domain.errors import Rejected
+
+
+class InvalidJob(Rejected):
+    """A job has missing or invalid fields. The message names each one and says what to write instead."""
+
+
+class InvalidParams(Rejected):
+    """The parameters of a run are invalid. The message names each one and says what it takes."""
+
+    def __init__(self, message: str, problems: Mapping[str, str] | None = None) -> None:
+        super().__init__(message)
+        self.problems = dict(problems or {})
+        """Name of a parameter -> what is wrong with it."""

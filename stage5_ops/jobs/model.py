@@ -1,0 +1,179 @@
+"""A job as people write it: a task or workflow with a name and parameters. Internal."""
+
+import hashlib
+import json
+import re
+from collections.abc import Mapping
+from typing import Annotated, Any, Literal, Self
+
+from pydantic import BaseModel, Field, StringConstraints, field_validator, model_validator
+
+from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
+from common.domain.notify import NotifyField
+from common.domain.schedules.schedule import ID, LARGEST, Timetable
+from common.domain.task import TaskSpec
+from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.jobs.errors import InvalidJob
+from stage5_ops.jobs.parameters import Parameter
+from stage5_ops.jobs.values import problems_of, variable_of
+
+MAX_PARAMETERS = 50
+JobId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
+"""Like the id of a schedule, because a job's own schedule has the job's id."""
+_PARAMETER_NAME = "[A-Za-z][A-Za-z0-9_]{0,62}"
+_NOT_IN_TASKS = {
+    "taskId": "each run gets its own id",
+    "requestId": "give it when you start a run",
+    "startAt": "it would fit only one run; give the job a `schedule`",
+    "startBy": "it would fit only one run; write startWithin",
+    "needs": "it would fit only one run; write a `workflow` instead of `task`",
+}
+
+
+class JobTask(TaskSpec):
+    """The task of a job. By default it keeps running while its agent is unreachable."""
+
+    on_agent_lost: Literal["requeue", "fail", "wait"] = "wait"
+
+
+class JobWorkflowTask(WorkflowTaskSpec):
+    """A task in the workflow of a job. By default it keeps running while its agent is unreachable."""
+
+    on_agent_lost: Literal["requeue", "fail", "wait"] = "wait"
+
+
+class JobWorkflow(Workflow):
+    """The workflow of a job."""
+
+    tasks: dict[str, JobWorkflowTask] = Field(description="name -> task; up to 1,000")  # type: ignore[assignment]
+
+
+class JobSchedule(Timetable):
+    """When a job runs by itself, and with which parameters."""
+
+    params: dict[str, Any] = Field(default_factory=dict, description="the values for each run")
+    notify: NotifyField | None = Field(None, description="who is notified when runs fail or are missed")
+
+
+class Job(BaseModel):
+    """A task or workflow with parameters. Unknown fields and wrong types are refused."""
+
+    model_config = DOCUMENT_CONFIG
+
+    job_id: JobId | None = Field(None, description="its name; in the API, the path has it")
+    description: str = Field("", max_length=2000, description="what it does, for those who run it")
+    params: dict[str, Parameter] = Field(
+        default_factory=dict, max_length=MAX_PARAMETERS, description="name -> parameter, in the order of the form"
+    )
+    task: JobTask | None = Field(None, description="the task of each run")
+    workflow: JobWorkflow | None = Field(None, description="instead of task: the workflow of each run")
+    schedule: JobSchedule | None = Field(None, description="when it runs by itself")
+    source: str = Field("", max_length=200, description="set by `dts apply`: where the job is maintained")
+
+    @field_validator("params")
+    @classmethod
+    def _named(cls, params: dict[str, Parameter]) -> dict[str, Parameter]:
+        seen: dict[str, str] = {}
+        for name in params:
+            if not re.fullmatch(_PARAMETER_NAME, name):
+                raise ValueError(
+                    f"{name[:70]!r} can't be the name of a parameter: use up to 63 letters (A to Z), digits and '_', "
+                    "with a letter first"
+                )
+            if (other := seen.setdefault(variable_of(name), name)) != name:
+                raise ValueError(f"{other!r} and {name!r} would both be {variable_of(name)}: rename one")
+        return params
+
+    @field_validator("task", mode="before")
+    @classmethod
+    def _for_many_runs(cls, task: Any) -> Any:
+        for name, instead in _NOT_IN_TASKS.items():
+            if isinstance(task, dict) and task.get(name):
+                raise ValueError(f"{name}: {instead}")
+        return task
+
+    @model_validator(mode="after")
+    def _consistent(self) -> Self:
+        if (self.task is None) == (self.workflow is None):
+            raise ValueError('say what it runs: either `task`, like {"content": "./report"}, or `workflow`')
+        if self.workflow and self.workflow.workflow_id:
+            raise ValueError("workflow.workflowId: each run gets its own id")
+        for place, task in self.tasks.items():
+            self._check_collisions(place, task)
+        if self.schedule and (problems := problems_of(self.params, self.schedule.params)):
+            raise ValueError("; ".join(f"schedule.params.{name}: {problem}" for name, problem in problems.items()))
+        return self
+
+    def _check_collisions(self, place: str, task: TaskSpec) -> None:
+        variables = {"env": task.env, **_secrets_of(task)}
+        for name in self.params:
+            for field, used in variables.items():
+                if variable_of(name) in used:
+                    raise ValueError(f"{place}.{field}: {variable_of(name)} is the parameter {name!r}; rename one")
+            if name in task.kwargs:
+                raise ValueError(f"{place}.kwargs: {name!r} is also a parameter; give the parameter a default instead")
+
+    @property
+    def tasks(self) -> dict[str, TaskSpec]:
+        """Its tasks by their places in the document: `task`, or `workflow.tasks.NAME`."""
+        if self.workflow:
+            return {f"workflow.tasks.{name}": task for name, task in self.workflow.tasks.items()}
+        return {"task": self.task} if self.task else {}
+
+    @property
+    def has_secrets(self) -> bool:
+        """Whether one of its tasks gets a secret. Only admins may write such a job."""
+        return any(names for task in self.tasks.values() for names in _secrets_of(task).values())
+
+    @property
+    def timezone(self) -> str:
+        """The time zone of `today` in runs that people start."""
+        return self.schedule.timezone if self.schedule else "UTC"
+
+    @classmethod
+    def parse(cls, raw: bytes | str) -> Self:
+        """Read untrusted JSON. Raises InvalidJob, which names each invalid field."""
+        return _READER.parse(cls, raw)
+
+    @classmethod
+    def of(cls, values: Mapping[str, Any]) -> Self:
+        """Like `parse`, for an object instead of JSON text."""
+        return _READER.of(cls, values)
+
+    def document(self) -> dict[str, Any]:
+        """Return it as JSON values, without its id and without defaults. Parameters always have their type."""
+        fields = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"job_id"})
+        if self.params:
+            fields["params"] = {name: {"type": one.type} | fields["params"][name] for name, one in self.params.items()}
+        if self.workflow:
+            fields["workflow"] = self.workflow.document()
+        if self.schedule and "paused" in self.schedule.model_fields_set:
+            # `paused: false` resumes the schedule; without the field, a pause stays.
+            fields["schedule"]["paused"] = self.schedule.paused
+        return fields
+
+    def check_size(self) -> None:
+        """Raise InvalidJob if it is too large to be stored."""
+        _READER.check_size(self.document())
+
+    def digest(self) -> str:
+        """Return a short hash that is equal for jobs that say the same, with their parameters in the same order."""
+        text = json.dumps([self.document(), list(self.params)], sort_keys=True)
+        return hashlib.blake2b(text.encode(), digest_size=12).hexdigest()
+
+
+_READER = DocumentReader("job", InvalidJob, TaskSpec, LARGEST)
+
+
+def check_id(job_id: str) -> str:
+    """Return the id if it is valid. Raises InvalidJob."""
+    if not re.fullmatch(ID, job_id):
+        raise InvalidJob(
+            f"{job_id[:100]!r} is not a valid job id: use up to 63 letters, digits, '.', '_' and '-', "
+            "with a letter or digit first"
+        )
+    return job_id
+
+
+def _secrets_of(task: TaskSpec) -> dict[str, Mapping[str, str]]:
+    return {"secrets": getattr(task, "secrets", {}), "secretFiles": getattr(task, "secret_files", {})}

@@ -1,0 +1,73 @@
+"""All parameters of a job together: checks the values of a run, and publishes what they may be. Internal."""
+
+from collections.abc import Mapping
+from datetime import date, timedelta
+from difflib import get_close_matches
+from typing import Any
+
+from common.domain.phrases import phrase
+from stage5_ops.jobs.errors import InvalidParams
+from stage5_ops.jobs.parameters import RELATIVE_DAYS, Parameter, Value, as_text, shown
+
+Parameters = Mapping[str, Parameter]
+MAX_BYTES = 131_072
+"""The size of all values of a run together."""
+MAX_PROBLEMS = 10
+
+
+def variable_of(name: str) -> str:
+    """Return the environment variable of a parameter."""
+    return f"PARAM_{name.upper()}"
+
+
+def problems_of(parameters: Parameters, given: Mapping[str, Any]) -> dict[str, str]:
+    """Return what is wrong with each parameter, by its name; empty if all are valid."""
+    unknown = [name for name in given if name not in parameters][:MAX_PROBLEMS]
+    problems = {shown(name).strip("'"): _undeclared(name, parameters) for name in unknown}
+    size = 0
+    for name, parameter in parameters.items():
+        value = given.get(name, parameter.default)
+        if name not in given and parameter.required:
+            problems[name] = phrase("param.missing", "is required, and takes {}", parameter.takes)
+        elif name in given and (problem := parameter.problem(value)):
+            problems[name] = problem
+        elif size <= MAX_BYTES < (size := size + len(as_text(value).encode())):
+            english = "is too long: all parameters together take at most {} bytes"
+            problems[name] = phrase("param.too-large", english, str(MAX_BYTES))
+    return problems
+
+
+def check_values(parameters: Parameters, given: Mapping[str, Any]) -> None:
+    """Raise InvalidParams unless a run can start with these values."""
+    if problems := problems_of(parameters, given):
+        sentences = [f"the parameter {name!r} {problem}" for name, problem in problems.items()]
+        raise InvalidParams("; ".join(sentences[:MAX_PROBLEMS]), problems)
+
+
+def resolve_values(parameters: Parameters, given: Mapping[str, Any], today: date) -> dict[str, Value]:
+    """Return the value of each parameter, with defaults and real dates. Raises InvalidParams."""
+    check_values(parameters, given)
+    values = {name: given.get(name, parameter.default) for name, parameter in parameters.items()}
+    for name, value in values.items():
+        if parameters[name].type == "date" and value in RELATIVE_DAYS:
+            values[name] = (today + timedelta(RELATIVE_DAYS[value])).isoformat()
+    return values
+
+
+def params_schema(parameters: Parameters) -> dict[str, Any]:
+    """Return the JSON Schema of a run's `params`."""
+    return {
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "type": "object",
+        "properties": {name: parameter.json_schema() for name, parameter in parameters.items()},
+        "required": [name for name, parameter in parameters.items() if parameter.required],
+        "additionalProperties": False,
+    }
+
+
+def _undeclared(name: str, parameters: Parameters) -> str:
+    if not parameters:
+        return phrase("param.none", "does not exist: this job has no parameters")
+    if near := get_close_matches(str(name)[:100].lower(), parameters, n=1):
+        return phrase("param.near", "does not exist; did you mean {}?", repr(near[0]))
+    return phrase("param.unknown", "does not exist; this job has {}", ", ".join(parameters))
