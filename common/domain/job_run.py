@@ -1,8 +1,7 @@
 """What a task or workflow records if it is a run of a job. Jobs themselves are in stage5_ops/jobs. Internal."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from typing import Any, Self, TypeVar
 
 from pydantic import BaseModel
@@ -46,8 +45,3 @@ def with_job(request: M, run: JobRun) -> M:
 def job_of(request: BaseModel) -> JobRun | None:
     """Return what `with_job` has set."""
     return request.__dict__.get(_ATTRIBUTE)
-
-
-def job_matches(job_id: str, patterns: Iterable[str] | None) -> bool:
-    """Return whether one of the patterns, like `report*`, matches the id. None matches all ids; '' never matches."""
-    return bool(job_id) and (patterns is None or any(fnmatchcase(job_id, pattern) for pattern in patterns))

@@ -20,6 +20,10 @@ from stage5_ops.jobs.values import problems_of, variable_of
 MAX_PARAMETERS = 50
 JobId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
 """Like the id of a schedule, because a job's own schedule has the job's id."""
+RESPONSE_FIELDS = frozenset(
+    {"kind", "revision", "source", "createdAt", "updatedAt", "updatedBy", "next", "paused", "trouble", "runs"}
+)
+"""The fields that answers have beside the definition."""
 _PARAMETER_NAME = "[A-Za-z][A-Za-z0-9_]{0,62}"
 _NOT_IN_TASKS = {
     "taskId": "each run gets its own id",
@@ -68,7 +72,6 @@ class Job(BaseModel):
     task: JobTask | None = Field(None, description="the task of each run")
     workflow: JobWorkflow | None = Field(None, description="instead of task: the workflow of each run")
     schedule: JobSchedule | None = Field(None, description="when it runs by itself")
-    source: str = Field("", max_length=200, description="set by `dts apply`: where the job is maintained")
 
     @field_validator("params")
     @classmethod
@@ -140,6 +143,11 @@ class Job(BaseModel):
         """Like `parse`, for an object instead of JSON text."""
         return _READER.of(cls, values)
 
+    @classmethod
+    def of_document(cls, document: Mapping[str, Any]) -> Self:
+        """Like `of`, for an answer of the API: fields that only answers have are ignored."""
+        return cls.of({name: value for name, value in document.items() if name not in RESPONSE_FIELDS})
+
     def document(self) -> dict[str, Any]:
         """Return it as JSON values, without its id and without defaults. Parameters always have their type."""
         fields = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"job_id"})
@@ -176,4 +184,4 @@ def check_id(job_id: str) -> str:
 
 
 def _secrets_of(task: TaskSpec) -> dict[str, Mapping[str, str]]:
-    return {"secrets": getattr(task, "secrets", {}), "secretFiles": getattr(task, "secret_files", {})}
+    return {"secrets": task.secrets, "secretFiles": task.secret_files}
