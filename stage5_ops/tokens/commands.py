@@ -17,7 +17,7 @@ from stage5_ops.server.options import data_option
 if TYPE_CHECKING:
     from stage5_ops.tokens.places import Place
 
-ROLES = ("viewer", "operator", "admin")
+ROLES = ("viewer", "operator", "admin", "runner")
 """The same as common.process.tokens.Role, which takes too long to import for a help text."""
 
 file_option = click.option(
@@ -59,31 +59,37 @@ def token() -> None:
     "--role",
     type=click.Choice(ROLES),
     required=True,
-    help="viewer: read only · operator: also tasks · admin: also agents and tokens.",
+    help="viewer: read only · operator: also tasks · admin: also agents and tokens · runner: only runs of some jobs.",
 )
+@click.option("--job", "jobs", multiple=True, metavar="PATTERN", help="A job of the runner; * is any text. Repeatable.")
 @click.option("--days", type=click.IntRange(1, 36_500), help="Days until it expires.  [default: never]")
 @_place_options
 @json_option
-def new(name: str, role: str, days: int | None, as_json: bool, **where: Any) -> None:
+def new(name: str, role: str, jobs: tuple[str, ...], days: int | None, as_json: bool, **where: Any) -> None:
     """Create a token for NAME and print it. It can't be shown again. Clients send it as `Authorization: Bearer …`;
     `dts` gets it from `dts login` or DTS_API_TOKEN.
 
     \b
     Examples:
       dts token new ci --role operator --days 90
+      dts token new sales --role runner --job 'report*' --job export
       export DTS_API_TOKEN="$(dts token new me --role admin --file tokens)"
 
     \b
     Exit codes: 0 created · 2 the name is invalid or taken, or the file can't be written · 4 not allowed ·
     5 no server
     """
-    from common.process.tokens import NAME
+    from common.process.tokens import NAME, jobs_of_role
     from dts_tools.cli.views.console import print_json, print_note
 
     if not NAME.fullmatch(name):
         raise click.BadParameter(f"{name!r} is not a valid name: use up to 64 letters, digits, '.', '_' and '-'.")
+    try:
+        jobs = jobs_of_role(role, jobs)
+    except ValueError as error:
+        raise click.UsageError(f"--job: {error}") from None
     with _open(**where) as place:
-        created = place.create(name, role, days)
+        created = place.create(name, role, days, jobs)
         # Printed before anything else can fail, because this is the only copy.
         if as_json:
             print_json(created)
@@ -92,7 +98,9 @@ def new(name: str, role: str, days: int | None, as_json: bool, **where: Any) -> 
         if warning := place.warning():
             print_note(warning)
     until = f" until {created['until']}" if created["until"] else ""
-    print_note(f"A token for {'a' if role == 'viewer' else 'an'} {role}{until}. It can't be shown again.")
+    # The patterns are shown, because the shell may have replaced a * by names of files.
+    who = f"a runner of {', '.join(jobs)}" if jobs else f"{'a' if role == 'viewer' else 'an'} {role}"
+    print_note(f"A token for {who}{until}. It can't be shown again.")
 
 
 @token.command("list", short_help="List the tokens.")
@@ -100,7 +108,7 @@ def new(name: str, role: str, days: int | None, as_json: bool, **where: Any) -> 
 @json_option
 def list_tokens(as_json: bool, **where: Any) -> None:
     """List the tokens, without their secrets. In a pipe the columns are: name, role, until; for the store also: last
-    used, created, created by. The last use can be a minute behind.
+    used, created, created by. With runners, the last column has their jobs. The last use can be a minute behind.
 
     \b
     Examples:
@@ -117,7 +125,9 @@ def list_tokens(as_json: bool, **where: Any) -> None:
     if as_json:
         print_json({"tokens": tokens})
     else:
-        print_table(tuple(place.columns.values()), ([one[field] or "" for field in place.columns] for one in tokens))
+        columns = {**place.columns, **({"jobs": "jobs"} if any(one.get("jobs") for one in tokens) else {})}
+        rows = [one | {"jobs": ",".join(one.get("jobs") or ())} for one in tokens]
+        print_table(tuple(columns.values()), ([one[field] or "" for field in columns] for one in rows))
     for complaint in complaints:
         print_note(complaint)
     click.get_current_context().exit(ExitCode.USAGE if complaints else ExitCode.OK)

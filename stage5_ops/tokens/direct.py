@@ -1,6 +1,6 @@
 """Internal: `dts token` without an API. It is apart from places.py, because only this needs a Redis client."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -24,8 +24,8 @@ class RedisTokens:
     def __init__(self, service: object, *, guarded: bool) -> None:
         self._service, self._guarded = service, guarded
 
-    def create(self, name: str, role: str, days: int | None) -> Document:
-        return operations.issue(self._service, name, role, days, "cli")
+    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Document:
+        return operations.issue(self._service, name, role, days, "cli", jobs=jobs)
 
     def warning(self) -> str:
         if self._guarded:

@@ -1,14 +1,18 @@
 """The operations on tokens. Secrets are created where they are shown; only their hashes are sent and stored."""
 
-from common.domain.errors import Rejected, Unanswered
+from collections.abc import Sequence
+
+from common.domain.errors import BadSetting, Rejected, Unanswered, Unavailable
 from common.domain.status import Answer
 from common.domain.tracing import caller
-from common.process.tokens import NAME, Role, hash_secret
+from common.process.tokens import NAME, Role, hash_secret, jobs_of_role
 from common.service.audit import Audited
 from common.service.codecs import ANSWER
 from common.service.operations import Document, Operations, changes, reads, retry_once
 from stage5_ops.tokens.places import PATH, lost_secret
 from stage5_ops.tokens.store import CREATED, MAX_DAYS, TokenStore, new_secret, token_of, why_refused
+
+_CREATED = Audited(CREATED, changed=lambda name, result: [name] if result["answer"] == Answer.OK else [])
 
 
 class StoreTokens(Operations):
@@ -30,20 +34,29 @@ class StoreTokens(Operations):
         """Return the tokens with their hashes, for the APIs that check them."""
         return TokenStore(self._store).records()
 
-    @changes(
-        Audited(CREATED, changed=lambda name, result: [name] if result["answer"] == Answer.OK else []),
-        Role.ADMIN,
-        f"POST {PATH}",
-    )
+    @changes(_CREATED, Role.ADMIN, f"POST {PATH}")
     def create_token(self, name: str, role: str, digest: str, days: int | None, by: str) -> Document:
         """Store the hash of a new token. Returns the `answer` of the store, and the `token` if it exists now.
 
         Raises Rejected if an argument is invalid.
         """
+        return self._create(name, role, digest, days, by, jobs=())
+
+    # Not an argument of create_token, whose call has to stay the same for APIs and task-managers of 0.3.0.
+    @changes(_CREATED, Role.ADMIN)
+    def create_runner_token(self, name: str, jobs: Sequence[str], digest: str, days: int | None, by: str) -> Document:
+        """Like `create_token`, for a runner with these job patterns."""
+        return self._create(name, Role.RUNNER, digest, days, by, jobs=jobs)
+
+    def _create(self, name: str, role: str, digest: str, days: int | None, by: str, *, jobs: Sequence[str]) -> Document:
         if not NAME.fullmatch(name) or role not in list(Role) or not (days is None or 1 <= days <= MAX_DAYS):
             raise Rejected("the name, role or days of the token are invalid; see `dts token new --help`")
-        user = caller.get().user
-        answer, record = TokenStore(self._store).create(name, Role(role), digest, days, f"{by}/{user}" if user else by)
+        try:
+            jobs = jobs_of_role(role, jobs)
+        except ValueError as error:
+            raise Rejected(str(error)) from None
+        by = f"{by}/{user}" if (user := caller.get().user) else by
+        answer, record = TokenStore(self._store).create(name, Role(role), digest, days, by, jobs=jobs)
         return {"answer": str(answer), "token": record and _public(record)}
 
     @changes("token.revoke", Role.ADMIN, f"DELETE {PATH}/{{name}}", result=ANSWER)
@@ -68,11 +81,24 @@ class TokenRefused(Rejected):
         self.answer = answer
 
 
-def issue(service: object, name: str, role: str, days: int | None, by: str) -> Document:
-    """Create a token, and return it with its secret as `token`. Raises TokenRefused, Unavailable and Unanswered."""
-    secret = new_secret()
+def issue(service: object, name: str, role: str, days: int | None, by: str, *, jobs: Sequence[str] = ()) -> Document:
+    """Create a token, and return it with its secret as `token`. Raises Rejected, Unavailable and Unanswered.
+
+    Only a runner has `jobs`. If the store refuses the token, the error is a TokenRefused.
+    """
+    secret, tokens = new_secret(), StoreTokens.on(service)
+
+    def create() -> Document:
+        if role == Role.RUNNER:
+            return tokens.create_runner_token(name, list(jobs), hash_secret(secret), days, by)
+        return tokens.create_token(name, role, hash_secret(secret), days, by)
+
     try:
-        result = retry_once(lambda: StoreTokens.on(service).create_token(name, role, hash_secret(secret), days, by))
+        result = retry_once(create)
+    except BadSetting as error:
+        if "unknown method" not in str(error):
+            raise
+        raise Unavailable("a task-manager is too old for the role runner; upgrade all of them") from error
     except Unanswered as error:
         raise Unanswered(f"{error}. {lost_secret(name)}") from error
     if not result["token"]:

@@ -1,7 +1,10 @@
 """Tokens in the console: create, list and revoke them."""
 
+import re
+
 from flask import Response, request
 
+from common.domain.job_patterns import MAX_PATTERNS, PATTERN
 from common.domain.status import Answer
 from common.process.tokens import NAME, Role
 from common.service.operations import Document, role_of
@@ -12,19 +15,20 @@ from stage5_ops.tokens.store import MAX_DAYS
 
 def show_tokens(visit: PageRequest) -> Response:
     """Show the tokens, and a form for a new one."""
-    return _page(visit, 200, {"name": "", "role": Role.OPERATOR, "days": ""}, "")
+    return _page(visit, 200, {"name": "", "role": Role.OPERATOR, "days": "", "jobs": ""}, "")
 
 
 def create_token(visit: PageRequest) -> Response:
     """Create a token. Its secret is only in this response: never in a redirect, a cookie or a cache."""
     form = {field: request.form.get(field, "").strip()[:200] for field in ("name", "role", "days")}
+    form["jobs"] = request.form.get("jobs", "").strip()
     if visit.console.access.open:
         return _page(visit, 409, form, "")
     if wrong := _why_invalid(form):
         return _page(visit, 422, form, wrong)
     try:
         days = int(form["days"]) if form["days"] else None
-        created = issue(visit.context.service, form["name"], form["role"], days, visit.by)
+        created = issue(visit.context.service, form["name"], form["role"], days, visit.by, jobs=_jobs(form))
     except TokenRefused as error:
         return _page(visit, 409, form, "tokens.full" if error.answer is Answer.FULL else "tokens.taken")
     return visit.page("token-created.html", 201, live=False, created=created)
@@ -46,13 +50,24 @@ def _why_invalid(form: Document) -> str:
         return "tokens.bad-role"
     if form["days"] and not (form["days"].isdecimal() and 1 <= int(form["days"]) <= MAX_DAYS):
         return "tokens.bad-days"
+    jobs = _jobs(form)
+    if bool(jobs) != (form["role"] == Role.RUNNER):
+        return "tokens.not-runner" if jobs else "tokens.no-jobs"
+    if len(jobs) > MAX_PATTERNS or not all(map(PATTERN.fullmatch, jobs)):
+        return "tokens.bad-jobs"
     return ""
+
+
+def _jobs(form: Document) -> list[str]:
+    # Chinese keyboards have commas of their own.
+    return re.findall(r"[^\s,\uff0c\u3001]+", form["jobs"])
 
 
 def _page(visit: PageRequest, status: int, form: Document, wrong: str) -> Response:
     tokens = StoreTokens.on(visit.context.service).list_tokens()
     # Not live: open pages share one rendering, but this one marks the token of its own session.
-    return visit.page("tokens.html", status, live=False, tokens=tokens, form=form, wrong=wrong, max_days=MAX_DAYS)
+    limits = {"max_days": MAX_DAYS, "max_jobs": MAX_PATTERNS}
+    return visit.page("tokens.html", status, live=False, tokens=tokens, form=form, wrong=wrong, limits=limits)
 
 
 PAGES = [

@@ -1,12 +1,12 @@
 """Internal: where `dts token` finds tokens: in a file, or through the API. For Redis, see direct.py."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from common.domain.errors import Rejected, Unanswered
-from common.process.tokens import NAME, Role, append_token, new_token, read_tokens, remove_token
+from common.process.tokens import NAME, Role, Token, append_token, new_token, read_tokens, remove_token
 
 if TYPE_CHECKING:
     from dts_client.http import Http
@@ -29,7 +29,7 @@ class Place(Protocol):
     columns: Mapping[str, str]
     """The fields of listed tokens, and their headings."""
 
-    def create(self, name: str, role: str, days: int | None) -> Document:
+    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Document:
         """Create a token, and return it with its secret as `token`."""
 
     def warning(self) -> str:
@@ -50,11 +50,11 @@ class FileTokens:
     def __init__(self, path: Path) -> None:
         self._path, self.title = path, str(path)
 
-    def create(self, name: str, role: str, days: int | None) -> Document:
+    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Document:
         until = datetime.now(UTC).date() + timedelta(days=days) if days else None
-        secret, token = new_token(name, Role(role), until)
+        secret, token = new_token(name, Role(role), until, jobs)
         append_token(self._path, token)
-        return {"name": name, "role": role, "until": str(until) if until else None, "token": secret}
+        return _document(token) | {"token": secret}
 
     def warning(self) -> str:
         path, found = self._path, self._path.stat()
@@ -64,7 +64,7 @@ class FileTokens:
 
     def read(self) -> tuple[list[Document], list[str]]:
         tokens, complaints = read_tokens(self._path)
-        found = [{"name": one.name, "role": one.role, "until": str(one.until) if one.until else None} for one in tokens]
+        found = [_document(one) for one in tokens]
         return found, [f"{self._path}, {complaint}; the line is ignored." for complaint in complaints]
 
     def revoke(self, name: str) -> bool:
@@ -79,10 +79,12 @@ class ApiTokens:
     def __init__(self, api: "Http") -> None:
         self._api = api
 
-    def create(self, name: str, role: str, days: int | None) -> Document:
+    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Document:
         try:
             # Not repeated: a second request would only find the name taken.
-            return self._ask("POST", {"name": name, "role": role, "days": days})
+            return self._ask(
+                "POST", {"name": name, "role": role, "days": days} | ({"jobs": list(jobs)} if jobs else {})
+            )
         except Unanswered as error:
             raise error if lost_secret(name) in str(error) else Unanswered(f"{error}. {lost_secret(name)}") from None
 
@@ -113,7 +115,15 @@ class ApiTokens:
         except Refused as error:
             if error.code == "NOT_FOUND":
                 raise Rejected("this API is too old for tokens in the store; upgrade it, or use --file") from error
+            if error.code == "INVALID_BODY" and "jobs" in (body or ()):
+                # The command has checked the body already.
+                raise Rejected(f"this API is too old for the role runner; upgrade it. It says: {error}") from error
             raise
+
+
+def _document(token: Token) -> Document:
+    until = str(token.until) if token.until else None
+    return {"name": token.name, "role": token.role, "until": until} | ({"jobs": list(token.jobs)} if token.jobs else {})
 
 
 def lost_secret(name: str) -> str:

@@ -4,7 +4,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from common.process.tokens import NAME
+from common.process.tokens import NAME, jobs_of_role
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, OPEN_API, TOKEN_REFUSED, Problem
 from stage4_api.api.requests import json_body
@@ -19,7 +19,8 @@ class NewToken(ApiModel):
     """A token to create."""
 
     name: str = Field(pattern=_NAME, description="who uses it; shown in the audit log")
-    role: Literal["viewer", "operator", "admin"]
+    role: Literal["viewer", "operator", "admin", "runner"]
+    jobs: list[str] | None = Field(None, description="for a runner: the ids of its jobs, with * for any text")
     days: int | None = Field(None, ge=1, le=MAX_DAYS, description="days until it expires; by default never")
 
 
@@ -28,6 +29,8 @@ class TokenFields(ApiModel):
 
     name: str
     role: str | None
+    jobs: list[str] | None = None
+    """The job patterns of a runner; null for other roles."""
     until: str | None
     """Its last day, in UTC; null if it never expires."""
     created_at: str | None
@@ -67,8 +70,13 @@ def create_token(context: Context, request: Request) -> Reply:
             "this API requires no token, so a new one would not protect it. Use `dts server`; or run "
             "`dts token new NAME --role admin --redis-url URL`, and start the API with DTS_API_REQUIRE_TOKEN=true",
         )
+    wanted: NewToken = request.body
     try:
-        created = issue(context.service, request.body.name, request.body.role, request.body.days, request.by)
+        jobs = jobs_of_role(wanted.role, wanted.jobs or ())
+    except ValueError as error:
+        raise Problem(INVALID_BODY, f"jobs: {error}") from None
+    try:
+        created = issue(context.service, wanted.name, wanted.role, wanted.days, request.by, jobs=jobs)
     except TokenRefused as error:
         raise Problem(TOKEN_REFUSED, str(error)) from None
     return Reply(created, 201, {"Cache-Control": "no-store"})

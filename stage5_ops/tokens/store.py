@@ -3,6 +3,7 @@
 import json
 import re
 import secrets
+from collections.abc import Sequence
 from datetime import date
 from itertools import count
 from typing import Any
@@ -10,7 +11,7 @@ from typing import Any
 from common.clock import SystemClock
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.process.tokens import Role, Token, hash_secret
+from common.process.tokens import Role, Token, hash_secret, jobs_of_role
 from common.service.audit import AuditRecorder, audit_entry
 from common.service.operations import Document
 from common.store.scripts import Scripts
@@ -48,9 +49,12 @@ class TokenStore:
             used: dict[Any, Any] = self._redis.hgetall(self._keys.used)
         return used
 
-    def create(self, name: str, role: Role, digest: str, days: int | None, by: str) -> tuple[Answer, Document | None]:
+    def create(
+        self, name: str, role: Role, digest: str, days: int | None, by: str, *, jobs: Sequence[str] = ()
+    ) -> tuple[Answer, Document | None]:
         """Store a token. Returns the answer of create_token.lua, and the record if the token exists now."""
-        answer, *stored = self._call("create_token", by, digest, name, str(role), digest, days or 0, MAX_TOKENS)
+        arguments = (name, str(role), digest, days or 0, MAX_TOKENS, ",".join(jobs))
+        answer, *stored = self._call("create_token", by, digest, *arguments)
         return Answer(answer), _record(name, stored[0]) if stored else None
 
     def revoke(self, name: str, digest: str, by: str) -> Answer:
@@ -105,7 +109,9 @@ def token_of(record: Document) -> Token | None:
     """Return the token of a record, or None if the record is damaged or has a role of a later version."""
     try:
         until = date.fromisoformat(record["until"]) if record["until"] else None
-        return Token(record["name"], Role(record["role"]), record["digest"], until, stored=True)
+        # A task-manager of 0.3.0 leaves out the jobs. A runner's token is then invalid.
+        jobs = jobs_of_role(record["role"], record.get("jobs") or ())
+        return Token(record["name"], Role(record["role"]), record["digest"], until, stored=True, jobs=jobs)
     except ValueError:
         return None
 
@@ -116,5 +122,6 @@ def _record(name: str, text: str) -> Document:
         stored = dict(json.loads(text))
     except (ValueError, TypeError):
         stored = {}
-    fields = ("role", "digest", "until", "createdAt", "createdBy")
-    return {"name": name} | {field: value if isinstance(value := stored.get(field), str) else "" for field in fields}
+    fields = ("role", "digest", "until", "createdAt", "createdBy", "jobs")
+    texts = {field: value if isinstance(value := stored.get(field), str) else "" for field in fields}
+    return {"name": name, **texts, "jobs": texts["jobs"].split(",") if texts["jobs"] else []}

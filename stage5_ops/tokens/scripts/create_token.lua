@@ -1,6 +1,7 @@
 -- create_token: stores a token. Repeating it changes nothing, even after the token was revoked.
 -- KEYS    8 tokens  9 tokens:used  10 tokens:revoked:<its hash>
 -- ARGV    3 its name  4 its role  5 its hash  6 for how many days it is valid; 0: no limit  7 the most tokens
+--         8 the job patterns of a runner, separated by commas; otherwise ''
 -- Returns {OK, the token}; {SAME, the token}: it exists with this hash; {CONFLICT}: the name is taken;
 --         {TERMINAL}: it was revoked; {FULL}: there are too many tokens
 if redis.call('EXISTS', KEYS[10]) == 1 then
@@ -16,6 +17,9 @@ end
 local token = { role = ARGV[4], digest = ARGV[5], createdAt = stamp, createdBy = by }
 if ARGV[6] ~= '0' then
   token['until'] = string.sub(iso(now + tonumber(ARGV[6]) * 86400000), 1, 10)
+end
+if ARGV[8] ~= '' then
+  token.jobs = ARGV[8]
 end
 stored = cjson.encode(token)
 redis.call('HSET', KEYS[8], ARGV[3], stored)

@@ -1,0 +1,44 @@
+"""Tokens for the API, by the REST API. docs/security.md explains them."""
+
+from collections.abc import Iterable
+
+from dts_client.http import Document, Http, Misdirected, Refused
+from dts_client.resources import item_path
+
+PATH = "/api/v1/tokens"
+
+
+class Tokens:
+    """The tokens in the store; results are dicts as in the API's JSON. Thread-safe.
+
+    All methods need the role admin. Raises NotAllowed, Refused, Unavailable and Unanswered.
+    """
+
+    _http: Http
+
+    def create_token(
+        self, name: str, role: str, *, jobs: str | Iterable[str] = (), days: int | None = None
+    ) -> Document:
+        """Create a token, and return it with its secret as `token`. Never sent twice.
+
+        `role` is viewer, operator, admin or runner. A runner needs `jobs`: their ids, with * for any text.
+        """
+        patterns = [jobs] if isinstance(jobs, str) else list(jobs)
+        body = {"name": name, "role": role, "days": days, **({"jobs": patterns} if patterns else {})}
+        return self._http.ask("POST", PATH, body, again=False)
+
+    def tokens(self) -> list[Document]:
+        """Return the tokens without their secrets, sorted by name."""
+        return list(self._http.ask("GET", PATH)["tokens"])
+
+    def revoke_token(self, name: str) -> bool:
+        """Revoke a token, and return whether it existed. Never sent twice."""
+        try:
+            self._http.ask("DELETE", item_path(PATH, name), again=False)
+        except Refused as error:
+            if error.status != 404 or isinstance(error, Misdirected):
+                raise
+            # Raises if the 404 was for the route, because the API is older.
+            self.tokens()
+            return False
+        return True
