@@ -75,11 +75,20 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "create_join_token": lambda dts: dts.create_join_token({"role": "db"}, expires=timedelta(days=1))["labels"],
     "join_tokens": lambda dts: dts.create_join_token(uses=2) and [one["state"] for one in dts.join_tokens()],
     "revoke_join_token": lambda dts: dts.revoke_join_token(dts.create_join_token()["tokenId"]),
+    "create_token": lambda dts: refusal(lambda: dts.create_token("sales", "runner", jobs="report*")),
+    "tokens": lambda dts: dts.tokens(),
+    "revoke_token": lambda dts: dts.revoke_token("none"),
     "joined_agents": lambda dts: dts.joined_agents(),
     "revoke_agent": lambda dts: dts.revoke_agent("none"),
     "declare_agent_lost": lambda dts: dts.declare_agent_lost("none"),
 }
 OTHER_TYPES = between(ROOT / "dts_client" / "README.md", "other types")
+
+
+def refusal(call: Callable[[], object]) -> str:
+    with pytest.raises(Rejected) as refused:
+        call()
+    return str(refused.value)
 
 
 def prepared(backend: ApiBackend) -> ApiBackend:
