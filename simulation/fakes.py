@@ -36,6 +36,7 @@ from stage1_mvp.agent.safety.fence import KillResult
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 from stage3_kafka.agent.heartbeat import LoadMeter, ResourceUsage
 from stage5_ops.metrics.endpoint import process_metrics
+from stage5_ops.secrets.agent.files import remove_abandoned_files
 from stage5_ops.unreachable.agent.boots import KEPT, BootRecords
 from stage5_ops.unreachable.agent.machine import machine_identity, seconds_suspended
 from stage5_ops.users.task_users import task_users
@@ -147,6 +148,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         machine_identity: lambda: None,
         seconds_suspended: lambda: 0.0,
         task_users: lambda *_, **__: None,
+        remove_abandoned_files: lambda: None,
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
         kill_marked: lambda mark, spare=0: machine().kill_marked(mark, spare),

@@ -46,6 +46,7 @@ from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
 from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.metrics.scheduler import LeaderMetrics
 from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
+from stage5_ops.secrets.agent.wiring import support_secrets
 from stage5_ops.unreachable.agent.wiring import support_wait
 from stage5_ops.users.task_users import task_users
 
@@ -57,10 +58,9 @@ def compose_agent(
     resources = Resources(settings, client, settings.agent)
     metrics, first = process_metrics(resources, "agent")
     managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
-    agent_process, assigned = (
-        AgentProcess(resources, signals, fence_link, users=task_users(settings, always=False)),
-        AssignedAttempts(resources.member, resources.boot),
-    )
+    users, assigned = task_users(settings, always=False), AssignedAttempts(resources.member, resources.boot)
+    agent_process = AgentProcess(resources, signals, fence_link, users=users)
+    support_secrets(agent_process, users)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
     wait = support_wait(agent_process, RemoteService(managers).start)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)

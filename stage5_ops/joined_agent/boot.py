@@ -25,6 +25,7 @@ from stage5_ops.joined_agent.http import Connection
 from stage5_ops.joined_agent.lease import GatewayLeases
 from stage5_ops.joined_agent.orders import OrderPoller, Orders
 from stage5_ops.joined_agent.report import GatewayReport
+from stage5_ops.secrets.agent.wiring import support_secrets
 from stage5_ops.unreachable.agent.wiring import support_wait
 from stage5_ops.users.task_users import task_users
 
@@ -49,7 +50,9 @@ def compose(
     renewing, polling, asking, reporting = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(4))
     leases, report = GatewayLeases(renewing, clock, settings.weight), GatewayReport(reporting, boot)
     backend = GatewayBackend(asking, leases, agent, boot)
-    process = AgentProcess(resources, signals, fence_link, backend, users=task_users(settings, always=True))
+    users = task_users(settings, always=True)
+    process = AgentProcess(resources, signals, fence_link, backend, users=users)
+    support_secrets(process, users)
     assigned = AssignedAttempts(agent, boot)
     orders = Orders(assigned, process.runs, report, signals.stop)
     poller = OrderPoller(polling, boot, orders.follow, clock)

@@ -61,6 +61,10 @@ class AgentUsers:
             return failure(Reason.SPAWN_ERROR, f"user: this agent does not list {user!r} in DTS_USERS")
         return (self._by_user.get(user) or self._loaded[task.spec.type]).run(task, cancelled, output)
 
+    def user_of(self, task: Task) -> pwd.struct_passwd | None:
+        """Return who runs this task; None for the agent's own user, and for a task that `run` refuses."""
+        return self._policy.listed.get(task.spec.user) if task.spec.user else self._policy.default
+
     def check(self) -> str:
         problem = self._place.prepare(self._boot_dir) if self._place else ""
         return f"tasks can't have their directories (DTS_WORK_DIR): {problem}" if problem else ""
