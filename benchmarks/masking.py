@@ -9,6 +9,8 @@ import string
 import time
 from base64 import b64encode
 
+import click
+
 from stage5_ops.secrets.agent.forms import printed_forms
 from stage5_ops.secrets.agent.output import MaskedOutput
 
@@ -80,9 +82,9 @@ def main() -> None:
         "random bytes": chance.randbytes(SAMPLE),
     }
     for name, sample in samples.items():
-        print(f"{name:40}{megabytes_per_second(secrets, sample, options.megabytes):8.0f} MB/s")
+        click.echo(f"{name:40}{megabytes_per_second(secrets, sample, options.megabytes):8.0f} MB/s")
     for some in (secrets[-1:], secrets):
-        print(f"{f'a task with one line, secrets: {len(some)}':40}{milliseconds_per_task(some):8.2f} ms")
+        click.echo(f"{f'a task with one line, secrets: {len(some)}':40}{milliseconds_per_task(some):8.2f} ms")
 
 
 if __name__ == "__main__":

@@ -29,7 +29,7 @@ def secret_files(contents: Mapping[str, str], owner: Owner | None, work_dir: Pat
     directory, lock = _new_directory(IN_MEMORY if os.access(IN_MEMORY, os.W_OK | os.X_OK) else work_dir.absolute())
     try:
         for variable, value in contents.items():
-            with open(os.open(variable, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=lock), "wb") as file:
+            with os.fdopen(os.open(variable, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=lock), "wb") as file:
                 os.fchmod(file.fileno(), 0o600)
                 if owner:
                     os.fchown(file.fileno(), *owner)

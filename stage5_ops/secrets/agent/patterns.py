@@ -40,7 +40,7 @@ class Patterns:
         for index, start, _ in self._find_heads(data):
             for pattern in self._by_head[self._heads[index]]:
                 if data.startswith(pattern, start):
-                    spans.append((start, start + len(pattern)))
+                    spans.append((start, start + len(pattern)))  # noqa: PERF401 - a generator would cost more
             if len(data) - self._longest < start < unfinished and self._begins_one(data[start:]):
                 unfinished = start
         # Less than a head is left here, so the search can't have found it.
@@ -80,7 +80,7 @@ class Patterns:
 
 
 def _automaton(heads: list[bytes]) -> Search | None:
-    """Return a search by Aho-Corasick; None on machines for which the library has no wheel."""
+    """Return a search by Aho-Corasick; None if the library is not installed."""
     try:
         # Imported here, because most agents never need its memory.
         from ahocorasick_rs import BytesAhoCorasick, Implementation
