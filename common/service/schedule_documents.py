@@ -1,5 +1,6 @@
 """Schedules as JSON documents, the same from the command line, the REST API and RPC."""
 
+import json
 import shlex
 from collections.abc import Mapping, Sequence
 from datetime import datetime
@@ -16,6 +17,8 @@ from common.store.scheduling import OUTCOMES, StoredSchedule
 SHOWN = 5
 """How many next times a document has."""
 _TIMES = ("createdAt", "updatedAt", "updatedBy")
+_OF_JOBS = {"job", "params"}
+"""Fields that a document has only if it names a job, because older versions refuse them."""
 
 
 def next_times(timetable: Timetable, after: int, count: int = SHOWN) -> list[dict[str, str]]:
@@ -34,7 +37,9 @@ def schedule_document(kept: StoredSchedule, now: float) -> dict[str, Any]:
     definition = dict.fromkeys(_NAMES)
     if schedule:
         # The task as it was written, so that the document can be applied again.
-        definition = hide_headers(schedule.model_dump(mode="json", by_alias=True) | _created(schedule))
+        definition = hide_headers(
+            schedule.model_dump(mode="json", by_alias=True, exclude=_OF_JOBS) | _created(schedule)
+        )
     following = next_times(schedule, max(int(now), kept.due.state.last)) if schedule and fields.get("next") else []
     waiting = [turn.run_of(fields.get("scheduleId", "")) for turn in kept.due.state.waiting]
     return {
@@ -43,6 +48,7 @@ def schedule_document(kept: StoredSchedule, now: float) -> dict[str, Any]:
         "revision": fields.get("revision", ""),
         # Only if it has one, because older versions read this document back and refuse unknown fields.
         **({"source": fields["source"]} if fields.get("source") else {}),
+        **({"ownedByJob": True} if kept.owned_by_job else {}),
         **{name: fields.get(name, "") for name in _TIMES},
         "words": schedule.timing.words if schedule else "",
         "next": following,
@@ -64,16 +70,23 @@ def run_document(entry: dict[str, Any], state: RunState) -> dict[str, Any]:
 
 
 def command_of(schedule: Mapping[str, Any]) -> str:
-    """Return what a schedule runs: its command, or the names of its workflow's tasks."""
+    """Return what a schedule runs: its command, its job with the parameters, or the names of its workflow's tasks."""
     if workflow := schedule.get("workflow"):
         return ", ".join(workflow.get("tasks") or ())
-    content = (schedule.get("task") or {}).get("content") or ""
+    task = schedule.get("task") or schedule
+    if task.get("job"):
+        values = {
+            name: one if isinstance(one, str) else json.dumps(one) for name, one in task.get("params", {}).items()
+        }
+        return " ".join(["job", task["job"], *(f"{name}={shlex.quote(text)}" for name, text in values.items())])
+    content = task.get("content") or ""
     return content if isinstance(content, str) else shlex.join(content)
 
 
 def _created(schedule: Schedule) -> dict[str, Any]:
     definition = schedule.document()
-    return {name: definition.get(name) for name in ("task", "workflow")}
+    named = {"job": schedule.job, "params": definition.get("params", {})} if schedule.job else {}
+    return {name: definition.get(name) for name in ("task", "workflow")} | named
 
 
 def preview_document(timetable: Timetable, after: int, count: int = SHOWN) -> dict[str, Any]:
@@ -86,7 +99,7 @@ def outcomes(history: Sequence[dict[str, Any]], limit: int) -> list[dict[str, An
     return [entry for entry in reversed(history) if "outcome" in entry][:limit]
 
 
-_NAMES = [info.alias or name for name, info in Schedule.model_fields.items()]
+_NAMES = [info.alias or name for name, info in Schedule.model_fields.items() if name not in _OF_JOBS]
 
 
 def _read(stored: StoredSchedule) -> tuple[Schedule | None, str]:

@@ -8,15 +8,17 @@ from common.domain.errors import InvalidSchedule
 from common.domain.notify_headers import restore_headers
 from common.domain.responses import ChangeResult
 from common.domain.schedules.decision import backfill_runs, initial_decision, manual_run
-from common.domain.schedules.runs import PendingRun, build_run
+from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time, parse_time
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.versions import features_used
+from common.domain.workflows.workflow import Workflow
 from common.process.tokens import Role
 from common.service.codecs import ANSWER, CHANGED, SCHEDULE, TUPLE
 from common.service.documents import task_document
+from common.service.job_references import job_references, run_for
 from common.service.operations import Document, Operations, changes, reads
 from common.service.schedule_documents import command_of, outcomes, run_document, schedule_document
 from common.service.workflows import notify_fields
@@ -68,6 +70,8 @@ class StoreSchedules(Operations):
         If `schedule` does not set `paused`, that stays as it is: applying a file again does not resume a paused
         schedule. With `revision`, the schedule is changed only if it still has that revision.
         """
+        if schedule.jobs:
+            job_references(self._store).accept_schedule(schedule_id, schedule)
         for _ in range(TRIES):
             (record,) = self._store.schedules([schedule_id])
             wanted = _with_stored_headers(schedule, record)
@@ -75,6 +79,8 @@ class StoreSchedules(Operations):
                 wanted = wanted.model_copy(update={"paused": record.paused})
             seen = revision or (record.fields.get("revision", "") if record else "")
             answer = self._put(schedule_id, wanted, by, seen)
+            if answer is Answer.FENCED:
+                raise _owned(schedule_id, "changed", "Change")
             if answer.done or revision:
                 return ChangeResult(answer, self.schedule(schedule_id), created=answer is Answer.OK and record is None)
         return ChangeResult(Answer.CONFLICT, self.schedule(schedule_id))
@@ -144,7 +150,10 @@ class StoreSchedules(Operations):
 
         Returns OK or NOT_FOUND.
         """
-        return self._store.delete_schedules([schedule_id], by)[0]
+        (answer,) = self._store.delete_schedules([schedule_id], by)
+        if answer is Answer.FENCED:
+            raise _owned(schedule_id, "deleted", "Pause it, or remove")
+        return answer
 
     @changes("schedule.pause", Role.OPERATOR, f"POST {PATH}/pause", first="id", result=CHANGED)
     def pause_schedule(self, schedule_id: str, by: str, until: str | None = None) -> ChangeResult:
@@ -167,11 +176,12 @@ class StoreSchedules(Operations):
         if record is None:
             return ChangeResult(Answer.NOT_FOUND)
         turn = manual_run(self._store.now() if at is None else at)
+        is_workflow = self._runs_workflows(record, turn)
         done = self._request_runs(record, [turn], by)
         if not done.answer.done or not done.taken:
             return ChangeResult(Answer.CONFLICT if done.answer.done else done.answer, self.schedule(schedule_id))
         run_id = turn.run_of(schedule_id)
-        if record.schedule.workflow:
+        if is_workflow:
             waits = self._store.workflow_status(run_id) is None
             return ChangeResult(Answer.OK, {"workflowId": run_id, "waits": waits})
         (progress,) = self._store.progress([run_id])
@@ -199,11 +209,17 @@ class StoreSchedules(Operations):
         # The history, not the tasks: those are deleted after their retention.
         ran = {entry["time"] for entry in history if entry.get("outcome") == "fired" and not entry.get("manual")}
         missing = [turn for turn in turns if format_time(turn.time) not in ran]
+        what = "workflowIds" if self._runs_workflows(record, manual_run(end)) else "taskIds"
         done = self._request_runs(record, missing, by, how="late") if missing else ScheduleChangeResult(Answer.OK)
         if not done.answer.done:
             return ChangeResult(Answer.CONFLICT)
-        what = "workflowIds" if record.schedule.workflow else "taskIds"
         return ChangeResult(Answer.OK, {what: [turn.run_of(schedule_id) for turn in done.taken]})
+
+    def _runs_workflows(self, record: StoredSchedule, turn: PendingRun) -> bool:
+        schedule = record.schedule
+        if schedule.job:
+            return isinstance(run_for(self._store, schedule, record.due.schedule_id, turn), Workflow)
+        return schedule.workflow is not None
 
     def _documents(self, stored: Sequence[StoredSchedule]) -> list[Document]:
         # A schedule lists a run until the leader checks it again, which may be long after the run's end.
@@ -225,7 +241,7 @@ class StoreSchedules(Operations):
     ) -> ScheduleChangeResult:
         due, schedule = record.due, record.schedule
         first = next(iter([*due.state.waiting, *turns]))
-        run = (first, build_run(schedule, due.schedule_id, first))
+        run = (first, run_for(self._store, schedule, due.schedule_id, first))
         act = ScheduleChange(due.schedule_id, due.revision, schedule.overlap, asked=turns, how=how, run=run)
         (done,) = self._store.act_on_schedules([act], by)
         if done.cancel:
@@ -246,6 +262,13 @@ class StoreSchedules(Operations):
     def _put(self, schedule_id: str, schedule: Schedule, by: str, revision: str) -> Answer:
         decision = initial_decision(schedule, schedule_id, self._store.now())
         return self._store.put_schedule(schedule_id, schedule, decision, by, revision)[0]
+
+
+def _owned(schedule_id: str, done: str, instead: str) -> InvalidSchedule:
+    return InvalidSchedule(
+        f"the schedule {schedule_id!r} belongs to the job {schedule_id!r}, and was not {done}. "
+        f"{instead} the field `schedule` of that job"
+    )
 
 
 def _with_stored_headers(schedule: Schedule, record: StoredSchedule | None) -> Schedule:
@@ -269,7 +292,7 @@ def _matches(record: StoredSchedule, search: str) -> bool:
     with suppress(ValueError, AttributeError):
         # Validating a thousand definitions would take much longer than the search.
         spec = json.loads(record.fields.get("spec", ""))
-        for name, task in (spec.get("workflow") or {}).get("tasks", {"": spec.get("task")}).items():
+        for name, task in (spec.get("workflow") or {}).get("tasks", {"": spec.get("task") or spec}).items():
             texts += [name, task.get("name") or "", command_of({"task": task})]
     text = "\n".join(texts).casefold()
     return all(word in text for word in search.casefold().split())

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from common.domain.errors import InvalidWorkflow, QueueFull
+from common.domain.errors import InvalidWorkflow, QueueFull, Unavailable
 from common.domain.notify import NotifyValue
 from common.domain.status import Answer, Status
 from common.domain.versions import features_used
@@ -12,6 +12,7 @@ from common.domain.workflows.workflow import Workflow, check_id
 from common.process.tokens import Role
 from common.service.audit import Audited
 from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
+from common.service.job_references import job_references
 from common.service.operations import Document, Operations, changes, reads
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
@@ -20,6 +21,8 @@ from dts_client.status import Submitted
 PATH = "/api/v1/workflows/{workflowId}"
 TRIES = 1000
 """How many ids to try for a workflow that is submitted again."""
+JOB_CHANGES = 10
+"""How often to try again if a job is changed while a workflow that names it is submitted."""
 
 
 def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
@@ -29,6 +32,22 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
 
 def _require_features(store: TaskStore, _workflow_id: str, workflow: Workflow, _by: str) -> None:
     store.require(features_used(notify_fields(workflow), workflow.tasks.values()), InvalidWorkflow)
+
+
+def store_workflow(store: TaskStore, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+    """Like TaskStore.put_workflow, with the newest revision of each job that a task names. Raises InvalidWorkflow."""
+    if not workflow.jobs:
+        return store.put_workflow(workflow_id, workflow, by)
+    (stored,) = store.workflows([workflow_id])
+    if stored:
+        # The answer to a repeated request must not depend on what has happened to the jobs since.
+        store.await_replicas()
+        return Submitted(workflow_id, Answer.SAME if stored.fields["digest"] == workflow.digest() else Answer.CONFLICT)
+    for _ in range(JOB_CHANGES):
+        submitted = store.put_workflow(workflow_id, job_references(store).resolve(workflow, by), by)
+        if submitted.answer is not Answer.STALE_STATE:
+            return submitted
+    raise Unavailable("nothing was submitted, because a job of this workflow keeps changing; try again")
 
 
 class StoreWorkflows(Operations):
@@ -45,7 +64,7 @@ class StoreWorkflows(Operations):
     )
     def submit_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
         """Create all tasks of the workflow, or none: OK, SAME, CONFLICT or FULL."""
-        return self._store.put_workflow(workflow_id, workflow, by)
+        return store_workflow(self._store, workflow_id, workflow, by)
 
     @reads(Role.VIEWER, f"GET {PATH}", first="id")
     def workflow(self, workflow_id: str) -> Document | None:
@@ -112,7 +131,7 @@ class StoreWorkflows(Operations):
         if not (number.isdecimal() and first and self._store.workflows([first])[0]):
             first, number = workflow_id, "1"
         for following in range(int(number) + 1, int(number) + 1 + TRIES):
-            submitted = self._store.put_workflow(check_id(f"{first}-{following}"), workflow, by)
+            submitted = store_workflow(self._store, check_id(f"{first}-{following}"), workflow, by)
             if submitted.answer is Answer.OK:
                 return f"{first}-{following}"
             if submitted.answer is Answer.FULL:

@@ -46,6 +46,11 @@ class StoredSchedule:
         return paused
 
     @property
+    def owned_by_job(self) -> bool:
+        """Whether it is the `schedule` of the job with the same id."""
+        return "ownedByJob" in self.fields
+
+    @property
     def runs(self) -> list[str]:
         """The ids of its runs that had not ended when the leader last checked."""
         return self.fields.get("runs", "").split()
@@ -109,20 +114,33 @@ class ScheduleOperations(ResultReader):
 
         SAME means that nothing changed; CONFLICT or NOT_FOUND that it does not have the given `revision`. With the
         revision "0" it must not exist yet. `source` is stored even if the answer is SAME; '' keeps the stored one.
+        FENCED means that a job owns it.
         """
+        args = self.schedule_args(schedule_id, schedule, decision, revision, source)
+        answer, now = self._scripts.call("schedule", by, self.schedule_keys(schedule_id), args)
+        return Answer(answer), now
+
+    def schedule_keys(self, schedule_id: str) -> list[str]:
+        """Return the keys that writing a schedule takes (scripts/write_schedule.lua)."""
+        keys = self.keys
+        return [keys.schedules, keys.schedule_outcomes, keys.schedule(schedule_id), keys.schedule_history(schedule_id)]
+
+    def schedule_args(
+        self, schedule_id: str, schedule: Schedule, decision: Decision, revision: str, source: str = ""
+    ) -> list[str]:
+        """Return the arguments that go with `schedule_keys`."""
         document = schedule.document()
-        args = [
+        return [
             *(schedule_id, revision, json.dumps(document, ensure_ascii=False), schedule.digest(), schedule.overlap),
             *(json.dumps(document.get("paused", False)), format_time(decision.last), _stamp(decision.next)),
             *(_ms(decision.looks_at), source),
         ]
-        shared = [self.keys.schedules, self.keys.schedule_outcomes]
-        keys = [*shared, self.keys.schedule(schedule_id), self.keys.schedule_history(schedule_id)]
-        ((answer, now),) = self._scripts.call("schedule", by, keys, args)
-        return Answer(answer), now
 
     def delete_schedules(self, schedule_ids: Sequence[str], by: str, revision: str = "") -> list[Answer]:
-        """Delete schedules. Their tasks stay. OK, NOT_FOUND, or CONFLICT if one does not have the given `revision`."""
+        """Delete schedules. Their tasks stay.
+
+        For each OK, NOT_FOUND, CONFLICT if it does not have the given `revision`, or FENCED if a job owns it.
+        """
         keys = [self.keys.schedules]
         for one in schedule_ids:
             keys += [self.keys.schedule(one), self.keys.schedule_history(one)]

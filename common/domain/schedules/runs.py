@@ -54,7 +54,7 @@ def build_submission(schedule: Schedule, schedule_id: str, turn: PendingRun) -> 
     task = schedule.task
     if task is None:
         raise ValueError(f"schedule {schedule_id} creates workflows")
-    values = _values_of(task, schedule_id, turn)
+    values = {name: getattr(task, name) for name in task.model_fields_set} | run_fields(task, schedule_id, turn)
     values.setdefault("name", schedule_id)
     if schedule.notify:
         values.setdefault("notify", schedule.notify)
@@ -65,15 +65,17 @@ def build_submission(schedule: Schedule, schedule_id: str, turn: PendingRun) -> 
 
 
 def _workflow_of(schedule: Schedule, workflow: Workflow, schedule_id: str, turn: PendingRun) -> Workflow:
-    tasks = {name: task.model_copy(update=_values_of(task, schedule_id, turn)) for name, task in workflow.tasks.items()}
+    tasks = {
+        name: task if task.job else task.model_copy(update=run_fields(task, schedule_id, turn))
+        for name, task in workflow.tasks.items()
+    }
     own = {"workflow_id": turn.run_of(schedule_id), "tasks": tasks, "notify": workflow.notify or schedule.notify}
     return workflow.model_copy(update=own)
 
 
-def _values_of(task: TaskSpec, schedule_id: str, turn: PendingRun) -> dict[str, Any]:
-    """The fields that the task sets, with its nominal time and the tag of its schedule."""
-    values = {name: getattr(task, name) for name in task.model_fields_set}
-    values["env"] = {**task.env, SCHEDULED_AT: format_time(turn.time)}
+def run_fields(task: TaskSpec, schedule_id: str, turn: PendingRun) -> dict[str, Any]:
+    """Return the task's `env` with its nominal time, and its `tags` with that of its schedule."""
+    values = {"env": {**task.env, SCHEDULED_AT: format_time(turn.time)}}
     if len(task.tags) < MOST_TAGS:
         values["tags"] = {TAG: schedule_id, **task.tags}
     return values

@@ -22,6 +22,7 @@ from pydantic import (
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.errors import InvalidSchedule
 from common.domain.fields import Instant
+from common.domain.job_reference import JobName, Params
 from common.domain.notify import NotifyField
 from common.domain.schedules.cron import Cron, Zone
 from common.domain.schedules.cron_syntax import split_zone
@@ -184,10 +185,12 @@ class Timetable(BaseModel):
 
 
 class Schedule(Timetable):
-    """A schedule: a timetable, and the task or the workflow that it creates."""
+    """A schedule: a timetable, and the task, workflow or job that it runs."""
 
     task: TaskSpec | None = Field(None, description="the task of each run")
     workflow: Workflow | None = Field(None, description="instead of task: the workflow of each run")
+    job: JobName | None = Field(None, description="instead of task: a job, whose newest revision runs (stage 5)")
+    params: Params = Field(default_factory=dict, description="with job: the values of its parameters")
     notify: NotifyField | None = Field(None, description="who is notified when runs fail or are missed")
 
     @field_validator("task", mode="before")
@@ -212,10 +215,17 @@ class Schedule(Timetable):
         """For how many seconds after its time a run may start; None without a limit."""
         return self.task.start_within if self.task else None
 
+    @property
+    def jobs(self) -> list[str]:
+        """The ids of the jobs that it names, itself or in its workflow."""
+        return [self.job] if self.job else self.workflow.jobs if self.workflow else []
+
     @model_validator(mode="after")
     def _creates_something(self) -> Self:
-        if (self.task is None) == (self.workflow is None):
-            raise ValueError('say what it runs: either `task`, like {"content": "backup"}, or `workflow`')
+        if sum(one is not None for one in (self.task, self.workflow, self.job)) != 1:
+            raise ValueError('say what it runs: either `task`, like {"content": "backup"}, or `workflow`, or `job`')
+        if self.params and not self.job:
+            raise ValueError("params: only a job has parameters; give a task `env` or `args`")
         return self
 
     @model_validator(mode="after")
@@ -230,7 +240,8 @@ class Schedule(Timetable):
         fields = self.model_dump(mode="json", by_alias=True, exclude_defaults=True)
         if self.workflow:
             return fields | {"workflow": self.workflow.document()}
-        fields["task"] = {name: _whole(value) for name, value in fields["task"].items()}
+        if self.task:
+            fields["task"] = {name: _whole(value) for name, value in fields["task"].items()}
         return fields
 
     def check_size(self) -> None:

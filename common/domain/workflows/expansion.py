@@ -94,7 +94,9 @@ def expand_tasks(
     plain = Submission.model_construct(content="")
     for name in workflow.in_order():
         task = workflow.tasks[name]
-        values = {one: getattr(task, one) for one in task.model_fields_set - {"shards", "on_each"}}
+        if task.job:
+            raise InvalidWorkflow(f"{name}: a task that names a job can only be submitted by the API or by `dts`")
+        values = {one: getattr(task, one) for one in task.model_fields_set - {"shards", "on_each", "job", "params"}}
         values["needs"] = [task_id_of(workflow_id, one) for need in task.needs for one in names[need]]
         values.setdefault("name", name)
         if len(task.tags) < MOST_TAGS:

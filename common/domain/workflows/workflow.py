@@ -8,12 +8,15 @@ from difflib import get_close_matches
 from graphlib import CycleError, TopologicalSorter
 from typing import Annotated, Any, Self
 
-from pydantic import BaseModel, Field, StringConstraints, field_validator, model_validator
+from pydantic import BaseModel, ConfigDict, Field, StringConstraints, field_validator, model_validator
+from pydantic.alias_generators import to_camel
 
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.errors import InvalidWorkflow
+from common.domain.job_reference import JobName, Params
 from common.domain.notify import NotifyField
 from common.domain.task import MAX_NEEDS, TaskSpec
+from common.domain.task_spec import MAX_ARGUMENTS
 
 MAX_TASKS = 1000
 LARGEST = 2_500_000
@@ -26,6 +29,8 @@ _NOT_IN_TASKS = {
     "taskId": "the id of a task is made of the workflow's id and the task's name",
     "requestId": "give the workflow a workflowId: repeating the request is safe then",
 }
+_BESIDE_JOB = frozenset({"job", "params", "needs", "when"})
+"""The only fields of a task that names a job. Any other would change what the job runs."""
 
 
 class WorkflowTaskSpec(TaskSpec):
@@ -33,8 +38,15 @@ class WorkflowTaskSpec(TaskSpec):
 
     `shards` tasks find their number in TASK_SHARD, from 0 on, and how many there are in TASK_SHARDS. With `on_each`,
     every agent that is alive when the workflow is submitted gets a task of its own.
+
+    In stage 5 a task can have `job` and `params` instead of `content`. It is then a run of that job.
     """
 
+    model_config = ConfigDict(json_schema_extra={"if": {"required": ["job"]}, "else": {"required": ["content"]}})
+
+    content: str | Annotated[list[str], Field(max_length=MAX_ARGUMENTS)] = ""
+    job: JobName | None = None
+    params: Params = Field(default_factory=dict)
     shards: int | None = Field(None, ge=1, le=MAX_TASKS)
     on_each: bool = False
 
@@ -42,6 +54,19 @@ class WorkflowTaskSpec(TaskSpec):
     def _one_way(self) -> Self:
         if self.shards and self.on_each:
             raise ValueError("shards and onEach can't be combined: give one of them")
+        return self
+
+    @model_validator(mode="after")
+    def _content_or_job(self) -> Self:
+        if not self.job and not self.content:
+            raise ValueError("content: is missing; give a command, or the name of a `job`")
+        if self.params and not self.job:
+            raise ValueError("params: only a job has parameters; give this task `env` or `args`")
+        if self.job and (others := sorted(self.model_fields_set - _BESIDE_JOB)):
+            raise ValueError(
+                f"{', '.join(map(to_camel, others))}: a task that names a job has only params, needs and when; "
+                "change the job itself"
+            )
         return self
 
 
@@ -90,6 +115,11 @@ class Workflow(BaseModel):
             circle = " needs ".join(reversed(error.args[1]))
             raise ValueError(f"its tasks would wait for each other for ever: {circle}") from None
         return self
+
+    @property
+    def jobs(self) -> list[str]:
+        """The ids of the jobs that its tasks name."""
+        return sorted({task.job for task in self.tasks.values() if task.job})
 
     def in_order(self) -> list[str]:
         """Return the names of its tasks, each after those that it needs."""

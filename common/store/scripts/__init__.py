@@ -21,6 +21,7 @@ READING = frozenset({"leader", "summaries", "inspect", "members"})
 SHARED = {
     "submit": ["create_task"],
     "fire": ["create_task", "create_workflow", "run_state"],
+    "schedule": ["write_schedule"],
     "due": ["run_state"],
     "workflow": ["create_task", "create_workflow"],
     "promote": ["resolve_dependencies"],

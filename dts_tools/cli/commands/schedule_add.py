@@ -19,7 +19,9 @@ from dts_tools.cli.options import SECONDS, PairType, tasks_option
 
 @click.command(short_help="Create a schedule in one line.")
 @click.argument("schedule_id", metavar="ID")
-@click.argument("command")
+@click.argument("command", required=False)
+@click.option("--job", metavar="JOB", help="Run this job instead of a command (stage 5).")
+@click.option("-p", "--param", "params", type=PairType(), multiple=True, help="A parameter of the job (repeatable).")
 @click.option("--cron", metavar="EXPRESSION", multiple=True, help="When it runs, like '30 2 * * *' (repeatable).")
 @click.option("--every", metavar="SPAN", help="A fixed interval instead of --cron, like 90s, 15m, 1h30m, 1d.")
 @click.option("--timezone", metavar="ZONE", help="An IANA name, like Europe/Berlin.  [default: UTC]")
@@ -33,7 +35,7 @@ from dts_tools.cli.options import SECONDS, PairType, tasks_option
 @tasks_option
 @click.pass_context
 def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str | None, **given: Any) -> None:
-    """Create a schedule with this ID, which runs the shell command COMMAND.
+    """Create a schedule with this ID, which runs the shell command COMMAND or a job.
 
     A file for `dts schedule apply` can say more: workflows, days without runs, what happens after an outage.
 
@@ -42,6 +44,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
       dts schedule add nightly --cron '30 2 * * *' --timezone Europe/Berlin '/usr/local/bin/backup'
       dts schedule add poll --every 15m --timeout 60 --retries 2 'curl -fsS http://127.0.0.1:9000/health'
       dts schedule add vacuum --cron @weekly --label dts.agent=db1 'vacuumdb --all'
+      dts schedule add sales --cron '0 6 * * *' --job report -p day=yesterday
 
     \b
     Exit codes: 0 created, or already there with the same fields · 2 a field is invalid
@@ -55,6 +58,8 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     schedule = Schedule.of(_fields(**given))
     warn_of_days([schedule])
     with open_connection(ctx, redis_url) as place:
+        if schedule.job and schedule.params:
+            schedule = schedule.model_copy(update={"params": _typed(place.tasks, schedule.job, schedule.params)})
         before = place.tasks.schedule(schedule_id)
         if before is not None and not replace and (fields := changed_fields(schedule, before)):
             raise Refused(
@@ -66,13 +71,28 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     show([done], as_json=False)
 
 
-def _fields(*, command: str, cron: Sequence[str], env: Sequence[tuple[str, str]], **given: Any) -> dict[str, Any]:
+def _fields(
+    *, command: str | None, cron: Sequence[str], env: Sequence[tuple[str, str]], **given: Any
+) -> dict[str, Any]:
     """Return the fields of the schedule, as in a file."""
     task = {"content": command, "env": dict(env), "labels": dict(given.pop("labels"))}
     task |= {name: given.pop(name) for name in ("timeout", "retries", "cwd")}
+    task = {name: value for name, value in task.items() if value not in (None, {})}
+    if given["job"] and task:
+        raise click.UsageError("with --job, the job says what runs and how: leave out COMMAND and the task's options")
+    if not given["job"] and command is None:
+        raise click.UsageError("say what it runs: a COMMAND, or --job JOB")
+    params = given.pop("params")
+    if len(dict(params)) < len(params):
+        raise click.UsageError("a parameter is given twice: give each only once")
     notify = notify_from(given.pop("notify"), given.pop("notify_on"), given.pop("notify_header"))
-    fields = {"cron": list(cron), **given, "notify": notify}
-    return {
-        **{name: value for name, value in fields.items() if value},
-        "task": {name: value for name, value in task.items() if value not in (None, {})},
-    }
+    fields = {"cron": list(cron), **given, "params": dict(params), "notify": notify, "task": task}
+    return {name: value for name, value in fields.items() if value}
+
+
+def _typed(tasks: Any, job_id: str, texts: dict[str, str]) -> dict[str, Any]:
+    """Convert values to the types of the job's parameters. Invalid text stays, so that the server refuses it."""
+    from common.domain.job_reference import value_of
+
+    declared = (tasks.job(job_id) or {}).get("params") or {}
+    return {name: value_of(declared.get(name, {}).get("type"), text) for name, text in texts.items()}

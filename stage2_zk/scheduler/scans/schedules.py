@@ -5,13 +5,14 @@ from collections import OrderedDict
 from collections.abc import Callable, Sequence
 
 from common.clock import Clock
-from common.domain.errors import InvalidSchedule
+from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.schedules.decision import decide
-from common.domain.schedules.runs import PendingRun, build_run
+from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
+from common.service.job_references import run_for
 from common.store.scheduling import DueSchedule, ScheduleChange, ScheduleChangeResult, StoredSchedule
 from common.store.tasks import TaskStore
 
@@ -78,7 +79,14 @@ class ScheduleScan(Service):
         turn = next((one for one in [*due.state.waiting, *decision.due] if one not in decision.given_up), None)
         if schedule.overlap == "replace" and decision.due and not decision.late:
             turn = decision.due[-1]
-        run = (turn, build_run(schedule, due.schedule_id, turn)) if turn else None
+        try:
+            run = (turn, run_for(self._store, schedule, due.schedule_id, turn)) if turn else None
+        except Rejected as error:
+            # The time waits, and runs when its job can be started again.
+            log.error("schedule %s does not run: %s", due.schedule_id, error)  # noqa: TRY400
+            return ScheduleChange(
+                due.schedule_id, due.revision, schedule.overlap, due.next, decision, trouble=str(error)
+            )
         return ScheduleChange(due.schedule_id, due.revision, schedule.overlap, due.next, decision, run=run)
 
     def _learn(self, all_due: Sequence[DueSchedule]) -> None:

@@ -1,0 +1,41 @@
+"""A job's own schedule. It has the job's id, and the script that stores the job stores it, too. Internal."""
+
+from common.domain.schedules.decision import initial_decision
+from common.domain.schedules.schedule import Schedule
+from common.store.tasks import TaskStore
+from stage5_ops.jobs.model import Job
+
+
+def own_schedule(job_id: str, job: Job | None) -> Schedule | None:
+    """Return the job's `schedule` as a schedule that names the job."""
+    if job is None or job.schedule is None:
+        return None
+    return Schedule.of(job.schedule.model_dump(mode="json", by_alias=True, exclude_defaults=True) | {"job": job_id})
+
+
+def why_id_is_taken(store: TaskStore, job_id: str, job: Job) -> str:
+    """Return why the job can't have its schedule, or ''."""
+    (stored,) = store.schedules([job_id]) if job.schedule else (None,)
+    if stored is None or stored.owned_by_job:
+        return ""
+    return (
+        f"job {job_id!r}: schedule: it would get the job's id, but another schedule has that. "
+        f"Delete that one (`dts schedule delete {job_id}`), or rename the job"
+    )
+
+
+def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job | None) -> tuple[list[str], list[str]]:
+    """Return the keys and arguments with which a job's script stores its schedule; no arguments remove it.
+
+    A pause by hand stays, unless the job's own `paused` changes.
+    """
+    schedule = own_schedule(job_id, new)
+    if schedule is None:
+        return store.schedule_keys(job_id), []
+    (stored,) = store.schedules([job_id])
+    if stored and schedule.paused == (old.schedule.paused if old and old.schedule else False):
+        schedule = schedule.model_copy(update={"paused": stored.paused})
+    decision = initial_decision(schedule, job_id, store.now())
+    return store.schedule_keys(job_id), store.schedule_args(
+        job_id, schedule, decision, stored.due.revision if stored else "0"
+    )

@@ -1,0 +1,125 @@
+"""Turns the name of a job into a run, for schedules and for tasks of workflows. It reads no store. Internal."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any, TypeVar
+
+from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
+from common.domain.job_run import job_of, with_job
+from common.domain.schedules import runs as schedules
+from common.domain.schedules.runs import PendingRun
+from common.domain.schedules.schedule import Schedule
+from common.domain.schedules.timing import format_time
+from common.domain.task import Submission, TaskSpec
+from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.jobs.errors import InvalidParams
+from stage5_ops.jobs.runs import Revision, RunRequest, build_run
+
+Lookup = Callable[[str], Revision | None]
+"""Returns the newest revision of a job, or None if there is no such job."""
+Spec = TypeVar("Spec", bound=TaskSpec)
+
+
+class ResolvedWorkflow(Workflow):
+    """A workflow with runs in place of the names of jobs.
+
+    Its document and digest are those of the `written` one. So a repeated request is the same even if a job has changed
+    meanwhile, and submitting it again runs the newest revisions.
+    """
+
+    written: Workflow
+
+    def document(self) -> dict[str, Any]:
+        return self.written.document()
+
+
+def find(lookup: Lookup, job_id: str) -> Revision:
+    """Return the newest revision of a job. Raises InvalidWorkflow."""
+    if revision := lookup(job_id):
+        return revision
+    raise InvalidWorkflow(f"there is no job {job_id!r}; create it first. `dts job list` shows the jobs")
+
+
+def find_task_job(lookup: Lookup, job_id: str) -> Revision:
+    """Like `find`, for a job that can be a task of a workflow."""
+    revision = find(lookup, job_id)
+    if revision.job.workflow:
+        raise InvalidWorkflow(f"the job {job_id!r} is a workflow; only a job with `task` can be a task of a workflow")
+    return revision
+
+
+def passed_on(value: object) -> str | None:
+    """Return NAME if the value is {from: NAME}, which stands for a parameter of the workflow's own job."""
+    return str(value["from"]) if isinstance(value, dict) and list(value) == ["from"] else None
+
+
+def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) -> Workflow:
+    """Put a run in place of each task that names a job. `request` says who starts them, and when.
+
+    Raises InvalidWorkflow, which names the task.
+    """
+    if not workflow.jobs:
+        return workflow
+    outer = job_of(workflow)
+    written, tasks = dict(workflow.tasks), dict(workflow.tasks)
+    for name, task in workflow.tasks.items():
+        if task.job:
+            params = _filled_in(task.params, outer.params) if outer else task.params
+            written[name] = task.model_copy(update={"params": params})
+            try:
+                tasks[name] = _task_of(find_task_job(lookup, task.job), task, replace(request, params=params))
+            except InvalidParams as error:
+                raise InvalidWorkflow(f"tasks.{name}: job {task.job!r}: {error}") from None
+            except InvalidWorkflow as error:
+                raise InvalidWorkflow(f"tasks.{name}: {error}") from None
+    resolved = ResolvedWorkflow.model_construct(
+        workflow_id=workflow.workflow_id,
+        tasks=tasks,
+        notify=workflow.notify,
+        written=workflow.model_copy(update={"tasks": written}),
+    )
+    return with_job(resolved, outer) if outer else resolved
+
+
+def scheduled_run(lookup: Lookup, schedule: Schedule, schedule_id: str, turn: PendingRun) -> Submission | Workflow:
+    """Return the task or workflow for one time of a schedule. Raises InvalidSchedule."""
+    run_id, started_by = turn.run_of(schedule_id), f"schedule:{schedule_id}"
+    request = RunRequest(run_id, started_by, turn.time, schedule.params, schedule.timezone)
+    try:
+        if schedule.job:
+            run = build_run(find(lookup, schedule.job), request)
+        else:
+            run = schedules.build_run(schedule, schedule_id, turn)
+        if isinstance(run, Submission):
+            return _scheduled_task(run, schedule, schedule_id, turn)
+        run = resolve_workflow(lookup, run, request)
+    except Rejected as error:
+        where = f"job {schedule.job!r}: " if schedule.job and lookup(schedule.job) else ""
+        raise InvalidSchedule(f"{where}{error}") from None
+    tasks = {name: _with_time(task, schedule_id, turn) for name, task in run.tasks.items()}
+    return run.model_copy(update={"tasks": tasks, "notify": run.notify or schedule.notify})
+
+
+def _filled_in(params: Mapping[str, Any], outer: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: outer.get(passed_on(value) or "", value) for name, value in params.items()}
+
+
+def _task_of(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -> WorkflowTaskSpec:
+    run = build_run(revision, request)
+    fields = {name: value for name, value in run.__dict__.items() if name not in ("task_id", "request_id")}
+    # A copy, because the fields include the record of the job, which is not a field of the model.
+    return WorkflowTaskSpec.model_construct().model_copy(update=fields | {"needs": named.needs, "when": named.when})
+
+
+def _with_time(task: Spec, schedule_id: str, turn: PendingRun) -> Spec:
+    return task.model_copy(update=schedules.run_fields(task, schedule_id, turn))
+
+
+def _scheduled_task(task: Submission, schedule: Schedule, schedule_id: str, turn: PendingRun) -> Submission:
+    """As for the schedule's own task, startWithin counts from the nominal time."""
+    changes: dict[str, Any] = {"notify": task.notify or schedule.notify}
+    if task.start_within is not None and not turn.how:
+        if schedule.jitter >= task.start_within:
+            raise InvalidSchedule("its startWithin must be more than jitter, because both count from the same time")
+        changes |= {"start_within": None, "start_by": format_time(turn.time + int(task.delay + task.start_within))}
+    return _with_time(task, schedule_id, turn).model_copy(update=changes)
