@@ -122,6 +122,7 @@ class Api(Generic[T]):
             *(("status", str(status)) for status in query.statuses),
             *(("type", kind) for kind in query.types),
             *(("agent", agent) for agent in query.agents),
+            *(("job", job) for job in query.jobs),
             *(("tag", f"{name}:{value}") for name, value in query.tags.items()),
             ("name", query.name),
             ("search", query.search),

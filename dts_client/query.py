@@ -26,6 +26,8 @@ class Query:
     """The earliest time by which they are sorted, in seconds since 1970. A datetime with a time zone is converted."""
     until: float | None = None
     """The latest such time."""
+    jobs: tuple[str, ...] = ()
+    """Only runs of these jobs. In an id, `*` stands for any text."""
 
     if TYPE_CHECKING:
         # It takes more types than the fields have.
@@ -40,10 +42,11 @@ class Query:
             search: str = "",
             since: float | Time | None = None,
             until: float | Time | None = None,
+            jobs: tuple[str, ...] = (),
         ) -> None: ...
 
     def __post_init__(self) -> None:
-        for name in ("statuses", "types", "agents"):
+        for name in ("statuses", "types", "agents", "jobs"):
             if isinstance(one := getattr(self, name), str):
                 object.__setattr__(self, name, (one,) if one else ())
         for name in ("since", "until"):

@@ -30,6 +30,16 @@ class Result:
 
 
 @dataclass(frozen=True, slots=True)
+class JobRun:
+    """The job that a task runs, and how it was started."""
+
+    job_id: str
+    revision: int
+    params: Mapping[str, Any]
+    started_by: str
+
+
+@dataclass(frozen=True, slots=True)
 class Task:
     """A task. Times are ISO 8601 text in UTC, or empty."""
 
@@ -68,6 +78,8 @@ class Task:
     """While it runs with `on_agent_lost="wait"`: until when dts would wait for its agent."""
     unreachable_since: str = ""
     """While dts waits for its agent: since when that is unreachable."""
+    job: JobRun | None = None
+    """Its job, if it is a run of one, or a task of such a run."""
 
 
 _TEXTS = (
@@ -102,6 +114,8 @@ def task_of(document: Document) -> Task:
             tuple(name for name in cut if name != "result"),
             fields.pop("waiting", "") or "",
         )
+        job = fields.pop("job", None)
+        state["job"] = JobRun(job["jobId"], job["revision"], job["params"], job["startedBy"]) if job else None
         result = _result(status, {name: fields.pop(name, None) for name in _RESULT}, whole="result" not in cut)
         return Task(status=status, result=result, spec=SimpleNamespace(**fields), **state)
     except (KeyError, ValueError, TypeError) as error:

@@ -5,12 +5,14 @@
     │   ├── InvalidTask       the submitted task has missing or invalid fields
     │   ├── InvalidSchedule   the schedule has missing or invalid fields
     │   ├── InvalidWorkflow   the workflow has missing or invalid fields, or its tasks wait for each other
+    │   ├── InvalidJob        the job has missing or invalid fields
     │   ├── BadText           a text is not encoded as UTF-8
     │   ├── BadMessage        a message from a queue can't be read
     │   ├── UnsafeServer       a server's configuration could lose data
     │   ├── DuplicateAgent    another live process uses this agent id
     │   ├── Outdated          this process lacks a feature that the system uses
     │   ├── NotAllowed        the caller is unknown or lacks the permission
+    │   │   └── NeedsAdmin    only an admin may change this object
     │   ├── QueueFull         too many tasks wait already
     │   └── BadSetting        a setting is invalid
     ├── TaskFailed            the task has ended without success (raised by clients that ask for its value)
@@ -42,9 +44,11 @@ __all__ = [
     "CorruptTask",
     "DtsError",
     "DuplicateAgent",
+    "InvalidJob",
     "InvalidSchedule",
     "InvalidTask",
     "InvalidWorkflow",
+    "NeedsAdmin",
     "NotAllowed",
     "Outdated",
     "QueueFull",
@@ -67,6 +71,14 @@ class InvalidSchedule(Rejected):
 
 class InvalidWorkflow(Rejected):
     """A workflow has missing or invalid fields. The message names each one and says what to write instead."""
+
+
+class InvalidJob(Rejected):
+    """A job has missing or invalid fields. The message names each one and says what to write instead."""
+
+
+class NeedsAdmin(NotAllowed):
+    """The caller may change such objects, but this one needs the role admin."""
 
 
 class QueueFull(Rejected):

@@ -1,7 +1,7 @@
 """What a task or workflow records if it is a run of a job. Jobs themselves are in stage5_ops/jobs. Internal."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Self, TypeVar
 
 from pydantic import BaseModel
@@ -19,6 +19,8 @@ class JobRun:
     params: Mapping[str, Any]
     """The value of each parameter, with defaults filled in and `today` converted to a date."""
     started_by: str
+    request: str = field(default="", compare=False)
+    """A digest of the request if it may be repeated. Stored, but not shown."""
 
     def document(self) -> dict[str, Any]:
         return {

@@ -11,6 +11,7 @@ from pydantic_core import ErrorDetails
 
 from common.domain.coercion import coerce, first_valid, parse_json
 from common.domain.errors import BadText, InvalidTask
+from common.domain.job_run import JobRun
 from common.domain.names import (
     WORKFLOW_FIELDS,
     RequestId,
@@ -151,6 +152,8 @@ class Task:
     """While it runs with `onAgentLost: wait`: until when dts would wait for its agent. Otherwise empty."""
     unreachable_since: str = ""
     """While dts waits for its agent: since when that is unreachable. Otherwise empty."""
+    job: JobRun | None = None
+    """Its job, if it is a run of one, or a task of such a run."""
     secret_values: SecretValues = field(default=NO_SECRETS, kw_only=True, repr=False, compare=False)
     """The values of its secrets, by their names. Only agents get this, with the permission to start."""
 

@@ -26,8 +26,8 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     SECRET_FILES: lambda spec: spec.secret_files,
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
-JOINED_AGENTS = "joined-agents"
-STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, JOINED_AGENTS})
+JOINED_AGENTS, JOBS = "joined-agents", "jobs"
+STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, JOINED_AGENTS, JOBS})
 """The features that only schedulers and task-managers of stage 5 announce."""
 FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in STAGE_5_FIELDS)
 """The fields of a task that all agents of this version understand."""

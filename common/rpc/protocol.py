@@ -45,6 +45,8 @@ REMOTE_ERRORS: tuple[type[DtsError], ...] = (
     errors.InvalidTask,
     errors.InvalidSchedule,
     errors.InvalidWorkflow,
+    errors.InvalidJob,
+    errors.NeedsAdmin,
     errors.QueueFull,
     errors.BadMessage,
     errors.UnsafeServer,

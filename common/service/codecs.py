@@ -52,13 +52,14 @@ def _schedule(schedule: Schedule) -> dict[str, Any]:
 def _query(query: Query) -> dict[str, Any]:
     fields = {"statuses": query.statuses, "types": query.types, "name": query.name, "agents": query.agents}
     # Task-managers of earlier versions don't know these.
-    more = {name: value for name in ("search", "since", "until") if (value := getattr(query, name))}
+    more = {name: value for name in ("search", "since", "until", "jobs") if (value := getattr(query, name))}
     return fields | {"tags": dict(query.tags), "oldestFirst": query.oldest_first} | more
 
 
 def _query_of(payload: dict[str, Any]) -> Query:
     statuses, types, agents = tuple(map(Status, payload["statuses"])), tuple(payload["types"]), tuple(payload["agents"])
     more = {name: payload[name] for name in ("search", "since", "until") if name in payload}
+    more["jobs"] = tuple(payload.get("jobs", ()))
     return Query(statuses, types, payload["name"], agents, payload["tags"], payload["oldestFirst"], **more)
 
 

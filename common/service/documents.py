@@ -12,6 +12,7 @@ from pydantic.alias_generators import to_camel
 
 from common.clock import Clock
 from common.domain.errors import Unanswered
+from common.domain.job_run import JobRun
 from common.domain.notify_headers import hide_headers
 from common.domain.phrases import Phrase, phrase, values_of, with_phrases
 from common.domain.result import Reason, Result
@@ -51,6 +52,7 @@ def task_document(task: Task) -> dict[str, Any]:
         "cancelRequested": task.cancel_requested,
         "requestId": task.request_id or None,
         "workflow": task.workflow or None,
+        "job": task.job.document() if task.job else None,
         "traceparent": task.traceparent or None,
         "result": result.output if result else None,
         "exitCode": result.exit_code if result else None,
@@ -107,6 +109,7 @@ def task_from_document(document: Mapping[str, Any]) -> Task:
             waiting=document.get("waiting") or "",
             wait_until=document.get("waitUntil") or "",
             unreachable_since=document.get("unreachableSince") or "",
+            job=JobRun.of(document["job"]) if document.get("job") else None,
         )
     except (KeyError, ValueError, TypeError) as error:
         raise Unanswered(f"the answer is not a task: {error!r}") from error

@@ -1,7 +1,7 @@
 """Converts tasks to and from their Redis hashes. All fields are readable text."""
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from operator import itemgetter
 from typing import Any
@@ -10,6 +10,7 @@ from pydantic.alias_generators import to_camel
 from pydantic_core import from_json
 
 from common.domain.errors import CorruptTask
+from common.domain.job_run import JobRun, job_of
 from common.domain.output import as_bytes, is_complete
 from common.domain.phrases import decode_phrases, with_phrases
 from common.domain.result import Reason, Result
@@ -48,8 +49,23 @@ def encode_submission(submission: Submission) -> list[str]:
         flat += ["traceparent", traceparent]
         if tracestate := caller.get().tracestate:
             flat += ["tracestate", tracestate]
+    if run := job_of(submission):
+        # First, so that scripts find them without a search.
+        flat[:0] = encode_job(run)
     values = _optional(submission.__dict__)
     return flat if values == _USUAL else flat + _unusual(values)
+
+
+def encode_job(run: JobRun) -> list[str]:
+    """Return the fields and values with which a task or workflow records its job."""
+    flat = ["job", run.job_id, "jobRevision", str(run.revision), "jobParams", _json(run.params)]
+    return [*flat, "jobStartedBy", run.started_by, *(("jobRequest", run.request) if run.request else ())]
+
+
+def decode_job(fields: Mapping[str, str]) -> JobRun:
+    """Read what `encode_job` wrote. Raises KeyError, ValueError and TypeError."""
+    params = dict(json.loads(fields["jobParams"]))
+    return JobRun(fields["job"], int(fields["jobRevision"]), params, fields["jobStartedBy"])
 
 
 def _unusual(values: Sequence[Any]) -> list[str]:
@@ -97,6 +113,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             get("tracestate", ""),
             get("waitUntil", "") if running else "",
             get("unreachableSince", "") if running else "",
+            decode_job(fields) if "job" in fields else None,
             secret_values=SecretValues(json.loads(fields[GRANTED])) if GRANTED in fields else NO_SECRETS,
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
@@ -180,10 +197,11 @@ _NEEDED = (
 )
 _KINDS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("attempt", "failures", "lost", "retries", "outputLimit", "priority"), int),
-    **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded"), int),
+    **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded", "jobRevision"), int),
     **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin"), float),
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
     **dict.fromkeys(("secrets", "secretFiles"), json.loads),
+    "jobParams": json.loads,
     "status": Status,
     "reason": Reason,
 }

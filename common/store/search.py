@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 from redis import Redis
 
 from common.domain.errors import InvalidTask
+from common.domain.job_patterns import matches
 from common.domain.query import Query
 from common.domain.status import IN_PROGRESS
 from common.domain.task import Task
@@ -30,9 +31,10 @@ class FilterFields(NamedTuple):
     name: str
     agent: str
     tags: Mapping[str, str]
+    job: str = ""
 
 
-_FIELDS = ("status", "type", "name", "agent", "tags")
+_FIELDS = ("status", "type", "name", "agent", "tags", "job")
 
 
 class IndexEntry(NamedTuple):
@@ -157,13 +159,14 @@ class TaskFinder:
 
 def matches_query(query: Query, task: Task) -> bool:
     """Return whether the task matches the query."""
-    traits = FilterFields(task.status, task.spec.type, task.spec.name, task.agent, task.spec.tags)
+    job = task.job.job_id if task.job else ""
+    traits = FilterFields(task.status, task.spec.type, task.spec.name, task.agent, task.spec.tags, job)
     return _matches(query, task.task_id, traits)
 
 
 def _has_field_filters(query: Query) -> bool:
     """Return whether the tasks themselves must be read, not only the indexes."""
-    return bool(query.types or query.name or query.agents or query.tags or query.search)
+    return bool(query.types or query.name or query.agents or query.tags or query.search or query.jobs)
 
 
 def _bounds(query: Query) -> tuple[str, str]:
@@ -179,6 +182,7 @@ def _matches(query: Query, task_id: str, traits: FilterFields | None) -> bool:
         and (not query.types or traits.type in query.types)
         and traits.name.startswith(query.name)
         and (not query.agents or traits.agent in query.agents)
+        and (not query.jobs or matches(query.jobs, traits.job))
         and query.tags.items() <= traits.tags.items()
         and (not query.search or query.search.casefold() in f"{traits.name}\n{task_id}".casefold())
     )
@@ -188,11 +192,11 @@ def _traits_in_hash(answer: Any) -> FilterFields | None:
     """Return None if the task does not exist or its key has another type."""
     if not isinstance(answer, list) or answer[0] is None:
         return None
-    status, type_, name, agent, tags = (value or "" for value in answer)
+    status, type_, name, agent, tags, job = (value or "" for value in answer)
     try:
-        return FilterFields(status, type_, name, agent, dict(json.loads(tags)) if tags else {})
+        return FilterFields(status, type_, name, agent, dict(json.loads(tags)) if tags else {}, job)
     except (ValueError, TypeError):
-        return FilterFields(status, type_, name, agent, {})
+        return FilterFields(status, type_, name, agent, {}, job)
 
 
 def _after(at: IndexEntry, entry: IndexEntry, *, rising: bool) -> bool:

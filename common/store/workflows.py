@@ -6,12 +6,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from common.domain.errors import CorruptTask
+from common.domain.job_run import JobRun, job_of
 from common.domain.phrases import Phrase, phrase
 from common.domain.status import Answer, Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import Agent, expand_tasks, expanded_names, name_of, select_agents, task_id_of
 from common.domain.workflows.workflow import Workflow
-from common.store.codec import encode_submission
+from common.store.codec import decode_job, encode_job, encode_submission
 from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
@@ -43,6 +44,14 @@ class StoredWorkflow:
         return found
 
     @property
+    def job(self) -> JobRun | None:
+        """Its job, if it is a run of one. Raises CorruptTask."""
+        try:
+            return decode_job(self.fields) if "job" in self.fields else None
+        except (KeyError, ValueError, TypeError) as error:
+            raise CorruptTask(f"the job of workflow {self.workflow_id!r} can't be read back: {error!r}") from error
+
+    @property
     def workflow(self) -> Workflow:
         """What was submitted. Raises InvalidWorkflow if this version can't read it."""
         return Workflow.parse(self.fields.get("spec", ""))
@@ -55,7 +64,7 @@ class WorkflowOperations(TaskWriter):
         """Create a workflow with all its tasks, or nothing.
 
         SAME means that it exists; CONFLICT, that the returned workflow or task has this id and says something else;
-        FULL, that too many tasks wait.
+        FULL, that too many tasks wait; STALE_STATE, that it runs a job which has another revision by now.
         """
         keys, args = self.keys, self.workflow_args(workflow_id, workflow)
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
@@ -73,6 +82,8 @@ class WorkflowOperations(TaskWriter):
         placement = {name: {"agents": one.agents, "leftOut": one.left_out} for name, one in each.items()}
         args: list[Any] = [workflow_id, workflow.digest(), json.dumps(workflow.document(), ensure_ascii=False)]
         args += [json.dumps(placement) if placement else "", " ".join(names), len(members)]
+        own = encode_job(run) if (run := job_of(workflow)) else []
+        args += [len(own), *own]
         noted = [*NOTIFIES, "workflow"] if workflow.notify or self._limits.notified else []
         for member in members:
             fields = [*encode_submission(member), "workflow", workflow_id, *noted]

@@ -52,6 +52,15 @@ class Logs(ApiModel):
     next_offset: int | None = None
 
 
+class JobRun(ApiModel):
+    """The job that a task or workflow is a run of. Only the server sets it."""
+
+    job_id: str
+    revision: int
+    params: dict[str, str | int | bool]
+    started_by: str
+
+
 class TaskDocument(TaskSpec):
     """A task. Times are ISO 8601 in UTC; fields without a value are null.
 
@@ -86,6 +95,7 @@ class TaskDocument(TaskSpec):
     expires_at: str | None
     wait_until: str | None = None
     unreachable_since: str | None = None
+    job: JobRun | None = None
     started_at: str | None
     finished_at: str | None
     waiting: str | None = None

@@ -7,9 +7,11 @@ from typing import Any
 from common.domain.errors import (
     CorruptTask,
     DtsError,
+    InvalidJob,
     InvalidSchedule,
     InvalidTask,
     InvalidWorkflow,
+    NeedsAdmin,
     QueueFull,
     Unanswered,
     Unavailable,
@@ -57,6 +59,7 @@ ALREADY_FINAL = _kind("ALREADY_FINAL", 409, "The task has ended already")
 NOT_FINAL = _kind("NOT_FINAL", 409, "The task has not ended yet")
 SUCCEEDED = _kind("SUCCEEDED", 409, "The task succeeded; submit it anew to run it again")
 SCHEDULE_CHANGED = _kind("SCHEDULE_CHANGED", 409, "The schedule was changed since it was looked at")
+JOB_CHANGED = _kind("JOB_CHANGED", 409, "The job has another revision")
 RUN_UNDER_WAY = _kind("RUN_UNDER_WAY", 409, "The run before it has not ended")
 TOKEN_REFUSED = _kind("TOKEN_REFUSED", 409, "The token's name is taken, or there are too many tokens")
 NAME_TAKEN = _kind("NAME_TAKEN", 409, "The agent can't join with this name")
@@ -68,6 +71,8 @@ UNSUPPORTED_MEDIA_TYPE = _kind("UNSUPPORTED_MEDIA_TYPE", 415, "The body's type i
 INVALID_TASK = _kind("INVALID_TASK", 422, "What was submitted is not a task")
 INVALID_SCHEDULE = _kind("INVALID_SCHEDULE", 422, "What was given is not a schedule")
 INVALID_WORKFLOW = _kind("INVALID_WORKFLOW", 422, "The workflow is invalid")
+INVALID_JOB = _kind("INVALID_JOB", 422, "The job is invalid")
+INVALID_PARAMS = _kind("INVALID_PARAMS", 422, "A parameter of the job is missing or invalid")
 UNKNOWN_NEED = _kind("UNKNOWN_NEED", 422, "The task needs another one that does not exist")
 INVALID_BODY = _kind("INVALID_BODY", 422, "The body is not what this request takes")
 QUEUE_FULL = _kind("QUEUE_FULL", 429, "As many tasks wait as may")
@@ -143,6 +148,10 @@ def problem_from_error(error: DtsError) -> Problem:
         return Problem(INVALID_SCHEDULE, str(error))
     if isinstance(error, InvalidWorkflow):
         return Problem(INVALID_WORKFLOW, str(error))
+    if isinstance(error, InvalidJob):
+        return Problem(INVALID_JOB, str(error))
+    if isinstance(error, NeedsAdmin):
+        return Problem(FORBIDDEN, str(error))
     if isinstance(error, QueueFull):
         return Problem(QUEUE_FULL, str(error))
     if isinstance(error, Unanswered):

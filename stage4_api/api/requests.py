@@ -18,8 +18,9 @@ from werkzeug.datastructures import MultiDict
 from werkzeug.exceptions import ClientDisconnected, RequestEntityTooLarge
 
 from common.domain.coercion import EXTENSION, parse_json, validate_json
-from common.domain.errors import BadText, InvalidSchedule, InvalidTask, InvalidWorkflow
+from common.domain.errors import BadText, InvalidJob, InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.fields import Instant, text_encoding
+from common.domain.job_patterns import MAX_PATTERNS, PATTERN
 from common.domain.names import TagAsked, TaskId, error_message
 from common.domain.query import Query
 from common.domain.status import Status
@@ -98,7 +99,7 @@ def parse_body(body: Body | None, raw: bytes) -> Any:
         return None
     try:
         return body.parse(raw)
-    except (InvalidTask, InvalidSchedule, InvalidWorkflow):
+    except (InvalidTask, InvalidSchedule, InvalidWorkflow, InvalidJob):
         _check_json(raw)
         raise
     except ValidationError as error:
@@ -184,6 +185,9 @@ class Listing(BaseModel):
     type: tuple[Annotated[str, Field(max_length=64), IN_CAPITALS], ...] = Field((), description="of one of these types")
     name: str = Field("", max_length=200, description="whose name begins with this")
     agent: tuple[Annotated[str, Field(max_length=64)], ...] = Field((), description="on one of these agents")
+    job: tuple[Annotated[str, Field(pattern=f"^{PATTERN.pattern}$")], ...] = Field(
+        (), max_length=MAX_PATTERNS, description="runs of one of these jobs; * stands for any text"
+    )
     tag: tuple[TagAsked, ...] = Field((), description="with all of these tags, each as name:value")
     search: str = Field("", max_length=200, description="with this text in their name or id, in any case")
     since: Instant | None = Field(None, description="not older than this; the time is that of `order`")
@@ -199,7 +203,7 @@ class Listing(BaseModel):
         tags = dict(tag.split(":", 1) for tag in self.tag)
         since, until = (datetime.fromisoformat(one).timestamp() if one else None for one in (self.since, self.until))
         oldest = self.order == "oldest"
-        return Query(self.status, self.type, self.name, self.agent, tags, oldest, self.search, since, until)
+        return Query(self.status, self.type, self.name, self.agent, tags, oldest, self.search, since, until, self.job)
 
 
 class Filter(ApiModel):

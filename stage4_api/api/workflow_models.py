@@ -7,6 +7,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from common.domain.names import TaskId
 from common.domain.status import Status
 from common.domain.workflows.workflow import WorkflowId
+from stage4_api.api.models import JobRun
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 
@@ -82,6 +83,7 @@ class WorkflowSummary(ApiModel):
     cancelled: bool
     created_at: str
     created_by: str
+    job: JobRun | None = None
     started_at: str | None
     finished_at: str | None
     counts: dict[Status, int]

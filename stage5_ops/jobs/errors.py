@@ -2,11 +2,9 @@
 
 from collections.abc import Mapping
 
-from common.domain.errors import Rejected
+from common.domain.errors import InvalidJob, NeedsAdmin, Rejected
 
-
-class InvalidJob(Rejected):
-    """A job has missing or invalid fields. The message names each one and says what to write instead."""
+__all__ = ["InvalidJob", "InvalidParams", "NeedsAdmin"]
 
 
 class InvalidParams(Rejected):

@@ -38,6 +38,8 @@ class RunRequest:
     params: Mapping[str, Any] = field(default_factory=dict)
     timezone: str = ""
     """The time zone for `today`; by default that of the job."""
+    digest: str = ""
+    """Identifies the request, if it has a requestId."""
 
 
 def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
@@ -45,7 +47,7 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
     job = revision.job
     zone = load_zone(request.timezone or job.timezone).info
     values = resolve_values(job.params, request.params, datetime.fromtimestamp(request.time, zone).date())
-    run = JobRun(revision.job_id, revision.number, values, request.started_by)
+    run = JobRun(revision.job_id, revision.number, values, request.started_by, request.digest)
     if job.workflow:
         tasks = {
             name: with_job(WorkflowTaskSpec.trusted(_fields(task, name, run)), run)

@@ -40,8 +40,12 @@ def problems_of(parameters: Parameters, given: Mapping[str, Any]) -> dict[str, s
 def check_values(parameters: Parameters, given: Mapping[str, Any]) -> None:
     """Raise InvalidParams unless a run can start with these values."""
     if problems := problems_of(parameters, given):
-        sentences = [f"the parameter {name!r} {problem}" for name, problem in problems.items()]
-        raise InvalidParams("; ".join(sentences[:MAX_PROBLEMS]), problems)
+        raise InvalidParams(message_of(problems), problems)
+
+
+def message_of(problems: Mapping[str, str]) -> str:
+    """Return one message for the result of `problems_of`."""
+    return "; ".join([f"the parameter {name!r} {problem}" for name, problem in problems.items()][:MAX_PROBLEMS])
 
 
 def resolve_values(parameters: Parameters, given: Mapping[str, Any], today: date) -> dict[str, Value]:

@@ -1,6 +1,6 @@
 -- Included after the prelude in scripts that create tasks: submit, fire, workflow.
 -- KEYS    8 tasks:all  9 queue:pending  10 bell:pending  11 queue:delayed  12 tasks:expiring
--- Defines create
+-- Defines create, stale_job
 
 -- Returns those fields of a request that decide when the task can start. The fields are ARGV[from] to ARGV[to].
 local TURN = { startAt = true, delay = true, startBy = true, startWithin = true, priority = true, needs = true,
@@ -29,6 +29,19 @@ local function set_times(task, id, asked)
   return due
 end
 
+-- Returns whether the fields from ARGV[from] on are those of a job's run, and the job was changed or deleted since the
+-- caller read it. The fields of a run begin with: job, its id, jobRevision, its number.
+local function stale_job(from)
+  return ARGV[from] == 'job' and fields(space .. 'job:' .. ARGV[from + 1], 'revision')[1] ~= ARGV[from + 3]
+end
+
+-- Adds a task to the runs of its job, unless its whole workflow is that run.
+local function index_run(job, id, workflow)
+  if not (workflow and fields(space .. 'workflow:' .. workflow, 'job')[1] == job) then
+    redis.call('ZADD', space .. 'job:' .. job .. ':runs', now_text, 'task:' .. id)
+  end
+end
+
 local created = entry('submit', '', 'PENDING', '0', '')
 
 -- Creates a PENDING task. It is ready, or waits until it is due or the tasks that it needs have ended.
@@ -40,6 +53,9 @@ local function create(task, history, id, digest, request_id, from, to)
   redis.call('ZADD', index.PENDING, now_text, id)
   redis.call('ZADD', KEYS[8], now_text, id)
   local asked = turn_of(from, to)
+  if ARGV[from] == 'job' then
+    index_run(ARGV[from + 1], id, asked.workflow)
+  end
   local due = set_times(task, id, asked)
   if asked.needs then
     wait_for_needs(KEYS[11], task, id, asked.needs, asked.workflow)

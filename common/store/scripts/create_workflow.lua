@@ -3,11 +3,11 @@
 
 -- Creates a workflow with its tasks. Its arguments begin at ARGV[at]:
 --         id, digest, spec (JSON), which agents got a task of their own (JSON or ''), names of its tasks separated by
---         blanks, number of tasks
+--         blanks, number of tasks, number of fields that name its job, field, value, ...
 --         then per task, after those that it needs: id, digest, number of fields, field, value, ...
 -- Returns {answer, id}
 --         OK; SAME: it exists, with the same spec; CONFLICT: a workflow or task with this id exists; FULL: there is no
---         room for all its tasks
+--         room for all its tasks; STALE_STATE: it or one of its tasks runs a job that has another revision by now
 local function create_workflow(all, tasks, workflows, room, at)
   local id, digest, spec, each, names, count = unpack(ARGV, at, at + 5)
   local workflow = workflows .. id
@@ -22,10 +22,21 @@ local function create_workflow(all, tasks, workflows, room, at)
       return { 'CONFLICT', id .. '.' .. name }
     end
   end
+  local own, first = tonumber(ARGV[at + 6]), at + 7
+  at = first + own
+  local stale, member = own > 0 and stale_job(first), at
+  for _ = 1, tonumber(count) do
+    stale, member = stale or stale_job(member + 3), member + 3 + tonumber(ARGV[member + 2])
+  end
+  if stale then
+    return { 'STALE_STATE', id }
+  end
   redis.call('HSET', workflow, 'workflowId', id, 'digest', digest, 'spec', spec, 'each', each, 'tasks', names, 'createdAt', stamp,
-    'createdBy', by)
+    'createdBy', by, unpack(ARGV, first, at - 1))
   redis.call('ZADD', all, now, id)
-  at = at + 6
+  if own > 0 then
+    redis.call('ZADD', space .. 'job:' .. ARGV[first + 1] .. ':runs', now_text, 'workflow:' .. id)
+  end
   for _ = 1, tonumber(count) do
     local task, fields_from = tasks .. ARGV[at], at + 3
     local fields_to = fields_from + tonumber(ARGV[at + 2]) - 1

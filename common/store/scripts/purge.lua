@@ -4,7 +4,7 @@
 -- KEYS    8 tasks:all  9 tasks:expiring
 --         then per task: hash, other keys (history, logs, request)
 --         The store has the tasks that wait, and those of the workflow, so the script builds their keys, and
---         that of a run's schedule.
+--         those of a run's schedule and job.
 -- ARGV    3 delete tasks that ended before this time (ms)  4 the final status of these tasks
 --         then per task: id, how many keys of it are given, '1' if it has no others (else only the other keys given are
 --         deleted, and the task stays)
@@ -46,12 +46,10 @@ local function goes_on(workflow)
   return not over[workflow]
 end
 
--- Notes the status of a schedule's newest deleted run in the schedule, so that a monthly one keeps its last result.
-local function remember(run, task)
-  local id = string.match((string.gsub(run, '%.run$', '')), '^(.+)%.%d+T%d+Z$')
-  local schedule = id and space .. 'schedule:' .. id
-  local kept = id and fields(schedule, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
-  if not (kept and kept[1]) then
+-- Notes the status of the newest deleted run in its schedule or job, so that a monthly one keeps its last result.
+local function remember(owner, run, task)
+  local kept = fields(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
+  if not kept[1] then
     return
   end
   local status, finished, cause = unpack(fields(task, 'status', 'finishedAt', 'cause'), 1, 3)
@@ -67,20 +65,36 @@ local function remember(run, task)
   elseif kept[2] and kept[4] > finished then
     return
   end
-  redis.call('HSET', schedule, 'purgedRun', run, 'purgedStatus', status, 'purgedFinishedAt', finished)
+  redis.call('HSET', owner, 'purgedRun', run, 'purgedStatus', status, 'purgedFinishedAt', finished)
+end
+
+-- Updates the schedule and the jobs of a task that is about to be deleted.
+local function leave_owners(task, id, workflow, job, workflow_job)
+  local schedule = string.match((string.gsub(workflow or id, '%.run$', '')), '^(.+)%.%d+T%d+Z$')
+  if schedule then
+    remember(space .. 'schedule:' .. schedule, workflow or id, task)
+  end
+  if job and job ~= workflow_job then
+    remember(space .. 'job:' .. job, 'task:' .. id, task)
+    redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'task:' .. id)
+  end
+  if workflow_job then
+    remember(space .. 'job:' .. workflow_job, 'workflow:' .. workflow, task)
+  end
 end
 
 local k = 10
 for at = 5, #ARGV, 3 do
   local id, count, all = ARGV[at], tonumber(ARGV[at + 1]), ARGV[at + 2] == '1'
-  local status, workflow, linked = unpack(fields(KEYS[k], 'status', 'workflow', 'linked'), 1, 3)
+  local status, workflow, linked, job = unpack(fields(KEYS[k], 'status', 'workflow', 'linked', 'job'), 1, 4)
   local ended = redis.call('ZSCORE', index[ARGV[4]], id)
   local due = ended and tonumber(ended) < tonumber(ARGV[3]) and (not status or status == ARGV[4])
   if due and (workflow and goes_on(workflow) or linked and awaited(KEYS[k])) then
     redis.call('ZADD', index[ARGV[4]], ARGV[3] + KEPT_FOR, id)
   elseif due then
+    local workflow_job = workflow and fields(space .. 'workflow:' .. workflow, 'job')[1]
     if all then
-      remember(workflow or id, KEYS[k])
+      leave_owners(KEYS[k], id, workflow, job, workflow_job)
     end
     local last = k + count - 1
     for first = all and k or k + 1, last, PIECE do
@@ -94,6 +108,9 @@ for at = 5, #ARGV, 3 do
       if workflow and not any_member(workflow, function() return true end) then
         redis.call('UNLINK', space .. 'workflow:' .. workflow)
         redis.call('ZREM', space .. 'workflows:all', workflow)
+        if workflow_job then
+          redis.pcall('ZREM', space .. 'job:' .. workflow_job .. ':runs', 'workflow:' .. workflow)
+        end
       end
     end
   end

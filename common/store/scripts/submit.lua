@@ -5,7 +5,8 @@
 --         then per task: id, digest, requestId or '', number of fields, field, value, ...
 -- Returns per task {answer, task id}
 --         OK; SAME: it exists, with the same body; CONFLICT: it exists, with another body; FULL: too many tasks wait;
---         NOT_FOUND: it needs a task that does not exist, and the id is that task's
+--         NOT_FOUND: it needs a task that does not exist, and the id is that task's;
+--         STALE_STATE: it is the run of a job that has another revision by now
 local room = tonumber(ARGV[3]) - redis.call('ZCARD', index.PENDING)
 local answers = {}
 local at, k = 4, 13
@@ -47,6 +48,7 @@ while at <= #ARGV do
   if not answer and room <= 0 then
     answer = { 'FULL', id }
   end
+  answer = answer or stale_job(at + 4) and { 'STALE_STATE', id }
   answer = answer or unknown_need(task, id, at + 4, at + 3 + count)
   if not answer then
     create(task, history, id, digest, request_id, at + 4, at + 3 + count)

@@ -1,0 +1,17 @@
+-- delete_job: deletes a job with its revisions. Its runs stay, and running ones continue.
+-- KEYS    8 job:<id>  9 job:<id>:revisions  10 jobs:all  11 jobs:deleted
+-- ARGV    3 id  4 the revision that the caller saw, or '' for any  5 '1' if the caller is an admin
+-- Returns OK; NOT_FOUND; CONFLICT: it has another revision; FENCED: it has secrets, and the caller is not an admin
+local id, seen, admin = unpack(ARGV, 3, 5)
+local revision, secrets = unpack(fields(KEYS[8], 'revision', 'secrets'), 1, 2)
+if not revision then
+  return 'NOT_FOUND'
+elseif admin ~= '1' and secrets == '1' then
+  return 'FENCED'
+elseif seen ~= '' and seen ~= revision then
+  return 'CONFLICT'
+end
+redis.call('HSET', KEYS[11], id, revision)
+redis.call('UNLINK', KEYS[8], KEYS[9])
+redis.call('SREM', KEYS[10], id)
+return 'OK'

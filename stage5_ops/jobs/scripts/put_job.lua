@@ -1,0 +1,39 @@
+-- put_job: creates a job, or gives it a new revision. Repeating it changes nothing.
+-- KEYS    8 job:<id>  9 job:<id>:revisions  10 jobs:all  11 jobs:deleted
+-- ARGV    3 id  4 the revision that the caller saw: '' for any, '0' for none  5 '1' if the caller is an admin
+--         6 spec as JSON  7 its digest  8 '1' if it has secrets, else ''  9 '1' to set the source, and 10 the source
+--         11 how many revisions to keep  12 what lists show of it, as JSON
+-- Returns {answer, '1' if the job is new}
+--         OK; SAME: it has this definition and source already; CONFLICT: it has another revision; NOT_FOUND: it was
+--         deleted; FENCED: the old or the new revision has secrets, and the caller is not an admin
+local job, revisions = KEYS[8], KEYS[9]
+local id, seen, admin, spec, digest, secrets = unpack(ARGV, 3, 8)
+local revision, old_digest, old_secrets, old_source = unpack(fields(job, 'revision', 'digest', 'secrets', 'source'), 1, 4)
+local source = ARGV[9] == '1' and ARGV[10] or old_source or ''
+
+-- Before the check of the revision, because the first of two equal calls has changed it.
+if revision and old_digest == digest and old_source == source then
+  return { 'SAME', '' }
+elseif admin ~= '1' and (secrets == '1' or old_secrets == '1') then
+  return { 'FENCED', '' }
+elseif seen ~= '' and seen ~= (revision or '0') then
+  return { revision and 'CONFLICT' or 'NOT_FOUND', '' }
+end
+
+redis.call('HSET', job, 'source', source)
+if revision and old_digest == digest then
+  return { 'OK', '' }
+end
+
+local number = (tonumber(revision or redis.call('HGET', KEYS[11], id)) or 0) + 1
+if not revision then
+  redis.call('HSET', job, 'jobId', id, 'createdAt', stamp)
+  redis.call('SADD', KEYS[10], id)
+  redis.call('HDEL', KEYS[11], id)
+end
+local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(ARGV[11]))
+redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', ARGV[12],
+  'updatedAt', stamp, 'updatedBy', by)
+redis.call('HSET', revisions, text, spec, text .. ':about', '{"updatedAt":"' .. stamp .. '","updatedBy":' .. by_json .. '}')
+redis.call('HDEL', revisions, dropped, dropped .. ':about')
+return { 'OK', revision and '' or '1' }

@@ -1,0 +1,89 @@
+-- read_runs: returns the newest runs of jobs. Writes nothing.
+-- The indexes name the runs, so the script builds their keys, and those of the jobs and their schedules.
+-- ARGV    3 how many runs of each job  4 and 5 the time (ms) and name of the run after which to begin, or ''
+--         6 what to return: 'ended': only the newest run that has ended; 'brief'; 'whole': also their parameters
+--         then the ids of the jobs
+-- Returns JSON, per job: {runs, trouble: why its own schedule can't start runs}
+--         A run has `run` (its name in the index), `at` (its time there), `createdAt`, and `tasks`: the different
+--         states of its tasks. A deleted run follows if it is the only one that is known to have ended.
+local count, after_time, after, detail = tonumber(ARGV[3]), ARGV[4], ARGV[5], ARGV[6]
+
+local function add_task(run, key, seen)
+  local status, attempt, cause, started, finished, reason, code =
+    unpack(fields(key, 'status', 'attempt', 'cause', 'startedAt', 'finishedAt', 'reason', 'exitCode'), 1, 7)
+  if not (status and index[status]) then
+    return
+  end
+  local how, begun = string.match(cause or '', '^%a*'), attempt ~= '0'
+  local state = status .. how .. tostring(begun)
+  if not seen[state] then
+    seen[state] = true
+    run.tasks[#run.tasks + 1] = { status, how, begun }
+  end
+  if started and started ~= '' and (not run.startedAt or started < run.startedAt) then
+    run.startedAt = started
+  end
+  if not final[status] then
+    run.open = true
+  elseif finished and finished > (run.finishedAt or '') then
+    run.finishedAt = finished
+  end
+  if not run.failed and (status == 'FAILED' or key == space .. run.run) then
+    run.reason, run.exitCode, run.failed = reason or nil, code or nil, status == 'FAILED'
+  end
+end
+
+local function read(name, at)
+  local key, run = space .. name, { run = name, at = at, tasks = {} }
+  local created, members = unpack(fields(key, 'createdAt', 'tasks'), 1, 2)
+  local workflow, seen = string.match(name, '^workflow:(.*)'), {}
+  if workflow then
+    for member in string.gmatch(members or '', '%S+') do
+      add_task(run, space .. 'task:' .. workflow .. '.' .. member, seen)
+    end
+  else
+    add_task(run, key, seen)
+  end
+  run.createdAt = created or nil
+  if detail == 'whole' then
+    run.job = fields(key, 'jobRevision', 'jobParams', 'jobStartedBy')
+  end
+  return run.tasks[1] and run
+end
+
+local function first_rank(runs)
+  if after == '' then
+    return 0
+  end
+  local rank = redis.call('ZREVRANK', runs, after)
+  return rank and rank + 1 or redis.call('ZCOUNT', runs, '(' .. after_time, '+inf')
+end
+
+local function of_job(id)
+  local job, found, ended = space .. 'job:' .. id, {}, false
+  local first = first_rank(job .. ':runs')
+  local names = redis.call('ZREVRANGE', job .. ':runs', first, first + count - 1, 'WITHSCORES')
+  for i = 1, #names, 2 do
+    local run = read(names[i], names[i + 1])
+    ended = ended or run and not run.open
+    if run and (detail ~= 'ended' or ended) then
+      found[#found + 1] = run
+    end
+    if ended and detail == 'ended' then
+      break
+    end
+  end
+  if not ended and after == '' and #names < 2 * count then
+    local name, status, finished = unpack(fields(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt'), 1, 3)
+    if name and index[status] then
+      found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true } } }
+    end
+  end
+  return { runs = found, trouble = fields(space .. 'schedule:' .. id, 'trouble')[1] or '' }
+end
+
+local answers = {}
+for i = 7, #ARGV do
+  answers[#answers + 1] = of_job(ARGV[i])
+end
+return cjson.encode(answers)

@@ -1,0 +1,169 @@
+"""JobStore: jobs and their revisions in Redis. Internal."""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Any
+
+from common.domain.status import Answer
+from common.service.operations import Document
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.jobs.errors import InvalidJob, NeedsAdmin
+from stage5_ops.jobs.keys import JobKeys
+from stage5_ops.jobs.model import Job
+from stage5_ops.jobs.runs import Revision
+
+KEPT_REVISIONS = 50
+MAX_CACHED = 20_000
+"""The longest definition that is kept in memory once it was parsed, in characters."""
+SUMMARY = ("jobId", "revision", "source", "summary", "createdAt", "updatedAt", "updatedBy")
+"""The fields of the hash that lists need."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredJob:
+    """A job as stored in its hash; all fields are text."""
+
+    fields: Mapping[str, str]
+
+    @property
+    def job_id(self) -> str:
+        return self.fields.get("jobId", "")
+
+    @property
+    def revision(self) -> int:
+        return int(self.fields["revision"])
+
+    @property
+    def source(self) -> str:
+        """Where `dts apply` took it from; '' if it was written by hand."""
+        return self.fields.get("source", "")
+
+    @property
+    def summary(self) -> Document:
+        """What lists show of its definition; see `summary_of`. Empty if it is damaged."""
+        try:
+            return dict(json.loads(self.fields.get("summary", "")))
+        except (ValueError, TypeError):
+            return {}
+
+    @property
+    def job(self) -> Job:
+        """Its definition. Raises InvalidJob if this version can't read it."""
+        spec = self.fields.get("spec", "")
+        try:
+            return _cached(spec) if len(spec) <= MAX_CACHED else Job.parse(spec)
+        except InvalidJob as error:
+            raise InvalidJob(f"the job {self.job_id!r} can't be read back: {error}. Write it again") from None
+
+    @property
+    def current(self) -> Revision:
+        """Its definition with its id and number. Raises InvalidJob."""
+        return Revision(self.job_id, self.revision, self.job)
+
+
+@dataclass(frozen=True, slots=True)
+class Writer:
+    """Who changes a job, and which revision they expect."""
+
+    by: str
+    admin: bool = False
+    seen: str = ""
+    """'' for any revision; '0' if the job must not exist."""
+
+
+class JobStore:
+    """Thread-safe; raises the errors of TaskStore. Every change can be repeated."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._redis, self._keys = store.redis, JobKeys(store.keys)
+        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    def ids(self) -> list[str]:
+        """Return the ids of all jobs, sorted."""
+        with redis_errors():
+            return sorted(map(str, self._redis.smembers(self._keys.all)))
+
+    def get(self, job_id: str) -> StoredJob | None:
+        """Return a job; None if it does not exist."""
+        with redis_errors():
+            return _stored(self._redis.hgetall(self._keys.job(job_id)))
+
+    def read(self, job_ids: Sequence[str]) -> list[StoredJob | None]:
+        """Return jobs in the given order; None for those that don't exist."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for job_id in job_ids:
+                pipe.hgetall(self._keys.job(job_id))
+            return [_stored(fields) for fields in pipe.execute(raise_on_error=False)]
+
+    def summaries(self, job_ids: Sequence[str]) -> list[StoredJob]:
+        """Return those of the jobs that exist, without their definitions."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for job_id in job_ids:
+                pipe.hmget(self._keys.job(job_id), *SUMMARY)
+            rows = [row for row in pipe.execute(raise_on_error=False) if isinstance(row, list)]
+        found = (_stored({name: value or "" for name, value in zip(SUMMARY, row, strict=True)}) for row in rows)
+        return [one for one in found if one]
+
+    def earlier(self, stored: StoredJob, number: int) -> StoredJob | None:
+        """Return the job as it was in a revision; None if that is not kept."""
+        with redis_errors():
+            spec, about = self._redis.hmget(self._keys.revisions(stored.job_id), str(number), f"{number}:about")
+        if not (spec and about):
+            return None
+        return StoredJob({**stored.fields, **json.loads(about), "spec": str(spec), "revision": str(number)})
+
+    def revisions(self, stored: StoredJob) -> list[Document]:
+        """Return `revision`, `updatedAt` and `updatedBy` of the revisions that are kept, newest first."""
+        numbers = range(stored.revision, stored.revision - KEPT_REVISIONS, -1)
+        with redis_errors():
+            found = self._redis.hmget(self._keys.revisions(stored.job_id), [f"{number}:about" for number in numbers])
+        return [{"revision": number, **json.loads(text)} for number, text in zip(numbers, found, strict=True) if text]
+
+    def put(self, job_id: str, job: Job, writer: Writer, source: str | None = None) -> tuple[Answer, bool]:
+        """Store a job. Returns the answer of put_job.lua, and whether the job is new. Raises NeedsAdmin."""
+        args: list[str | int] = [_json(job.document()), job.digest(), "1" if job.has_secrets else ""]
+        args += [int(source is not None), source or "", KEPT_REVISIONS, _json(summary_of(job))]
+        answer, created = self._call("put_job", job_id, writer, args)
+        return _permitted(answer, job_id), bool(created)
+
+    def delete(self, job_id: str, writer: Writer) -> Answer:
+        """Delete a job: OK, NOT_FOUND or CONFLICT. Raises NeedsAdmin."""
+        return _permitted(self._call("delete_job", job_id, writer, []), job_id)
+
+    def _call(self, script: str, job_id: str, writer: Writer, args: Sequence[str | int]) -> Any:
+        keys = [self._keys.job(job_id), self._keys.revisions(job_id), self._keys.all, self._keys.deleted]
+        return self._scripts.call(script, writer.by, keys, [job_id, writer.seen, int(writer.admin), *args])
+
+
+def summary_of(job: Job) -> Document:
+    """Return what lists show of a job. It is stored, because parsing thousands of definitions takes too long."""
+    return {
+        "kind": "workflow" if job.workflow else "task",
+        "description": job.description,
+        "hasParams": bool(job.params),
+        "timezone": job.schedule.timezone if job.schedule else None,
+    }
+
+
+_cached = lru_cache(2048)(Job.parse)
+
+
+def _stored(fields: Any) -> StoredJob | None:
+    return StoredJob(fields) if isinstance(fields, dict) and fields.get("revision", "").isdecimal() else None
+
+
+def _permitted(answer: str, job_id: str) -> Answer:
+    if answer == Answer.FENCED:
+        raise NeedsAdmin(
+            f"the job {job_id!r} has secrets, or would get some: only an admin may write or delete it, "
+            "because whoever edits a job can read its secrets"
+        )
+    return Answer(answer)
+
+
+def _json(document: Document) -> str:
+    return json.dumps(document, ensure_ascii=False, separators=(",", ":"))
