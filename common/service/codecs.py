@@ -58,7 +58,7 @@ def _query(query: Query) -> dict[str, Any]:
 
 def _query_of(payload: dict[str, Any]) -> Query:
     statuses, types, agents = tuple(map(Status, payload["statuses"])), tuple(payload["types"]), tuple(payload["agents"])
-    more = {name: payload[name] for name in ("search", "since", "until") if name in payload}
+    more: dict[str, Any] = {name: payload[name] for name in ("search", "since", "until") if name in payload}
     more["jobs"] = tuple(payload.get("jobs", ()))
     return Query(statuses, types, payload["name"], agents, payload["tags"], payload["oldestFirst"], **more)
 

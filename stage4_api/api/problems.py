@@ -135,6 +135,16 @@ REFUSED: Mapping[tuple[str, Answer], StoreProblem] = {
 """By operation and answer. The command line uses the same words."""
 
 
+_REFUSALS: Mapping[type[DtsError], ProblemType] = {
+    InvalidTask: INVALID_TASK,
+    InvalidSchedule: INVALID_SCHEDULE,
+    InvalidWorkflow: INVALID_WORKFLOW,
+    InvalidJob: INVALID_JOB,
+    NeedsAdmin: FORBIDDEN,
+    QueueFull: QUEUE_FULL,
+}
+
+
 def task_not_found(task_id: str) -> Problem:
     """Return the problem for a task that does not exist."""
     return Problem(NOT_FOUND, f"there is no task {_brief(task_id)!r}")
@@ -142,18 +152,9 @@ def task_not_found(task_id: str) -> Problem:
 
 def problem_from_error(error: DtsError) -> Problem:
     """Return the problem for an error of dts."""
-    if isinstance(error, InvalidTask):
-        return Problem(INVALID_TASK, str(error))
-    if isinstance(error, InvalidSchedule):
-        return Problem(INVALID_SCHEDULE, str(error))
-    if isinstance(error, InvalidWorkflow):
-        return Problem(INVALID_WORKFLOW, str(error))
-    if isinstance(error, InvalidJob):
-        return Problem(INVALID_JOB, str(error))
-    if isinstance(error, NeedsAdmin):
-        return Problem(FORBIDDEN, str(error))
-    if isinstance(error, QueueFull):
-        return Problem(QUEUE_FULL, str(error))
+    for refusal, kind in _REFUSALS.items():
+        if isinstance(error, refusal):
+            return Problem(kind, str(error))
     if isinstance(error, Unanswered):
         return Problem(UNANSWERED, f"{error}. The request may have been carried out")
     if isinstance(error, Unavailable):

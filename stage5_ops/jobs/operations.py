@@ -107,7 +107,7 @@ class StoreJobs(Operations):
         return self._jobs.revisions(stored) if stored else None
 
     @changes("job.put", Role.OPERATOR, f"PUT {PATH}", check=check_job, forms={"job": JOB}, result=CHANGED)
-    def put_job(  # noqa: PLR0913, PLR0917 - the arguments of a call
+    def put_job(  # noqa: PLR0917 - the arguments of a call
         self, job_id: str, job: Job, by: str, revision: str = "", source: str | None = None, admin: bool = False
     ) -> ChangeResult:
         """Create or replace a job. If it has changed, it gets a new revision.
@@ -174,7 +174,7 @@ def _summary(stored: StoredJob) -> Document:
 
 def _definition(job: Job) -> Document:
     """Return the job as it was written, so that the document can be sent back."""
-    empty = {"description": "", "params": {}, "task": None, "workflow": None, "schedule": None}
+    empty: Document = {"description": "", "params": {}, "task": None, "workflow": None, "schedule": None}
     return {"kind": summary_of(job)["kind"]} | empty | hide_headers(job.document())
 
 

@@ -1,4 +1,4 @@
-"""Starts a run of a job: reads its revision, builds the run, and stores it if the revision is still current. Internal."""
+"""Starts a run of a job: builds it from the current revision, and stores it unless that has changed. Internal."""
 
 import hashlib
 import json
