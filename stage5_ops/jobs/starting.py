@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from common.clock import SystemClock
-from common.domain.errors import DtsError, InvalidTask, InvalidWorkflow, Unavailable
+from common.domain.errors import DtsError, Unavailable
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
@@ -20,7 +20,6 @@ from common.transports.redis.client import redis_errors
 from stage5_ops.jobs.errors import InvalidParams
 from stage5_ops.jobs.runs import RunRequest, build_run
 from stage5_ops.jobs.store import JobStore, StoredJob
-from stage5_ops.secrets.checks import check_secrets
 
 INVALID = "INVALID"
 """The answer for invalid parameters."""
@@ -80,7 +79,6 @@ class JobStarter:
             run = build_run(revision, request)
         except InvalidParams as error:
             return {"answer": INVALID, "problems": error.problems}
-        self._check(run, revision.job_id)
         if isinstance(run, Workflow):
             kind, answer = "workflowId", self._store.put_workflow(request.run_id, run, request.started_by).answer
         else:
@@ -99,13 +97,6 @@ class JobStarter:
             if any(task.on_each for task in run.tasks.values()) and (stored := self._store.workflows([run_id])[0]):
                 return {"each": stored.each}
         return {}
-
-    def _check(self, run: Submission | Workflow, job_id: str) -> None:
-        """Raise InvalidTask or InvalidWorkflow if a secret is missing, or not allowed for the job."""
-        if isinstance(run, Workflow):
-            check_secrets(self._store, run.tasks.values(), job_id, InvalidWorkflow)
-        else:
-            check_secrets(self._store, [run], job_id, InvalidTask)
 
     def _earlier(self, job_id: str, request: RunRequest) -> Document | None:
         """Return SAME or CONFLICT if a task or workflow has the id of this run."""
