@@ -1,0 +1,39 @@
+"""Whether others on the network can read a connection. The values of secrets never use such a one. Internal."""
+
+import socket
+import ssl
+from functools import lru_cache
+from ipaddress import ip_address
+
+
+def is_private(sock: socket.socket) -> bool:
+    """Return whether a connection uses TLS or stays on this machine."""
+    if isinstance(sock, ssl.SSLSocket) or sock.family == socket.AF_UNIX:
+        return True
+    try:
+        own, peer = sock.getsockname()[0], sock.getpeername()[0]
+    except OSError:
+        return False
+    # A connection to one of the machine's own addresses uses the loopback interface, too.
+    return own == peer or is_loopback(peer)
+
+
+def is_loopback(address: str) -> bool:
+    """Return whether a text is an IP address of the loopback interface."""
+    try:
+        parsed = ip_address(address)
+    except ValueError:
+        return False
+    return (getattr(parsed, "ipv4_mapped", None) or parsed).is_loopback
+
+
+@lru_cache(256)
+def is_on_this_machine(address: str) -> bool:
+    """Return whether "host:port" has an IP address of this machine. Sends nothing, and looks up no name."""
+    host = address.rpartition(":")[0].strip("[]")
+    try:
+        with socket.socket(socket.AF_INET6 if ip_address(host).version == 6 else socket.AF_INET) as probe:
+            probe.bind((host, 0))
+    except (ValueError, OSError):
+        return host in ("localhost", socket.gethostname())
+    return True

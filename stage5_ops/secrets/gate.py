@@ -1,0 +1,86 @@
+"""SecretGate: the part of the start gate that gives a task its secrets, or fails it. Internal."""
+
+import json
+import logging
+from collections.abc import Mapping, Sequence
+
+from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
+from common.domain.audit import AuditEntry
+from common.domain.errors import CorruptTask
+from common.domain.result import Reason, Result
+from common.domain.secret_values import GRANTED, SecretValues
+from common.domain.status import Answer, Status
+from common.domain.tracing import caller
+from common.domain.workflows.expansion import AGENT_LABEL
+from common.store.codec import decode_task
+from common.store.tasks import TaskStore
+from stage5_ops.secrets.keyring import Keyring
+from stage5_ops.secrets.store import SecretError, SecretStore
+from stage5_ops.secrets.vault import Vault
+
+log = logging.getLogger("dts.secrets")
+
+USED = "secret.use"
+Grant = tuple[Answer, dict[str, str]]
+
+
+class SecretGate:
+    """Decides by the stored task and the agent's lease, never by a request. Thread-safe; raises Unavailable."""
+
+    def __init__(self, store: TaskStore, keyring: Keyring) -> None:
+        self._store, self.keyring = store, keyring
+        self._vault, self._secrets = Vault(store), SecretStore(store)
+
+    def __call__(self, attempts: Sequence[Attempt], grants: Sequence[Grant]) -> list[Grant]:
+        """Add the values to the grants of one boot's attempts. One that may not have them is FAILED, and TERMINAL."""
+        agent = attempts[0].agent
+        labels, answers = self._labels(agent), list(grants)
+        given: dict[str, SecretValues] = {}
+        failed: list[FinishedAttempt] = []
+        for at, (attempt, (answer, fields)) in enumerate(zip(attempts, grants, strict=True)):
+            try:
+                values = self._values(fields, agent, labels)
+            except SecretError as error:
+                log.warning("not started: %s", error, extra={"task_id": attempt.task_id, "attempt": attempt.attempt})
+                # Not retried: somebody has to mend the cause first.
+                result = Result(Status.FAILED, Reason.SPAWN_ERROR, error=f"not started: {error}", retryable=False)
+                failed.append(FinishedAttempt(attempt, result, LogChunk(attempt, 0, "")))
+                answers[at] = Answer.TERMINAL, {}
+                continue
+            if values:
+                given[attempt.task_id] = values
+                answers[at] = answer, fields | {GRANTED: json.dumps(dict(values), ensure_ascii=False)}
+        if failed:
+            self._store.report(failed, self.keyring.manager)
+        if given:
+            # Before the answer: if this can't be written, no value leaves, and the agent asks again.
+            by = f"{self.keyring.manager}/{agent}"
+            self._store.audit([AuditEntry(USED, [task_id, *values], by) for task_id, values in given.items()])
+            self._secrets.note_use(name for values in given.values() for name in values)
+        return answers
+
+    def _values(self, fields: dict[str, str], agent: str, labels: Mapping[str, str]) -> SecretValues | None:
+        if "secrets" not in fields and "secretFiles" not in fields:
+            return None
+        try:
+            task = decode_task(fields)
+            names = task.spec.secret_names
+        except CorruptTask:
+            # Whoever reads the grant fails it, as any other task that can't be read.
+            return None
+        except (AttributeError, TypeError):
+            raise SecretError("another program has changed the task's `secrets` or `secretFiles`") from None
+        if names and caller.get().exposed:
+            raise SecretError(
+                f"the secret {names[0]} can't be sent to {agent}, because a connection on the way has no TLS. "
+                "`dts docs secrets` says where it is needed"
+            )
+        return self._vault.reveal(names, fields.get("job", ""), agent, labels)
+
+    def _labels(self, agent: str) -> dict[str, str]:
+        """The server writes the lease of a joined agent, with the labels of its join token."""
+        try:
+            labels = dict(json.loads(self._store.leases([agent])[agent].get("labels", "{}")))
+        except (ValueError, TypeError):
+            labels = {}
+        return labels | {AGENT_LABEL: agent}
