@@ -34,6 +34,8 @@ class Caller:
     """The trace to which the request belongs; tasks that it submits keep it."""
     tracestate: str = ""
     """The data of tracing vendors that came with `traceparent`."""
+    exposed: bool = False
+    """Whether others on the network could read the request, or its answer, somewhere on its way."""
 
     def in_trace(self, traceparent: str, tracestate: str) -> "Caller":
         """Return this caller with the valid parts of a trace context. A tracestate needs a valid traceparent."""

@@ -10,7 +10,9 @@ from typing import Any, Protocol
 
 from common.clock import Clock
 from common.contracts import Info, Registry
-from common.domain.errors import Unanswered, Unavailable
+from common.domain.errors import Rejected, Unanswered, Unavailable
+from common.domain.tracing import caller
+from common.rpc.privacy import EXPOSED, SECRET, is_on_this_machine, is_private
 from common.rpc.protocol import ProtocolError, ProviderStopping, connection, decode_response, dial, encode_request
 from common.rpc.providers import provider_addresses, provider_group
 
@@ -52,7 +54,8 @@ class RpcConnection:
         self, address: str, secret: str, service: str, patience: float, tls: ssl.SSLContext | None = None
     ) -> None:
         self.address = address
-        self._connection = connection(dial(address, secret, service, tls), patience)
+        sock = dial(address, secret, service, tls)
+        self._private, self._connection = is_private(sock), connection(sock, patience)
 
     @property
     def usable(self) -> bool:
@@ -67,7 +70,12 @@ class RpcConnection:
 
         Raises the provider's error, or Unanswered if there was no valid answer.
         """
-        body = encode_request(arguments)
+        if not self._private and "value" in arguments.get(SECRET, ()):
+            raise Rejected(
+                f"the value was not sent to the task-manager at {self.address}, because RPC has no TLS. "
+                "Set DTS_RPC_CA and DTS_RPC_CERTIFICATE; `dts docs secrets` explains it"
+            )
+        body = encode_request({**arguments, EXPOSED: True} if caller.get().exposed else arguments)
         try:
             response = self._connection.ask(method, body, within)
         except TimeoutError as error:
@@ -131,22 +139,24 @@ class RpcClient:
     """
 
     def __init__(
-        self, providers: Callable[[], Sequence[str]], dial: Callable[[str], Connected], within: float, clock: Clock
+        self, providers: Callable[[], Sequence[str]], dial: Callable[[str], Connected], within: float, clock: Clock, *, encrypted: bool = False
     ) -> None:
+        self._encrypted = encrypted
         self._providers, self._dial, self._within, self._clock = providers, dial, within, clock
         self._lock = threading.Lock()
         self._known: defaultdict[str, _Provider] = defaultdict(_Provider)
         self._turn = 0
         self._closed = False
 
-    def call(self, method: str, arguments: dict[str, Any], *, again: bool) -> Any:
+    def call(self, method: str, arguments: dict[str, Any], *, again: bool, private: bool = False) -> Any:
         """Call a method and return its value. Blocks for up to a few times the time limit of a call.
 
         `again`: whether the call can be repeated safely. If so, another provider is tried when an answer is lost.
+        `private`: whether it may carry a secret. Unless `encrypted`, providers on this machine are then preferred.
         Raises the provider's error, Unavailable if no provider can be reached, or Unanswered.
         """
         last_error: Unavailable | None = None
-        for address in self._order()[:TRIES]:
+        for address in self._order(near_first=private and not self._encrypted)[:TRIES]:
             try:
                 return self._call(address, method, arguments)
             except _TryAnotherProvider as elsewhere:
@@ -255,7 +265,7 @@ class RpcClient:
         if first:
             log.warning("%s; other providers are preferred for a while", error)
 
-    def _order(self) -> list[str]:
+    def _order(self, *, near_first: bool = False) -> list[str]:
         addresses, now = self._providers(), self._clock.monotonic()
         with self._lock:
             self._turn += 1
@@ -265,7 +275,8 @@ class RpcClient:
             for address in [one for one, provider in self._known.items() if one not in known and not provider.busy]:
                 for line in self._known.pop(address).idle:
                     line.close()
-        return sorted(known, key=lambda one: (known[one].doubted_until > now, known[one].busy))
+        far = {one for one in known if not is_on_this_machine(one)} if near_first else ()
+        return sorted(known, key=lambda one: (known[one].doubted_until > now, one in far, known[one].busy))
 
 
 class _TryAnotherProvider(Exception):

@@ -5,6 +5,7 @@ import socket
 import ssl
 import threading
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 from rpyc.utils.server import ThreadedServer
@@ -14,6 +15,7 @@ from common.domain.errors import BadSetting, DtsError
 from common.domain.tracing import Caller
 from common.process.logs import request_context
 from common.process.service import Service
+from common.rpc.privacy import EXPOSED, is_private
 from common.rpc.protocol import (
     ADDRESS,
     REQUEST,
@@ -104,7 +106,7 @@ class RpcServer(Service):
                 # At shutdown this one has to be closed.
                 self._server.clients.add(sock)
             server_handshake(sock, self._secret, self._service)
-            connection(sock, READ_TIMEOUT, self.answer).serve_all()
+            connection(sock, READ_TIMEOUT, partial(self.answer, exposed=not is_private(sock))).serve_all()
         except HandshakeFailed as error:
             log.warning("a connection was refused: %s", error)
         except Exception as error:  # noqa: BLE001
@@ -115,13 +117,13 @@ class RpcServer(Service):
                 self._server.clients.discard(one)
                 one.close()
 
-    def answer(self, method: str, body: bytes) -> bytes:
-        """Run one call and return its encoded answer or error."""
+    def answer(self, method: str, body: bytes, *, exposed: bool = False) -> bytes:
+        """Run one call and return its encoded answer or error. `exposed`: whether others can read the connection."""
         if self._leaving.is_set():
             return encode_stopping()
         with self._calls:
             try:
-                response = self._called(method, body)
+                response = self._called(method, body, exposed=exposed)
             except DtsError as error:
                 response = encode_error(error)
             except Exception as error:
@@ -130,12 +132,12 @@ class RpcServer(Service):
                 response = encode_error(error)
         return response
 
-    def _called(self, method: str, body: bytes) -> bytes:
+    def _called(self, method: str, body: bytes, *, exposed: bool) -> bytes:
         call = self._methods.get(method)
         if call is None:
             raise BadSetting(f"unknown method {method!r}; the caller has another version of dts")
         arguments = decode_request(body)
-        who = Caller(str(arguments.pop(ADDRESS, ""))).in_trace(
+        who = Caller(str(arguments.pop(ADDRESS, "")), exposed=bool(arguments.pop(EXPOSED, False)) or exposed).in_trace(
             str(arguments.pop(TRACE, "")), str(arguments.pop(TRACE_STATE, ""))
         )
         with request_context(str(arguments.pop(REQUEST, "")), who):

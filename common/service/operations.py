@@ -53,6 +53,7 @@ class Rpc(TypedDict, total=False):
     forms: Mapping[str, Codec]
     """How to send arguments that are not JSON already, by their names in RPC."""
     result: Codec
+    private: Callable[[Document], bool]
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +69,8 @@ class CallSpec:
     changes: bool = False
     repeatable: Callable[[Document], bool] = lambda _: True
     """Whether a call with these arguments may run twice, in case its answer is lost."""
+    private: Callable[[Document], bool] | None = None
+    """Whether a call with these arguments, or its answer, may have the value of a secret; see RpcClient.call."""
 
     @property
     def parameters(self) -> Parameters:
@@ -205,7 +208,7 @@ def _call(method: Callable[..., Any], rpc: Rpc, **more: Any) -> CallSpec:
     _, *names = signature(method).parameters
     arguments = " ".join([rpc["first"], *names[1:]] if "first" in rpc else names)
     name = rpc.get("rpc", to_camel(method.__name__))
-    return CallSpec(name, arguments, rpc.get("result", VALUE), rpc.get("forms", {}), **more)
+    return CallSpec(name, arguments, rpc.get("result", VALUE), rpc.get("forms", {}), private=rpc.get("private"), **more)
 
 
 def _operation(method: Callable[..., Any], role: Role | None, route: str, call: CallSpec, **more: Any) -> Operation:

@@ -2,10 +2,11 @@
 
 import logging
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 
 from common.domain.attempt import Attempt
-from common.domain.errors import InvalidTask
+from common.domain.errors import CorruptTask, InvalidTask
 from common.domain.ids import IdGenerator
 from common.domain.query import Query
 from common.domain.responses import LARGEST_RESULT, LogPage, Page
@@ -19,6 +20,7 @@ from common.service.audit import Audited, is_new
 from common.service.codecs import many
 from common.service.documents import latest_decision, task_document
 from common.service.operations import Document, Operations, changes, reads
+from common.service.secrets import require_secrets
 from common.store.attempt_logs import full_output
 from common.store.reading import Progress
 from common.store.tasks import TaskStore
@@ -43,6 +45,16 @@ def _each_task(verb: str) -> Audited:
 
 def _require_features(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
     store.require(features_used((one.notify for one in submissions), submissions), InvalidTask)
+    require_secrets(store, submissions, InvalidTask)
+
+
+def _may_use_secrets(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
+    # Of many tasks, one must not stop the retry of the others. The start gate fails it again.
+    if len(task_ids) == 1:
+        with suppress(CorruptTask):
+            task = store.get(task_ids[0])
+            if task and task.status in (Status.FAILED, Status.CANCELLED):
+                require_secrets(store, [task.spec], InvalidTask, task.job.job_id if task.job else "")
 
 
 def _have_ids(arguments: Document) -> bool:
@@ -122,6 +134,7 @@ class StoreTaskOperations(Operations):
         Role.OPERATOR,
         f"POST {PATH}/retry",
         repeatable=False,
+        check=_may_use_secrets,
         first="tasks",
         result=many(codecs.ANSWER),
     )
@@ -129,7 +142,7 @@ class StoreTaskOperations(Operations):
         """Run FAILED or CANCELLED tasks again: OK, STALE_STATE, TERMINAL or NOT_FOUND for each."""
         return _logged(f"retried by {by}", task_ids, self._store.retry(task_ids, by))
 
-    @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.GRANT))
+    @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.GRANT), private=lambda _: True)
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:
         """Ask the start gate whether this boot of an agent may run attempts; see TaskStore.grants.
 
@@ -140,6 +153,11 @@ class StoreTaskOperations(Operations):
         outcomes = [(answer, one.task_id, one.attempt) for one, (answer, _) in zip(attempts, grants, strict=True)]
         log_by_outcome(log, "asked to start", outcomes, agent=agent, boot=boot)
         return grants
+
+    @changes(None, None, forms={"attempts": many(codecs.ATTEMPT)}, result=many(codecs.ANSWER))
+    def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
+        """Like `start`, for attempts that run already: the answers come without tasks and secrets."""
+        return self._store.confirm(attempts, agent, boot)
 
     @reads(Role.VIEWER, fresh=1.0, rpc="standings", first="tasks", result=many(codecs.PROGRESS))
     def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:

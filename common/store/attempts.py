@@ -2,7 +2,7 @@
 
 import json
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -35,6 +35,8 @@ MAX_BATCH_BYTES = 64 * 1_048_576
 """How many bytes tasks get that start with one call."""
 EVICTED_FOR = 86_400
 """Seconds for which an evicted boot is remembered. No process should be suspended for longer."""
+Grant = tuple[Answer, dict[str, str]]
+"""An answer of the start gate and, with OK and SAME, the fields of the task's hash."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +153,9 @@ class LeaderOperations(TaskWriter):
 class AttemptOperations(TaskWriter):
     """The verbs with which agents start tasks and report on them, and those that take tasks back. Thread-safe."""
 
+    secret_gate: Callable[[Sequence[Attempt], Sequence[Grant]], list[Grant]] | None = None
+    """Task-managers of stage 5 set it. It adds the values of secrets to grants, or fails their attempts."""
+
     def claim(self, agent: str, boot: str, limit: int, *, wait: float = 0.0) -> list[Task] | None:
         """Stage 1: take up to `limit` ready tasks for this boot and set them to RUNNING. None if it has no valid lease.
 
@@ -201,18 +206,27 @@ class AttemptOperations(TaskWriter):
             for (answer, fields), task in zip(answers, tasks, strict=True)
         ]
 
-    def grants(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:
+    def grants(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Grant]:
         """Like `start`, but returns the fields of the task's hash (codec.decode_task), to be forwarded."""
-        items = ((self.keys.own(a.task_id), [a.task_id, a.attempt]) for a in attempts)
-        answers = self._batch(
-            "start", agent, [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot], items
-        )
-        granted = [(ANSWERS[answer], _fields(flat)) for answer, flat in answers]
+        granted = self._ask_gate(attempts, agent, boot)
         self.add_ended(fields for _, fields in granted)
         for one, (_, fields) in zip(attempts, granted, strict=True):
             if traceparent := fields.get("traceparent"):
                 remember_trace(one.task_id, trace_id_of(traceparent))
+        if self.secret_gate and any("secrets" in fields or "secretFiles" in fields for _, fields in granted):
+            return self.secret_gate([Attempt(one.task_id, one.attempt, agent, boot) for one in attempts], granted)
         return granted
+
+    def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
+        """Ask the start gate again for attempts that run already. They need neither their tasks nor their secrets."""
+        return [answer for answer, _ in self._ask_gate(attempts, agent, boot)]
+
+    def _ask_gate(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Grant]:
+        items = ((self.keys.own(a.task_id), [a.task_id, a.attempt]) for a in attempts)
+        answers = self._batch(
+            "start", agent, [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot], items
+        )
+        return [(ANSWERS[answer], _fields(flat)) for answer, flat in answers]
 
     def _read_back(self, granted: Iterable[tuple[str, dict[str, str]]], agent: str, boot: str) -> list[Task | None]:
         """Read granted tasks from their fields; None for a task without fields.

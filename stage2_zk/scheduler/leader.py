@@ -18,7 +18,8 @@ from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, Pu
 from stage2_zk.scheduler.assigner import Assigner
 from stage2_zk.scheduler.idle import Activity, SkipWhenIdle, WaitingTaskScans
 from stage2_zk.scheduler.live_agents import LiveAgents
-from stage2_zk.scheduler.placement import Placement
+from common.store.tasks import TaskStore
+from stage2_zk.scheduler.placement import Narrow, Placement
 from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
@@ -39,10 +40,12 @@ class Leader:
         witness: ScriptObserver | None = None,
         *,
         managed: bool = True,
+        narrow: Callable[[TaskStore], Narrow] | None = None,
     ) -> None:
         """`dispatches` sends orders to agents. For `witness` see TaskStore.
 
         `managed`: whether task-managers store the results, and not the agents themselves.
+        `narrow` creates that argument of Placement.
         """
         self._unneeded = STORED_BY_AGENT if managed else frozenset()
         # Report a mistake in the settings now, and not when this scheduler leads.
@@ -58,6 +61,7 @@ class Leader:
             resources.redis(blocking=True), resources.keys, resources.keys.schedules_bell
         )
         self._choices: Placement | None = None
+        self._narrow = narrow(self.store) if narrow else None
         self.activity = Activity(self.store)
 
     def live(self) -> LiveAgents:
@@ -87,7 +91,7 @@ class Leader:
         # Strategies may keep data about one term.
         strategies = load_strategies(settings.strategies)
         self._choices = choices = Placement(
-            store, live.agents, strategies, settings.strategy, resources.clock, busy=busy
+            store, live.agents, strategies, settings.strategy, resources.clock, busy=busy, narrow=self._narrow
         )
         return [
             RedisFailoverScan(self._leases, term),

@@ -49,6 +49,8 @@ LARGEST = 1000
 FULL = phrase("agents.full", "are full")
 SHOWN = 5
 """How many agents to list. The others are only counted."""
+Narrow = Callable[[Sequence[Task]], Mapping[str, tuple[Task, str]]]
+"""Returns by their ids the tasks that need more labels than their own: each with all of them, and the reason."""
 
 
 class Placement:
@@ -63,8 +65,10 @@ class Placement:
         clock: Clock,
         *,
         busy: Callable[[Candidate], float] = lambda _: 0.0,
+        narrow: Narrow | None = None,
     ) -> None:
         """`busy` returns how busy an agent's machine is, if known."""
+        self._narrow = narrow
         self._store, self._agents, self._clock, self._busy = store, agents, clock, busy
         self._strategies, self._usual = strategies, usual
         self._pool, self._credits = AgentPool(), PrefetchCredits()
@@ -112,14 +116,16 @@ class Placement:
         given: list[Assignment] = []
         full: list[Task] = []
         waiting: list[Deferral] = []
-        for task in tasks:
+        narrowed = self._narrow(tasks) if self._narrow else {}
+        for ready in tasks:
+            task, note = narrowed.get(ready.task_id) or (ready, "")
             view = self._pool.candidates(task)
             if len(view):
                 given.append(self._give(task, view))
             elif not len(self._pool) or any(not one.shut for one in view.members):
                 full.append(task)
             else:
-                why = explain_no_agent(task, self._pool, placeable=False)
+                why = explain_no_agent(task, self._pool, placeable=False, note=note)
                 waiting.append(Deferral(task.task_id, why, self._next_aside(task)))
         return given, waiting + ([] if given else self._no_room(full[:MAX_EXPLAINED]))
 
@@ -230,13 +236,15 @@ def explain_choice(
     return Phrase(_json(decision), "", reason)
 
 
-def explain_no_agent(task: Task, agents: Iterable[Candidate], *, placeable: bool = True) -> str:
+def explain_no_agent(task: Task, agents: Iterable[Candidate], *, placeable: bool = True, note: str = "") -> str:
     """Explain why no agent can run the task now, with a reason for each of the first agents.
 
     `placeable`: whether it only needs a free slot. Otherwise no agent can run it because of what it asks for.
     """
     verdicts = [(one.agent, rejection_reason(task, one)) for one in agents]
     decision: dict[str, Any] = {"because": _summary(Counter(kind for _, (kind, _) in verdicts), placeable=placeable)}
+    if note:
+        decision["because"] = phrase("noted", "{}; {}", decision["because"], note)
     if verdicts:
         decision["candidates"] = {agent: words for agent, (_, words) in verdicts[:SHOWN]}
     if len(verdicts) > SHOWN:

@@ -36,7 +36,7 @@ class ManagerClient(RpcClient):
         within, files = settings.rpc_timeout, settings.tls("rpc")
         tls = files.client() if files else None
         dial = partial(RpcConnection, secret=settings.rpc_secret, service=TASK_MANAGER, patience=within, tls=tls)
-        super().__init__(self._found, dial, within, clock)
+        super().__init__(self._found, dial, within, clock, encrypted=tls is not None)
 
     def close(self) -> None:
         self._found.close()
@@ -81,7 +81,8 @@ class RemoteService(_Declared):
             again = call.repeatable(payload)
             if call.result is LOG:
                 payload[EXACT] = True
-            return call.result.read(self._caller.call(call.name, payload, again=again))
+            private = {"private": True} if call.private and call.private(payload) else {}
+            return call.result.read(self._caller.call(call.name, payload, again=again, **private))
 
         # The next call finds it without __getattr__.
         setattr(self, name, ask)

@@ -21,7 +21,7 @@ from stage5_ops.gateway.scheduling.wakeups import Wakeups
 class Gateway(Operations):
     """A refusal is returned as a code of protocol.ERRORS and a text, because RPC can't carry it as an error."""
 
-    @changes(None, None, result=codecs.TUPLE)
+    @changes(None, None, result=codecs.TUPLE, private=lambda call: call["path"] == protocol.START.path)
     def agent_request(self, path: str, credential_hash: str, body: str, lease: float) -> tuple[str, str]:
         """Answer a request of a joined agent. Returns '' and the answer as JSON, or a refusal.
 

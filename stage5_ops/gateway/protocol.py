@@ -99,6 +99,7 @@ class Model(BaseModel):
         serialize_by_alias=True,
         allow_inf_nan=False,
         defer_build=True,
+        hide_input_in_errors=True,
     )
 
     def encode(self) -> bytes:
@@ -246,6 +247,8 @@ class StartRequest(Model):
 
     boot: Boot
     attempts: list[AttemptId] = Field(max_length=MAX_BATCH)
+    confirm: bool = False
+    """Whether they run already. The answers then come without tasks and secrets."""
 
     @model_validator(mode="after")
     def _each_once(self) -> Self:
@@ -261,6 +264,8 @@ class Grant(Model):
     answer: str
     """A value of common.domain.status.Answer. OK and SAME come with the task."""
     task: dict[str, Any] | None = None
+    secret_values: dict[str, str] | None = Field(None, repr=False)
+    """The values of the task's secrets, by their names."""
 
 
 class StartAnswer(Model):

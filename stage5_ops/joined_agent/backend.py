@@ -1,6 +1,7 @@
 """GatewayBackend: gives an agent its lease, its permissions and its tasks' needs from its server. Internal."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -8,6 +9,7 @@ from common.domain.attempt import Attempt
 from common.domain.errors import CorruptTask, Unavailable
 from common.domain.needed import NeededResult
 from common.domain.responses import LogPage
+from common.domain.secret_values import GRANTED, SecretValues
 from common.domain.status import Answer
 from common.domain.task import Task
 from stage5_ops.gateway import protocol
@@ -27,16 +29,24 @@ class GatewayBackend:
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
         """Ask for permission to start attempts. `decode` reads the tasks in the answers."""
-        answers: list[tuple[Answer, dict[str, Any]]] = []
+        return [(Answer(one.answer), _granted(one)) for one in self._grants(attempts, boot, confirm=False)]
+
+    def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
+        """Ask whether attempts that run already still count."""
+        return [Answer(one.answer) for one in self._grants(attempts, boot, confirm=True)]
+
+    def _grants(self, attempts: Sequence[Attempt], boot: str, *, confirm: bool) -> list[protocol.Grant]:
+        grants: list[protocol.Grant] = []
         for at in range(0, len(attempts), MAX_BATCH):
-            request = protocol.StartRequest(boot=boot, attempts=attempt_ids(attempts[at : at + MAX_BATCH]))
-            answers += [(Answer(one.answer), one.task or {}) for one in self._ask(protocol.START, request).grants]
-        return answers
+            asked = attempt_ids(attempts[at : at + MAX_BATCH])
+            grants += self._ask(protocol.START, protocol.StartRequest(boot=boot, attempts=asked, confirm=confirm)).grants
+        return grants
 
     def decode(self, document: dict[str, Any]) -> Task:
         """Read a granted task. Raises CorruptTask."""
         try:
-            return task_from_wire(document, self._agent, self._boot)
+            task = task_from_wire(document, self._agent, self._boot)
+            return replace(task, secret_values=document[GRANTED]) if GRANTED in document else task
         except (KeyError, TypeError, ValueError) as error:
             raise CorruptTask(f"the server's description of the task can't be read: {error!r}") from error
 
@@ -67,3 +77,7 @@ class GatewayBackend:
             # The attempt or the lease is not ours any more. The caller waits until the poll or a renewal ends it.
             self._client.back_off(str(error))
             raise Unavailable(str(error)) from error
+
+
+def _granted(grant: protocol.Grant) -> dict[str, Any]:
+    return (grant.task or {}) | ({GRANTED: SecretValues(grant.secret_values)} if grant.secret_values else {})

@@ -12,6 +12,7 @@ from common.domain.secret_values import GRANTED, SecretValues
 from common.domain.status import Answer, Status
 from common.domain.tracing import caller
 from common.domain.workflows.expansion import AGENT_LABEL
+from common.store.attempts import Grant
 from common.store.codec import decode_task
 from common.store.tasks import TaskStore
 from stage5_ops.secrets.keyring import Keyring
@@ -21,7 +22,6 @@ from stage5_ops.secrets.vault import Vault
 log = logging.getLogger("dts.secrets")
 
 USED = "secret.use"
-Grant = tuple[Answer, dict[str, str]]
 
 
 class SecretGate:

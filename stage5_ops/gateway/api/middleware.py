@@ -15,13 +15,15 @@ from typing import Any
 from pydantic_core import to_json
 
 from common.domain.errors import Unavailable
+from common.domain.tracing import Caller, called_by
 from stage4_api.api.problems import CONTENT_TYPE
 from stage5_ops.gateway.api.credentials import KnownCredentials
 from stage5_ops.gateway.api.limits import AgentLimits
 from stage5_ops.gateway.api.polls import LongPolls
 from stage5_ops.gateway.endpoints import Endpoints, unknown_path
 from stage5_ops.gateway.parsing import parse, too_large
-from stage5_ops.gateway.protocol import CALLS, ERRORS, JOIN, POLL, Call, Refused, credential_hash
+from stage5_ops.gateway.protocol import CALLS, ERRORS, JOIN, POLL, START, Call, Refused, credential_hash
+from stage5_ops.secrets.transport import is_confidential
 
 log = logging.getLogger("dts.gateway")
 
@@ -81,6 +83,9 @@ class AgentApi:
                 body = _read(call, environ)
                 # Only now: after an earlier refusal, the unread body would have to be skipped.
                 keep = "gunicorn.socket" not in environ or parts.limits.may_keep(agent, environ["gunicorn.socket"])
+                if call is START and not is_confidential(environ):
+                    with called_by(Caller(exposed=True)):
+                        return 200, self._answer(call, agent, digest, body), keep
                 return 200, self._answer(call, agent, digest, body), keep
         except Refused as refused:
             if refused.code in STRANGERS:

@@ -14,6 +14,7 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.output import MARK_WITHIN, as_bytes, as_text
 from common.domain.result import LARGEST_VALUE
 from common.domain.status import Answer
+from common.domain.task import Task
 from common.executors.warm.values import returned_json
 from common.process.logs import log_by_outcome
 from common.store.scripts import Scripts
@@ -44,13 +45,13 @@ class JoinedAttempts:
     def start(self, who: Identity, request: protocol.StartRequest) -> protocol.StartAnswer:
         """Ask the start gate."""
         attempts = [Attempt(one.task_id, one.attempt) for one in request.attempts]
+        if request.confirm:
+            confirmed = self._store.confirm(attempts, who.agent, request.boot)
+            return protocol.StartAnswer(grants=[protocol.Grant(answer=_told(answer)) for answer in confirmed])
         answers = self._store.start(attempts, who.agent, request.boot)
         outcomes = [(answer, one.task_id, one.attempt) for one, (answer, _) in zip(attempts, answers, strict=True)]
         log_by_outcome(log, "asked to start", outcomes, agent=who.agent, boot=request.boot)
-        grants = [
-            protocol.Grant(answer=_told(answer), task=task_to_wire(task) if task else None) for answer, task in answers
-        ]
-        return protocol.StartAnswer(grants=grants)
+        return protocol.StartAnswer(grants=[_grant(answer, task) for answer, task in answers])
 
     def output(self, who: Identity, request: protocol.OutputRequest) -> protocol.OutputAnswer:
         """Append output, without gaps, and up to the task's `outputLimit` and the mark at its cut."""
@@ -108,6 +109,12 @@ class JoinedAttempts:
         log_by_outcome(log, "handed back", done)
         taken = {one[1:] for one in done}
         return [(Answer.OK if one[:2] in taken else Answer.FENCED).value for one in attempts]
+
+
+def _grant(answer: Answer, task: Task | None) -> protocol.Grant:
+    if task is None:
+        return protocol.Grant(answer=_told(answer))
+    return protocol.Grant(answer=_told(answer), task=task_to_wire(task), secret_values=dict(task.secret_values) or None)
 
 
 def _told(answer: Answer) -> str:

@@ -1,0 +1,29 @@
+"""Whether a value may travel on the connection of an HTTP request. Internal."""
+
+from collections.abc import Mapping
+from ipaddress import ip_address
+from typing import Any
+
+from common.rpc.privacy import is_loopback, is_private
+
+
+def is_confidential(environ: Mapping[str, Any]) -> bool:
+    """Return whether a WSGI request came over TLS, a socket or loopback.
+
+    --behind-proxy is not enough, because a proxy on another machine forwards the request over the network as text.
+    """
+    # If a proxy says that its own client used plain HTTP, the last hop does not matter.
+    if any(one.strip().lower() != "https" for one in environ.get("HTTP_X_FORWARDED_PROTO", "https").split(",")):
+        return False
+    if sock := environ.get("gunicorn.socket"):
+        return is_private(sock)
+    return environ["wsgi.url_scheme"] == "https" or _is_local(environ.get("REMOTE_ADDR", ""))
+
+
+def _is_local(address: str) -> bool:
+    try:
+        ip_address(address)
+    except ValueError:
+        # A Unix socket.
+        return True
+    return is_loopback(address)
