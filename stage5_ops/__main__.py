@@ -47,6 +47,9 @@ from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.metrics.scheduler import LeaderMetrics
 from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
 from stage5_ops.secrets.agent.wiring import support_secrets
+from stage5_ops.secrets.gate import SecretGate
+from stage5_ops.secrets.keyring import Keyring
+from stage5_ops.secrets.placement import SecretLabels
 from stage5_ops.unreachable.agent.wiring import support_wait
 from stage5_ops.users.task_users import task_users
 
@@ -62,7 +65,8 @@ def compose_agent(
     agent_process = AgentProcess(resources, signals, fence_link, users=users)
     support_secrets(agent_process, users)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
-    wait = support_wait(agent_process, RemoteService(managers).start)
+    gate = RemoteService(managers)
+    wait = support_wait(agent_process, gate.start, gate.confirm)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)
     metered, on_deadline = partial(MeteredReport, seen=seen), seen.recording(wait.on_deadline)
     first = [*first, *wait.services]
@@ -75,7 +79,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     metrics, first = process_metrics(resources, "scheduler")
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
     export_joined_load(metrics, joined.loads)
-    leader = Leader(resources, joined.orders, StoreMetrics(metrics))
+    leader = Leader(resources, joined.orders, StoreMetrics(metrics), narrow=SecretLabels)
 
     def duties(term: Term) -> Sequence[Service]:
         live, pulse = joined.live(), joined.heartbeats(term)
@@ -100,10 +104,13 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
     letters = partial(open_dead_letters, resources.redis(), resources.keys, settings.kafka, kafka_access(settings))
     joined = Roster(store.redis, resources.keys).heartbeats
     cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)
+    keyring = Keyring(store, settings.secret_keys, name)
+    store.secret_gate = SecretGate(store, keyring)
     service = StoreService(store, resources.ids, cluster.latest, name, letters)
     services = [
         *first,
         MetricsRecorder(store),
+        keyring,
         SystemCollector(metrics, store, resources.bus, resources.clock),
         LogWriter(resources.bus.logs(name), store, name),
         Manager(MeteredQueue(resources.bus.status(name), metrics), store, name, resources.clock, gated=True),

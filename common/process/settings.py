@@ -194,7 +194,8 @@ class Settings(BaseModel):
     rpc_key: Path | None = Field(None, description="PEM file of that certificate's key, without a password")
     rpc_timeout: float = Field(5.0, gt=0, le=600, description="the time limit for an RPC call")
     secret_keys: Path | None = Field(
-        None, description="stage 5: the task-managers' file with the keys that encrypt secrets; `dts server` makes its own"
+        None,
+        description="stage 5: the task-managers' file with the keys that encrypt secrets; `dts server` makes its own",
     )
     api_listen: str = Field(
         "127.0.0.1:8080", description="the address on which the REST API is served; port 0 takes a free one"

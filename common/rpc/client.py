@@ -139,7 +139,13 @@ class RpcClient:
     """
 
     def __init__(
-        self, providers: Callable[[], Sequence[str]], dial: Callable[[str], Connected], within: float, clock: Clock, *, encrypted: bool = False
+        self,
+        providers: Callable[[], Sequence[str]],
+        dial: Callable[[str], Connected],
+        within: float,
+        clock: Clock,
+        *,
+        encrypted: bool = False,
     ) -> None:
         self._encrypted = encrypted
         self._providers, self._dial, self._within, self._clock = providers, dial, within, clock

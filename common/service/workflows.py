@@ -14,6 +14,7 @@ from common.service.audit import Audited
 from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
 from common.service.job_references import job_references
 from common.service.operations import Document, Operations, changes, reads
+from common.service.secrets import require_secrets
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.status import Submitted
@@ -32,6 +33,7 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
 
 def _require_features(store: TaskStore, _workflow_id: str, workflow: Workflow, _by: str) -> None:
     store.require(features_used(notify_fields(workflow), workflow.tasks.values()), InvalidWorkflow)
+    require_secrets(store, workflow.tasks.values(), InvalidWorkflow)
 
 
 def store_workflow(store: TaskStore, workflow_id: str, workflow: Workflow, by: str) -> Submitted:

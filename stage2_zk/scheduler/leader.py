@@ -10,6 +10,7 @@ from common.process.member import RegisteredProcess
 from common.process.resources import Resources
 from common.process.service import Service
 from common.store.leases import Leases
+from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
 from common.store.writing import ScriptObserver
 from common.strategies.lookup import check_strategy, load_strategies
@@ -18,7 +19,6 @@ from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, Pu
 from stage2_zk.scheduler.assigner import Assigner
 from stage2_zk.scheduler.idle import Activity, SkipWhenIdle, WaitingTaskScans
 from stage2_zk.scheduler.live_agents import LiveAgents
-from common.store.tasks import TaskStore
 from stage2_zk.scheduler.placement import Narrow, Placement
 from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan

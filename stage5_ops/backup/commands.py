@@ -52,6 +52,7 @@ def backup(
     from stage5_ops.backup.reports import saved_report
     from stage5_ops.backup.saving import save
     from stage5_ops.backup.secret_keys import read_secret_keys
+    from stage5_ops.secrets.store import SecretStore
 
     _refuse_dash(file)
     with _exit_codes(), _open(ctx, data, redis_url) as target, waiting("connecting …") as progress:
@@ -59,7 +60,8 @@ def backup(
             raise click.UsageError("--with-keys needs --data DIR, because the keys are in the server's data directory.")
         secret_keys = read_secret_keys(target.directory) if with_keys and target.directory else {}
         saved = save(target.store, file, progress, secret_keys=secret_keys, replace=force)
-    _print(saved_report(file, target, saved, list(secret_keys)), as_json=as_json)
+        secrets = len(SecretStore(target.store).all())
+    _print(saved_report(file, target, saved, list(secret_keys), secrets), as_json=as_json)
 
 
 @click.command(short_help="Restore a backup into a new directory or an empty Redis.")
@@ -93,6 +95,8 @@ def restore(
     from stage5_ops.backup.reports import checked_report, restored_report
     from stage5_ops.backup.restoring import Restore
     from stage5_ops.backup.secret_keys import check_secret_keys, write_secret_keys
+    from stage5_ops.secrets.server import secrets_without_key
+    from stage5_ops.server.shared_keys import SECRET_KEYS
 
     _refuse_dash(file)
     with _exit_codes(), waiting("checking the file …") as progress, open_backup(file, progress) as found:
@@ -109,10 +113,12 @@ def restore(
                         write_secret_keys(target.directory, secret_keys)
                     _audit(target, "system.restore", found.manifest.created_at)
                     restored = work.finish()
+                own = target.directory.keys / SECRET_KEYS if target.directory else None
+                locked = secrets_without_key(target.store, target.settings.secret_keys or own)
     if check:
         _print(checked_report(file, found.manifest, list(secret_keys)), as_json=as_json)
     else:
-        _print(restored_report(target, found.manifest, restored, list(secret_keys)), as_json=as_json)
+        _print(restored_report(target, found.manifest, restored, list(secret_keys), locked), as_json=as_json)
 
 
 @click.command(short_help="Let a restored system start its work.")

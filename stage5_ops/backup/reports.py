@@ -7,14 +7,15 @@ from typing import Any
 
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import Task
-from stage5_ops.backup.file import FORMAT, Manifest
+from stage5_ops.backup.file import FORMAT, KEYS, Manifest
 from stage5_ops.backup.restoring import Restored
 from stage5_ops.backup.saving import Saved
 from stage5_ops.backup.target import Target
+from stage5_ops.server.shared_keys import SECRET_KEYS
 
 SHOWN = 20
 """How many unfinished tasks to print without --json."""
-SECRETS = "secret keys (the CA's key, the RPC secret)"
+SECRETS = "secret keys (the CA's key, the RPC secret, the keys that encrypt secrets)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,8 +28,8 @@ class Report:
     notes: Sequence[str] = ()
 
 
-def saved_report(file: Path, target: Target, saved: Saved, secret_keys: Sequence[str]) -> Report:
-    """Describe what a new backup contains, and what it lacks."""
+def saved_report(file: Path, target: Target, saved: Saved, secret_keys: Sequence[str], secrets: int = 0) -> Report:
+    """Describe what a new backup contains, and what it lacks. The store has so many `secrets`."""
     size = file.stat().st_size
     lines = [f"Backed up {target.name} to {file} ({size:,} bytes): {_contents(saved.manifest)}."]
     if secret_keys:
@@ -37,6 +38,11 @@ def saved_report(file: Path, target: Target, saved: Saved, secret_keys: Sequence
         lines.append(f"The {SECRETS} are left out; --with-keys includes them.")
     else:
         lines.append("Settings and secret keys are not in Redis, so they are left out. Keep a copy of them, too.")
+    if secrets and KEYS + SECRET_KEYS not in secret_keys:
+        lines.append(
+            f"It has {_count(secrets, 'secret')}, encrypted. Without a copy of their key file, you have to set the "
+            "values again after a restore."
+        )
     if saved.foreign:
         lines.append(f"Left out: {_count(saved.foreign, 'key')} of other programs, namespaces or missing plug-ins.")
     notes = [f"Warning: this worked only because nothing changed meanwhile: {saved.no_snapshot}."]
@@ -52,8 +58,10 @@ def checked_report(file: Path, manifest: Manifest, secret_keys: Sequence[str]) -
     return Report(_document(manifest, secret_keys) | {"file": str(file)}, [line])
 
 
-def restored_report(target: Target, manifest: Manifest, restored: Restored, secret_keys: Sequence[str]) -> Report:
-    """Describe what was restored, which tasks were unfinished, and the next steps."""
+def restored_report(
+    target: Target, manifest: Manifest, restored: Restored, secret_keys: Sequence[str], locked: Sequence[str] = ()
+) -> Report:
+    """Describe what was restored, which tasks were unfinished, and the next steps. `locked` secrets lack their key."""
     lines = [f"Restored the backup of {manifest.created_at} into {target.name}: {_contents(manifest)}."]
     if restored.updates:
         lines.append(f"Stored {_count(restored.updates, 'message')} with results and output that had waited.")
@@ -63,6 +71,12 @@ def restored_report(target: Target, manifest: Manifest, restored: Restored, secr
         lines.append("The backup has no secret keys, so the server makes new ones. Clients of its CA log in again.")
     elif secret_keys and not target.directory:
         lines.append("Its secret keys were not restored: they belong in a data directory. See `dts docs backup`.")
+    if locked:
+        place = target.directory.keys / SECRET_KEYS if target.directory else "DTS_SECRET_KEYS of the task-managers"
+        lines.append(
+            f"These secrets need their key file, which belongs in {place}: {', '.join(locked)}. "
+            "If it is lost, set each one again: dts secret set NAME"
+        )
     begun, waiting = sum(restored.counts[status] for status in IN_PROGRESS), restored.counts[Status.PENDING]
     if begun + waiting:
         first = f" The first {SHOWN}:" if begun + waiting > SHOWN else ""
@@ -77,6 +91,7 @@ def restored_report(target: Target, manifest: Manifest, restored: Restored, secr
         f"  3. dts server resume{target.option}",
     ]
     more = {"target": target.name, "counts": restored.counts, "storedUpdates": restored.updates, "hold": True}
+    more["secretsWithoutKey"] = list(locked)
     unfinished = {"unfinished": [_unfinished(task) for task in restored.unfinished]}
     return Report(_document(manifest, secret_keys if target.directory else []) | more | unfinished, lines, rows, notes)
 

@@ -4,7 +4,7 @@ from common.store.keys import Keys
 from dts_tools.doctor.keyspace import KeyKind, KeySpace
 
 _OF_PROCESSES = (KeyKind.LEASE, KeyKind.MEMBERS, KeyKind.INFOS, KeyKind.OFFICE)
-_OF_DIRECTORIES = ("server:keys", "server:names", "join:server")
+_OF_DIRECTORIES = ("server:keys", "server:names", "join:server", "secrets:key", "secrets:managers")
 """They describe the data directories of `dts server` and their secret keys. A restored system may have new ones."""
 
 

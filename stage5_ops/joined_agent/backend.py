@@ -39,7 +39,9 @@ class GatewayBackend:
         grants: list[protocol.Grant] = []
         for at in range(0, len(attempts), MAX_BATCH):
             asked = attempt_ids(attempts[at : at + MAX_BATCH])
-            grants += self._ask(protocol.START, protocol.StartRequest(boot=boot, attempts=asked, confirm=confirm)).grants
+            grants += self._ask(
+                protocol.START, protocol.StartRequest(boot=boot, attempts=asked, confirm=confirm)
+            ).grants
         return grants
 
     def decode(self, document: dict[str, Any]) -> Task:

@@ -35,7 +35,7 @@ class SecretGate:
         """Add the values to the grants of one boot's attempts. One that may not have them is FAILED, and TERMINAL."""
         agent = attempts[0].agent
         labels, answers = self._labels(agent), list(grants)
-        given: dict[str, SecretValues] = {}
+        given: dict[Attempt, SecretValues] = {}
         failed: list[FinishedAttempt] = []
         for at, (attempt, (answer, fields)) in enumerate(zip(attempts, grants, strict=True)):
             try:
@@ -48,14 +48,15 @@ class SecretGate:
                 answers[at] = Answer.TERMINAL, {}
                 continue
             if values:
-                given[attempt.task_id] = values
+                given[attempt] = values
                 answers[at] = answer, fields | {GRANTED: json.dumps(dict(values), ensure_ascii=False)}
         if failed:
             self._store.report(failed, self.keyring.manager)
         if given:
             # Before the answer: if this can't be written, no value leaves, and the agent asks again.
             by = f"{self.keyring.manager}/{agent}"
-            self._store.audit([AuditEntry(USED, [task_id, *values], by) for task_id, values in given.items()])
+            uses = [[one.task_id, f"attempt:{one.attempt}", *values] for one, values in given.items()]
+            self._store.audit([AuditEntry(USED, ids, by) for ids in uses])
             self._secrets.note_use(name for values in given.values() for name in values)
         return answers
 

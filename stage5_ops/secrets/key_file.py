@@ -18,8 +18,6 @@ from pathlib import Path
 from common.domain.errors import BadSetting
 from stage5_ops.server.files import PARTIAL, sync
 
-NAME = "secret-keys"
-"""The name of the file among the keys of a data directory."""
 NONCE = 12
 HEADER = "# The keys that encrypt the secrets of dts. Keep a copy of this file, apart from your backups.\n"
 _LINE = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ) +([A-Za-z0-9+/]{43}=)")
@@ -67,7 +65,9 @@ def parse_keys(content: bytes, where: object) -> list[Key]:
         try:
             keys.add(Key(datetime.fromisoformat(found[1] if found else ""), b64decode(found[2] if found else "")))
         except ValueError:
-            raise BadSetting(f"line {number} of {where} is not a key for secrets; put back a copy of the file") from None
+            raise BadSetting(
+                f"line {number} of {where} is not a key for secrets; put back a copy of the file"
+            ) from None
     return sorted(keys)
 
 

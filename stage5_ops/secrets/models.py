@@ -24,7 +24,10 @@ class SecretChange(BaseModel):
     model_config = DOCUMENT_CONFIG | ConfigDict(hide_input_in_errors=True)
 
     value: str | None = Field(
-        None, repr=False, description="text of at most 64 KiB; required for a new secret", json_schema_extra={"writeOnly": True}
+        None,
+        repr=False,
+        description="text of at most 64 KiB; required for a new secret",
+        json_schema_extra={"writeOnly": True},
     )
     jobs: list[str] | None = Field(None, description="the jobs that may use it; `*` stands for any text")
     any_task: bool | None = Field(None, description="whether every task may use it, so that operators can read it")

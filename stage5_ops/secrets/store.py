@@ -11,8 +11,8 @@ from pydantic.alias_generators import to_camel
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.store.tasks import TaskStore
 from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.secrets.keys import SecretKeys
 

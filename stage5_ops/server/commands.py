@@ -131,7 +131,7 @@ def repair(data: Path | None, as_json: bool) -> None:
 
 @server.group(short_help="Give further servers the keys of a store.")
 def keys() -> None:
-    """Manage the keys that all servers of one store need: the RPC secret and the CA.
+    """Manage the keys that all servers of one store need: the RPC secret, the CA, and the keys of secrets.
 
     \b
     Examples:
@@ -171,7 +171,8 @@ def export(data: Path | None, as_json: bool) -> None:
 def import_(file: BinaryIO, data: Path | None, as_json: bool) -> None:
     """Read the output of `dts server keys export` from FILE or standard input. Creates the data directory if needed.
 
-    Keys that the directory had before are kept beside the new ones.
+    Keys that the directory had before are kept beside the new ones. If only the keys of secrets differ, they are added
+    to those that it has, and the server may keep running.
 
     \b
     Examples:
@@ -185,8 +186,12 @@ def import_(file: BinaryIO, data: Path | None, as_json: bool) -> None:
 
     found, directory = parse_export(file.readline() if file.isatty() else file.read()), DataDirectory(data)
     directory.create()
-    with directory.lock("dts server keys import"):
-        kept = SharedKeys(directory.keys).replace(found)
+    shared, kept = SharedKeys(directory.keys), None
+    if shared.has_all_but_secret_keys(found):
+        shared.merge_secret_keys(found)
+    else:
+        with directory.lock("dts server keys import"):
+            kept = shared.replace(found)
     text = f"imported {', '.join(sorted(found))} into {directory.keys}"
     text += f"; the previous keys are in {kept}" if kept else ""
     _report(text, {"imported": sorted(found), "previous": kept and str(kept)}, as_json)

@@ -27,6 +27,7 @@ from common.transports.redis.safety import risks
 from stage1_mvp.agent.safety.fence import make_undumpable, set_process_name
 from stage1_mvp.agent.safety.init import fork_from_init
 from stage5_ops.enrollment.join_tokens import JoinTokens
+from stage5_ops.secrets.server import ensure_key_file
 from stage5_ops.server.addresses import Address, rpc_host
 from stage5_ops.server.admission import Admission, check_store_kind
 from stage5_ops.server.cgroups import vacate_own_group
@@ -36,7 +37,7 @@ from stage5_ops.server.files import write_private
 from stage5_ops.server.local_agent.enrollment import enroll
 from stage5_ops.server.local_agent.files import LocalIdentity
 from stage5_ops.server.parts import roles, run_agent
-from stage5_ops.server.shared_keys import SharedKeys
+from stage5_ops.server.shared_keys import SECRET_KEYS, SharedKeys
 from stage5_ops.server.succession import end_own_term
 from stage5_ops.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
 from stage5_ops.server.valkey import Valkey
@@ -125,6 +126,8 @@ class Server:
         self._check_hold(store)
         name = Admission(self._directory, settings, redis, embedded=self._embedded).admit()
         self._first_token(store)
+        if not settings.secret_keys:
+            ensure_key_file(self._directory.keys / SECRET_KEYS, store, alone=self._embedded)
         _warn_unless_durable(redis)
         self._complete_settings(name)
 
@@ -192,6 +195,7 @@ class Server:
             **{field: value for field, value in defaults.items() if field not in settings.model_fields_set},
             **self._endpoint.settings(),
             rpc_secret=SharedKeys(self._directory.keys).rpc_secret(),
+            secret_keys=settings.secret_keys or self._directory.keys / SECRET_KEYS,
             api_require_token=True,
             api_behind_proxy=self._options.behind_proxy or settings.api_behind_proxy,
             # A client's token in this shell must not become an admin token that can't be revoked.

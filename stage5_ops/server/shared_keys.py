@@ -1,4 +1,4 @@
-"""SharedKeys: the secrets that all servers of one store need, one file each: the RPC secret and the CA. Internal."""
+"""SharedKeys: the files that all servers of one store need: the RPC secret, the CA, the keys of secrets. Internal."""
 
 import base64
 import hashlib
@@ -14,6 +14,7 @@ from stage5_ops.server.children import run_in_fork
 from stage5_ops.server.files import PARTIAL, sync, write_private
 
 RPC_SECRET = "rpc-secret"  # noqa: S105  a file's name
+SECRET_KEYS = "secret-keys"  # noqa: S105  a file's name
 CA_FILES = ("ca.pem", "ca.key")
 EXPORT_PREFIX = "dts-keys-1:"
 _NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
@@ -71,6 +72,17 @@ class SharedKeys:
         sync(self.path.parent)
         return kept
 
+    def has_all_but_secret_keys(self, keys: Mapping[str, bytes]) -> bool:
+        """Return whether these are the keys that it has, apart from those of secrets."""
+        return {**self.read(), SECRET_KEYS: b""} == {**keys, SECRET_KEYS: b""}
+
+    def merge_secret_keys(self, keys: Mapping[str, bytes]) -> None:
+        """Add the keys of secrets to those that it has. The server may run meanwhile. Raises BadSetting."""
+        from stage5_ops.secrets.key_file import add_keys, parse_keys
+
+        found = parse_keys(keys.get(SECRET_KEYS, b""), f"{SECRET_KEYS} in the input")
+        add_keys(self.path / SECRET_KEYS, lambda _: found)
+
     def _create_ca(self) -> None:
         from stage5_ops.server.certificates import CertificateAuthority
 
@@ -78,10 +90,14 @@ class SharedKeys:
 
 
 def fingerprints(keys: Mapping[str, bytes], installation: str) -> dict[str, str]:
-    """Return a hash of each key. It is slow and salted, because a person may have chosen the RPC secret."""
+    """Return a hash of each key. It is slow and salted, because a person may have chosen the RPC secret.
+
+    The keys of secrets have none; stage5_ops/secrets/server.py says why.
+    """
     return {
         name: hashlib.pbkdf2_hmac("sha256", content.strip(), installation.encode(), 10_000).hex()
         for name, content in keys.items()
+        if name != SECRET_KEYS
     }
 
 

@@ -1,17 +1,19 @@
 """Reconnection: after an outage, asks the store which `wait` attempts still count. Internal."""
 
 import logging
+from collections.abc import Callable, Sequence
 
 from common.domain.attempt import Attempt
 from common.domain.status import Answer
 from common.process.service import Service
-from stage2_zk.agent.inbox import Start
 from stage5_ops.unreachable.agent.outage import OutageGuard
 
 log = logging.getLogger("dts.outage")
 
 EVERY = 0.5
 """Seconds between two steps."""
+Confirm = Callable[[Sequence[Attempt], str, str], Sequence[Answer]]
+"""Asks the start gate for running attempts of an agent and a boot. It sends neither tasks nor secrets again."""
 
 
 class Reconnection(Service):
@@ -22,8 +24,8 @@ class Reconnection(Service):
 
     name = "reconnection"
 
-    def __init__(self, guard: OutageGuard, start: Start, agent: str, boot: str) -> None:
-        self._guard, self._start, self._agent, self._boot = guard, start, agent, boot
+    def __init__(self, guard: OutageGuard, confirm: Confirm, agent: str, boot: str) -> None:
+        self._guard, self._confirm, self._agent, self._boot = guard, confirm, agent, boot
         self._fenced = False
 
     def step(self) -> float:
@@ -31,7 +33,7 @@ class Reconnection(Service):
             return EVERY
         losses, runs = found
         asked = [Attempt.of(run.task) for run in runs]
-        answers = [answer for answer, _ in self._start(asked, self._agent, self._boot)] if runs else []
+        answers = self._confirm(asked, self._agent, self._boot) if runs else []
         fenced_before, self._fenced = self._fenced, Answer.FENCED in answers
         if self._fenced and not fenced_before:
             # The gate also says this if the lease has ended once more. Ask again after the next renewal.

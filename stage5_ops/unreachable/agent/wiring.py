@@ -12,7 +12,7 @@ from stage2_zk.agent.inbox import Start
 from stage5_ops.unreachable.agent.boots import BootRecords
 from stage5_ops.unreachable.agent.machine import machine_identity, seconds_suspended
 from stage5_ops.unreachable.agent.outage import OutageGuard
-from stage5_ops.unreachable.agent.reconnect import Reconnection
+from stage5_ops.unreachable.agent.reconnect import Confirm, Reconnection
 
 log = logging.getLogger("dts.outage")
 
@@ -29,8 +29,8 @@ class WaitSupport:
     """To start before all others, so that they stop after the last task."""
 
 
-def support_wait(process: AgentProcess, start: Start) -> WaitSupport:
-    """Let this boot run `wait` tasks. Call it before `process.lease`. Two threads call `start`.
+def support_wait(process: AgentProcess, start: Start, confirm: Confirm) -> WaitSupport:
+    """Let this boot run `wait` tasks. Call it before `process.lease`. Different threads call `start` and `confirm`.
 
     Kills what dead boots have left running, which may block for seconds.
     """
@@ -45,7 +45,7 @@ def support_wait(process: AgentProcess, start: Start) -> WaitSupport:
     process.before_retry()
     recorder = _Recorder(process, records, guard)
     process.before_exit = recorder.note_end
-    reconnection = Reconnection(guard, start, resources.member, resources.boot)
+    reconnection = Reconnection(guard, confirm, resources.member, resources.boot)
     return WaitSupport(guard.start, guard.on_deadline, [recorder, guard, reconnection])
 
 

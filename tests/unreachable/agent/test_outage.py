@@ -32,7 +32,7 @@ class Boot:
         self.resources = SimpleNamespace(clock=clock, settings=SimpleNamespace(grace=GRACE))
         self.fence_link = SimpleNamespace(send_deadline=lambda deadline: setattr(self, "fence", deadline))
         self.guard = OutageGuard(self, self._gate, lambda: self.slept)  # type: ignore[arg-type]
-        self.reconnection = Reconnection(self.guard, self._gate, "db1", "outage-test")
+        self.reconnection = Reconnection(self.guard, self._confirm, "db1", "outage-test")
         self.runs.on_added, self.runs.on_ended = self.guard.added, self.guard.ended
         self.renew()
 
@@ -59,6 +59,9 @@ class Boot:
         self.guard.start([Attempt.of(task)], task.agent, task.boot)
         meanwhile()
         return self.runs.add([task])[0]
+
+    def _confirm(self, attempts: Sequence[Attempt], *_: str) -> list[Answer]:
+        return [answer for answer, _ in self._gate(attempts)]
 
     def _gate(self, attempts: Sequence[Attempt], *_: str) -> list[tuple[Answer, dict[str, Any]]]:
         act, self.before_answer = self.before_answer, lambda: None
