@@ -9,7 +9,7 @@ from common.store.tasks import TaskStore
 
 
 def require_secrets(store: TaskStore, tasks: Iterable[TaskSpec], refusal: type[Rejected], job: str = "") -> None:
-    """Raise `refusal` if a task names a secret that is missing, or that it may not use. `job` is the id of their job."""
+    """Raise `refusal` if a task names a secret that is missing, or that it may not use. `job` is their job's id."""
     if using := [task for task in tasks if task.secrets or task.secret_files]:
         for module in plugin_modules("checks"):
             module.check_secrets(store, using, job, refusal)
