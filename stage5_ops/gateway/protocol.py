@@ -264,7 +264,7 @@ class Grant(Model):
     answer: str
     """A value of common.domain.status.Answer. OK and SAME come with the task."""
     task: dict[str, Any] | None = None
-    secret_values: dict[str, str] | None = Field(None, repr=False)
+    secret_values: dict[str, str] | None = Field(default=None, repr=False)
     """The values of the task's secrets, by their names."""
 
 

@@ -23,7 +23,7 @@ class SecretLabels:
         """Return by their ids the tasks that need more labels, each with the reason."""
         using = [(task, names) for task in tasks if (names := _names(task))]
         found = self._secrets.read(name for _, names in using for name in names)
-        narrowed = {}
+        narrowed: dict[str, tuple[Task, str]] = {}
         for task, names in using:
             labels, reasons = dict(task.spec.labels), []
             for name in names:

@@ -30,7 +30,7 @@ class Record(BaseModel):
 
     version: int = 0
     key: str = ""
-    sealed: str = Field("", repr=False)
+    sealed: str = Field(default="", repr=False)
     jobs: list[str] = Field(default_factory=list)
     any_task: bool = False
     labels: dict[str, str] = Field(default_factory=dict)
