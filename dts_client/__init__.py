@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from dts_client.errors import DtsError, Rejected, TaskFailed, Unanswered, Unavailable, Untrusted
     from dts_client.functions import Function, submittable
     from dts_client.http import Refused
+    from dts_client.jobs import Run
     from dts_client.query import Query
     from dts_client.status import Answer, Status, Submitted
     from dts_client.task import Result, Task
@@ -37,6 +38,7 @@ __all__ = [
     "Refused",
     "Rejected",
     "Result",
+    "Run",
     "Status",
     "Submitted",
     "Task",
@@ -56,6 +58,7 @@ _MODULES = {
     "Refused": "http",
     "Rejected": "errors",
     "Result": "task",
+    "Run": "jobs",
     "Status": "status",
     "Submitted": "status",
     "Task": "task",

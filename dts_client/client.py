@@ -15,6 +15,7 @@ from dts_client.clock import Clock, SystemClock
 from dts_client.environment import api_ca, api_token, api_url
 from dts_client.errors import InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
 from dts_client.http import Document, Http, repeat_with, rest_of
+from dts_client.jobs import Jobs
 from dts_client.login import Login, with_saved_login
 from dts_client.names import call_of
 from dts_client.notifications import Notifications
@@ -209,7 +210,7 @@ class Tasks(Api[T]):
                 return found
 
 
-class Client(Tasks[Task], Schedules, Workflows, Notifications, Audit, Agents, Tokens):
+class Client(Tasks[Task], Jobs, Schedules, Workflows, Notifications, Audit, Agents, Tokens):
     """A client of the API at `url`, or of several, like "http://a:8080,http://b:8080". Also a context manager.
 
     `ca` is a PEM file of the CAs to trust. The defaults are DTS_API_URL, DTS_API_TOKEN and DTS_API_CA, and then what

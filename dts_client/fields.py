@@ -1,4 +1,4 @@
-"""Converts the Python values of tasks, workflows and schedules to the documents that the API takes. Internal.
+"""Converts the Python values of tasks, workflows, schedules and jobs to the documents of the API. Internal.
 
 Both clients use this. Fields may have their names in Python (`retry_delay`) or in JSON (`retryDelay`). The API checks
 the values; these functions raise InvalidTask only for those that the conversion would have to guess or change.
@@ -54,6 +54,27 @@ def schedule_document(fields: Mapping[str, Any]) -> dict[str, Any]:
     if isinstance(zone := named.get("timezone"), tzinfo):
         named["timezone"] = str(zone)
     return {name: _value(name, value, "") for name, value in named.items()}
+
+
+def job_document(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the document of a job. The names of its parameters stay as they are."""
+    named = _named(fields, "")
+    if isinstance(params := named.get("params"), Mapping):
+        named["params"] = {
+            name: _named(one, f"params.{name}.") if isinstance(one, Mapping) else one for name, one in params.items()
+        }
+    if isinstance(named.get("schedule"), Mapping):
+        named["schedule"] = schedule_document(named["schedule"])
+    # A job has its task or workflow as a schedule does.
+    return schedule_document(named)
+
+
+def params_document(params: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values for a run of a job. Dates and paths become text."""
+    for name, value in params.items():
+        if isinstance(value, datetime):
+            raise InvalidTask(f"params.{name}: the day of a datetime depends on the time zone. Pass its .date()")
+    return {name: _plain(value, f"params.{name}") for name, value in params.items()}
 
 
 def _named(fields: Mapping[str, Any], where: str) -> dict[str, Any]:

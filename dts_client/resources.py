@@ -1,9 +1,11 @@
 """The requests that are the same for all resources, like schedules and workflows. Internal."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from urllib.parse import quote
 
 from dts_client.http import Document, Http, Refused
+
+QueryString = Sequence[tuple[str, str]]
 
 
 def item_path(collection: str, item_id: str) -> str:
@@ -11,28 +13,30 @@ def item_path(collection: str, item_id: str) -> str:
     return f"{collection}/{quote(item_id, safe='')}"
 
 
-def read_item(http: Http, collection: str, item_id: str) -> Document | None:
+def read_item(http: Http, collection: str, item_id: str, query: QueryString = ()) -> Document | None:
     """Return an item, or None if it does not exist."""
     try:
-        return http.ask("GET", item_path(collection, item_id))
+        return http.ask("GET", item_path(collection, item_id), query=query)
     except Refused as refused:
         if refused.code != "NOT_FOUND":
             raise
         return None
 
 
-def read_page(http: Http, collection: str, limit: int, cursor: str) -> tuple[list[Document], str]:
+def read_page(
+    http: Http, collection: str, limit: int, cursor: str, query: QueryString = ()
+) -> tuple[list[Document], str]:
     """Return up to `limit` items, and the next cursor ('' after the last page)."""
-    page = http.ask("GET", collection, query=[("limit", str(limit)), *([("cursor", cursor)] if cursor else [])])
+    page = http.ask("GET", collection, query=[*query, ("limit", str(limit)), *([("cursor", cursor)] if cursor else [])])
     # The list has the name of its collection.
     return list(page[collection.rpartition("/")[2]]), page["nextCursor"] or ""
 
 
-def read_all(http: Http, collection: str, page_size: int) -> Iterator[Document]:
+def read_all(http: Http, collection: str, page_size: int, query: QueryString = ()) -> Iterator[Document]:
     """Yield all items. Further pages are read when needed."""
     cursor = ""
     while True:
-        items, cursor = read_page(http, collection, page_size, cursor)
+        items, cursor = read_page(http, collection, page_size, cursor, query)
         yield from items
         if not cursor:
             return

@@ -97,7 +97,7 @@ def _store_in_context(ctx: click.Context, _: click.Parameter, value: str | None)
     ctx.meta[API_URL] = value
 
 
-_api_option = click.option(
+api_option = click.option(
     "--api-url",
     metavar="URL",
     expose_value=False,
@@ -108,4 +108,4 @@ _api_option = click.option(
 
 def tasks_option(command: F) -> F:
     """Add the options for the API and the Redis to use."""
-    return server_option(_api_option(command))
+    return server_option(api_option(command))

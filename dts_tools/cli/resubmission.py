@@ -35,7 +35,7 @@ def submit_with_retries(submit: Callable[[], T], ids: Mapping[str, str | None]) 
                 raise
     options = " ".join(f"{option} {shlex.quote(value)}" for option, value in ids.items() if value)
     # The advice of an API is for its own clients.
-    cause = re.sub(r"\. The \w+ may exist.*", "", str(lost))
+    cause = re.sub(r"\. (The \w+ may exist|It may have been stored).*", "", str(lost))
     raise Unreachable(f"{cause}. It may have been stored: submit the same again with {options} to have it exactly once")
 
 

@@ -1,6 +1,8 @@
-"""Completes task ids in the shell."""
+"""Completes ids in the shell, with what the server has."""
 
 import threading
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import click
@@ -9,35 +11,49 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
 OFFERED = 200
-"""How many of the newest tasks are searched for matching ids."""
+"""How many tasks or jobs are searched for matching ids."""
 WITHIN = 2.0
 """The time limit in seconds, because the user waits at a prompt."""
 
 
 def task_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
-    """Return ids of tasks with their status, or nothing if they can't be read in time. Never raises a DtsError."""
-    found: list[CompletionItem] = []
-    # In a thread, because the client repeats requests to a server that is away.
-    looking = threading.Thread(target=lambda: found.extend(_completions(ctx, incomplete)), daemon=True)
-    looking.start()
-    looking.join(WITHIN)
-    return found
+    """Return ids of the newest tasks with their status."""
+
+    def offers() -> Iterator[tuple[str, str]]:
+        from common.domain.query import Query
+        from dts_tools.cli.connection import open_connection
+
+        with open_connection(ctx, ctx.params.get("redis_url")) as place:
+            for task in place.tasks.find(Query(), OFFERED).tasks:
+                yield task.task_id, f"{task.status} {task.spec.name}"
+
+    return offered_in_time(ctx, incomplete, offers)
 
 
-def _completions(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
+def offered_in_time(
+    ctx: click.Context, incomplete: str, offers: Callable[[], Iterable[tuple[str, str]]]
+) -> "list[CompletionItem]":
+    """Return the words of `offers` that begin with `incomplete`, each with its help.
+
+    Returns nothing if they can't be read in time. Never raises a DtsError.
+    """
     from click.shell_completion import CompletionItem
 
     from common.domain.errors import DtsError
-    from common.domain.query import Query
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.views.console import one_line
 
-    try:
-        with ctx.scope(cleanup=False), open_connection(ctx, ctx.params.get("redis_url")) as place:
-            tasks = place.tasks.find(Query(), OFFERED).tasks
-    except DtsError:
-        return []
+    found: list[tuple[str, str]] = []
+
+    def look() -> None:
+        with suppress(DtsError, click.ClickException), ctx.scope(cleanup=False):
+            found.extend(list(offers()))
+
+    # In a thread, because the client repeats requests to a server that is away.
+    looking = threading.Thread(target=look, daemon=True)
+    looking.start()
+    looking.join(WITHIN)
     return [
-        CompletionItem(task.task_id, help=f"{task.status} {task.spec.name}")
-        for task in tasks
-        if task.task_id.startswith(incomplete)
+        CompletionItem(word, help=one_line(about))
+        for word, about in found
+        if word.startswith(incomplete) and word.isprintable()
     ]

@@ -33,7 +33,7 @@ class TaskWatcher:
 
     def task(self) -> Task:
         """Return the current task. Raises NotFound, or Unavailable after PATIENCE."""
-        task = self._request(lambda: self._tasks.get(self._task_id))
+        task = self.request(lambda: self._tasks.get(self._task_id))
         if task is None:
             raise NotFound(f"there is no task {self._task_id}")
         return task
@@ -50,7 +50,7 @@ class TaskWatcher:
     def log(self, attempt: int, offset: int = 0) -> Iterator[LogPage]:
         """Yield the attempt's log from `offset` on, in parts. The last one says whether it is complete."""
         while True:
-            page = self._request(lambda at=offset: self._tasks.read_log(self._task_id, attempt, at))  # type: ignore[misc]
+            page = self.request(lambda at=offset: self._tasks.read_log(self._task_id, attempt, at))  # type: ignore[misc]
             yield page
             if page.complete or page.next_offset == offset:
                 return
@@ -82,7 +82,8 @@ class TaskWatcher:
         self._rest = FIRST_REST if news else min(self._rest * 1.5, LONGEST_REST)
         self._clock.wait(threading.Event(), self._rest)
 
-    def _request(self, question: Callable[[], T]) -> T:
+    def request(self, question: Callable[[], T]) -> T:
+        """Return the answer to a question, which is repeated while the server is away, at most PATIENCE seconds."""
         give_up: float | None = None
         while True:
             try:

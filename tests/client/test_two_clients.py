@@ -69,6 +69,14 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "cancel_workflow": lambda dts: dts.cancel_workflow("w", always=True),
     "retry_workflow": lambda dts: (dts.cancel_workflow("w", always=True), dts.retry_workflow("w")),
     "repeat_workflow": lambda dts: dts.cancel_workflow("w", always=True) and dts.repeat_workflow("w"),
+    "put_job": lambda dts: dts.put_job("j", if_revision=1, task=TASKS["a"])["revision"],
+    "job": lambda dts: (dts.job("j", 1)["params"], dts.job("none")),
+    "jobs": lambda dts: [one["jobId"] for one in dts.jobs("j")],
+    "job_revisions": lambda dts: [one["revision"] for one in dts.job_revisions("j")],
+    "delete_job": lambda dts: dts.delete_job("j"),
+    "run_job": lambda dts: dts.run_job("j", {"day": date(2099, 1, 7)}).params,
+    "job_runs": lambda dts: dts.run_job("j") and [one.status for one in dts.job_runs("j")],
+    "wait_for_run": lambda dts: dts.wait_for_run(dts.run_job("j"), NO_TIME).status,
     "test_notification": lambda dts: dts.test_notification(HOOK, NO_TIME)["state"],
     "notification": lambda dts: dts.notification(dts.test_notification(HOOK, timeout=0)["notificationId"])["event"],
     "notifications": lambda dts: dts.notifications(),
@@ -97,6 +105,7 @@ def prepared(backend: ApiBackend) -> ApiBackend:
         backend.ended(backend.running("done"), "output\n")
         dts.apply_schedule("s", cron="30 2 * * *", task={"content": "backup"})
         dts.submit_workflow(TASKS, "w")
+        dts.put_job("j", params={"day": {"type": "date", "default": date(2099, 1, 1)}}, task={"content": "report"})
     return backend
 
 
@@ -112,6 +121,7 @@ def state_of(backend: ApiBackend) -> list[Any]:
             sorted(map(repr, tasks)),
             [(one["words"], one["paused"], one["task"]) for one in dts.schedules()],
             sorted((one["workflowId"], one["status"]) for one in dts.workflows()),
+            [(one["jobId"], one["revision"]) for one in dts.jobs()],
             [one["event"] for one in dts.notifications()],
             [one["state"] for one in dts.agents()],
         ]

@@ -18,6 +18,7 @@ from dts_client.agents import Agents
 from dts_client.client import LOOK, PATIENCE, Tasks
 from dts_client.clock import Clock, SystemClock
 from dts_client.http import Document, Http
+from dts_client.jobs import Jobs
 from dts_client.login import Login, with_saved_login
 from dts_client.notifications import Notifications
 from dts_client.status import Submitted
@@ -37,7 +38,7 @@ _LIKE_A_TIME = re.compile(
 """Text that is meant as a time, valid or not, and not as a caller's name."""
 
 
-class Client(ApiTasks, Tasks[Task], Agents, Tokens):
+class Client(ApiTasks, Tasks[Task], Jobs, Agents, Tokens):
     """Like dts_client.Client, but tasks are those of common.domain.task, and are validated before they are sent.
 
     Each call of dts_client.Client has the same effect here. This class also implements common.service.tasks.Tasks, so

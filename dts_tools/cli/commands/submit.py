@@ -178,7 +178,9 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
                 option = "--request-id" if options["request_id"] else "--task-id"
                 note_repeat(known, place.clock.time(), option=option, waits=waits)
             if waits:
-                ctx.exit(_watch(place, submitted, encoding=submission.output_encoding, follow=follow, as_json=as_json))
+                ctx.exit(
+                    watch_task(place, submitted, encoding=submission.output_encoding, follow=follow, as_json=as_json)
+                )
             _print_id(place, submitted, as_json=as_json)
 
 
@@ -243,7 +245,7 @@ def _print_id(place: "Connection", submitted: "Submitted", *, as_json: bool) -> 
         print_note(f"`dts logs -f {task_id}` follows it, `dts get {task_id}` shows it.")
 
 
-def _watch(place: "Connection", submitted: "Submitted", *, encoding: str, follow: bool, as_json: bool) -> int:
+def watch_task(place: "Connection", submitted: "Submitted", *, encoding: str, follow: bool, as_json: bool) -> int:
     """Wait until the task has ended, print its output, or the task as JSON, and return the exit code."""
     from common.service.documents import task_document
     from dts_tools.cli.views.console import print_json, print_note

@@ -112,6 +112,9 @@ def get(
 @click.option(
     "--tag", "tags", type=PairType(), multiple=True, help="Only tasks with this tag (repeatable: with all of them)."
 )
+@click.option(
+    "-j", "--job", "jobs", metavar="JOB", multiple=True, help="Only tasks of this job; * is any text (repeatable)."
+)
 @click.option("--oldest-first", is_flag=True, help="Oldest first instead of newest first.")
 @click.option("-l", "--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, help="At most so many.")
 @click.option("--cursor", default="", help="Continue a list; the last page printed this value.")
@@ -128,6 +131,7 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
       dts list --status FAILED --status CANCELLED
       dts list --status PENDING --oldest-first --limit 10
       dts list --tag team=a --tag stage=nightly --type python --name backup-
+      dts list --job 'report*' --status FAILED
       dts list --limit 1000 | cut -f1,2
       dts list --json | jq -r '.tasks[].taskId'
 
@@ -164,6 +168,7 @@ def _query(options: Mapping[str, Any]) -> "Query":
         name=options["name"],
         agents=tuple(options["agents"]),
         tags=dict(options["tags"]),
+        jobs=tuple(options["jobs"]),
         oldest_first=options["oldest_first"],
     )
 

@@ -1,5 +1,7 @@
 """`dts workflow`: submits tasks that run in the order of their needs, and shows, cancels and retries them."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -99,9 +101,9 @@ def submit(
             )
         with reporting_stored(f"Workflow {own_id}", f"dts workflow show {own_id}"):
             if any(task.on_each for task in wanted.tasks.values()):
-                _print_agents(require_workflow(place, own_id)["each"])
+                print_agents(require_workflow(place, own_id)["each"])
             if wait:
-                ctx.exit(_watch(place, own_id, as_json=as_json))
+                ctx.exit(watch_workflow(place, own_id, as_json=as_json))
         if as_json:
             print_json({"workflowId": own_id, "answer": answer})
         else:
@@ -273,7 +275,7 @@ def _preview(workflow_id: str | None, wanted: "Workflow", *, as_json: bool) -> N
     print_note("The workflow is valid; nothing was submitted.")
 
 
-def _print_agents(each: dict[str, dict[str, Any]]) -> None:
+def print_agents(each: dict[str, dict[str, Any]]) -> None:
     """Print which agents got a task of their own, and which did not."""
     from dts_tools.cli.views.console import print_note
 
@@ -283,26 +285,36 @@ def _print_agents(each: dict[str, dict[str, Any]]) -> None:
             print_note(f"{name} does not run on {agent}: {why}")
 
 
-def _watch(place: "Connection", workflow_id: str, *, as_json: bool) -> int:
-    """Wait until the workflow has ended and show it. Returns the exit code."""
-    import threading
+@contextmanager
+def noting_workflow_continues(workflow_id: str) -> Iterator[None]:
+    """If the user stops waiting, print that the workflow continues."""
+    from dts_tools.cli.views.console import print_note
 
-    from common.domain.status import Status
-    from dts_tools.cli.views.console import print_json, print_note, status_cell, waiting
-    from dts_tools.cli.views.workflow import progress_of, show_workflow
-
-    print_note(f"workflow {workflow_id}")
     try:
-        with waiting() as update:
-            while not Status((found := require_workflow(place, workflow_id))["status"]).final:
-                update(status_cell(found["status"]), progress_of(found))
-                place.clock.wait(threading.Event(), 0.2)
+        yield
     except KeyboardInterrupt:
         print_note(
             f"The workflow continues: `dts workflow show {workflow_id}` shows it, "
             f"`dts workflow cancel {workflow_id}` stops it."
         )
         raise
+
+
+def watch_workflow(place: "Connection", workflow_id: str, *, as_json: bool) -> int:
+    """Wait until the workflow has ended and show it. Returns the exit code."""
+    import threading
+
+    from common.domain.status import Status
+    from dts_tools.cli.views.console import print_json, print_note, status_cell, waiting
+    from dts_tools.cli.views.workflow import progress_of, show_workflow
+    from dts_tools.cli.watcher import TaskWatcher
+
+    print_note(f"workflow {workflow_id}")
+    watcher = TaskWatcher(place.tasks, place.clock, workflow_id)
+    with noting_workflow_continues(workflow_id), waiting() as update:
+        while not Status((found := watcher.request(lambda: require_workflow(place, workflow_id)))["status"]).final:
+            update(status_cell(found["status"]), progress_of(found))
+            place.clock.wait(threading.Event(), 0.2)
     if as_json:
         print_json(found)
     else:

@@ -1,0 +1,177 @@
+"""Jobs: tasks and workflows with a name, parameters and revisions. docs/jobs.md explains them."""
+
+import threading
+import uuid
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from datetime import date
+from typing import Any
+
+from dts_client import workflows
+from dts_client.api import path_of
+from dts_client.errors import Unanswered, Unavailable
+from dts_client.fields import job_document, params_document
+from dts_client.http import Document, Http, Refused, repeat_with, rest_of
+from dts_client.resources import item_path, read_all, read_item
+from dts_client.status import Status
+from dts_client.times import Duration, seconds
+
+PATH = "/api/v1/jobs"
+PAGE = 100
+PATIENCE = 60.0
+"""How long the API may be away before a wait fails, in seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """One run of a job, which is a task or a workflow. Times are ISO 8601 text in UTC, or empty."""
+
+    run_id: str
+    """The id of its task or workflow."""
+    is_workflow: bool
+    status: Status
+    job_id: str
+    revision: int
+    params: Mapping[str, str | int | bool]
+    """All values, with the defaults. Dates are text, like "2027-01-03"."""
+    started_by: str
+    created_at: str
+    started_at: str
+    finished_at: str
+    existed: bool = False
+    """Whether `run_job` started nothing, because an earlier call had the same `request_id`."""
+    warning: str = ""
+    """From `run_job`: why no agent can take its task now."""
+    deleted: bool = False
+    """From `job_runs`: its tasks were deleted for their age. Only its id, status and times are left."""
+
+
+class Jobs:
+    """The requests of the REST API for jobs, which are returned as dicts. Thread-safe.
+
+    Raises Refused, whose text says how to correct the request, NotAllowed, Unavailable and Unanswered.
+    """
+
+    _http: Http
+
+    def run_job(
+        self, job_id: str, params: Mapping[str, str | int | bool | date] | None = None, *, request_id: str = ""
+    ) -> Run:
+        """Start a run of a job, and return it: `run_job("report", {"day": date(2027, 1, 3)})`.
+
+        Calls with the same `request_id` start one run. Without one it gets a random one, so that a lost answer never
+        starts a second run; Unanswered names it. Raises Refused if there is no such job or a parameter is wrong.
+        """
+        body = {"params": params_document(params or {}), "requestId": request_id or uuid.uuid4().hex}
+        try:
+            started = self._http.ask("POST", f"{item_path(PATH, job_id)}/runs", body)
+        except Unanswered as lost:
+            raise repeat_with(lost, "request_id", str(body["requestId"])) from lost
+        is_workflow = "taskId" not in started
+        run_id = started["workflowId" if is_workflow else "taskId"]
+        try:
+            run = self._read_run(run_id, is_workflow=is_workflow)
+        except Unavailable as error:
+            raise Unanswered(f"run {run_id} was started, but can't be read now: {error}") from error
+        # If an id made here is known, an earlier try of this call has started the run.
+        existed = bool(request_id and started.get("existed"))
+        return replace(run, existed=existed, warning=started.get("warning") or "")
+
+    def wait_for_run(self, run: Run | str, timeout: Duration | None = None) -> Run:
+        """Return a run, given as a Run or by its id, when it has ended, or as it is after `timeout` seconds.
+
+        If the API is away, this waits up to a minute for it. Raises Refused if there is no such run.
+        """
+        clock = self._http.clock
+        end = float("inf") if timeout is None else clock.monotonic() + seconds(timeout)
+        answered = clock.monotonic()
+        while True:
+            try:
+                if isinstance(run, str):
+                    run = self._find_run(run)
+                else:
+                    run = self._read_run(run.run_id, min(end - clock.monotonic(), 30), is_workflow=run.is_workflow)
+            except Unavailable as error:
+                if clock.monotonic() > min(answered + PATIENCE, end):
+                    raise
+                clock.wait(threading.Event(), rest_of(error, 0.5))
+                continue
+            answered = clock.monotonic()
+            if run.status.final or answered >= end:
+                return run
+            clock.wait(threading.Event(), min(workflows.LOOK_EVERY, end - answered))
+
+    def job_runs(self, job_id: str) -> Iterator[Run]:
+        """Yield the runs of a job, newest first. Further pages are read when needed."""
+        entries = read_all(self._http, f"{item_path(PATH, job_id)}/runs", PAGE)
+        return (_run(entry, {**entry, "jobId": job_id}) for entry in entries)
+
+    def jobs(self, search: str = "") -> Iterator[Document]:
+        """Yield the jobs with their last runs, sorted by id. `search` is a part of the id or the description."""
+        return read_all(self._http, PATH, PAGE, [("search", search)] if search else [])
+
+    def job(self, job_id: str, revision: int | None = None) -> Document | None:
+        """Return the job as it is now, or as it was in `revision`; None if that does not exist."""
+        return read_item(self._http, PATH, job_id, _revision(revision))
+
+    def job_revisions(self, job_id: str) -> list[Document]:
+        """Return the revisions of a job, newest first, each with who made it and when."""
+        return list(self._http.ask("GET", f"{item_path(PATH, job_id)}/revisions")["revisions"])
+
+    def put_job(self, job_id: str, *, if_revision: int | None = None, **fields: Any) -> Document:
+        """Create or replace a job, and return it. If nothing differs, it keeps its revision.
+
+        `put_job("report", params={"day": {"type": "date"}}, task={"content": './report "$PARAM_DAY"'})`
+
+        With `if_revision`, raises Refused unless the job has that revision; 0 means that it must not exist.
+        """
+        return self._http.ask("PUT", item_path(PATH, job_id), job_document(fields), query=_revision(if_revision))
+
+    def delete_job(self, job_id: str, *, if_revision: int | None = None) -> None:
+        """Delete a job. Runs that have been started continue."""
+        self._http.ask("DELETE", item_path(PATH, job_id), query=_revision(if_revision))
+
+    def _find_run(self, run_id: str) -> Run:
+        """Read a run that may be a task or a workflow."""
+        for is_workflow in (False, True):
+            try:
+                return self._read_run(run_id, is_workflow=is_workflow)
+            except Refused as refused:
+                if refused.code != "NOT_FOUND":
+                    raise
+        raise _no_run(run_id)
+
+    def _read_run(self, run_id: str, wait: float = 0.0, *, is_workflow: bool) -> Run:
+        """Read a run. For a task, the API waits up to `wait` seconds for its end."""
+        if is_workflow:
+            found = self._http.ask("GET", item_path(workflows.PATH, run_id))
+        else:
+            found = self._http.ask("GET", path_of(run_id), headers={"Prefer": f"wait={int(wait)}"} if wait >= 1 else {})
+        if not found.get("job"):
+            raise _no_run(run_id)
+        return _run(found, found["job"])
+
+
+def _run(state: Document, job: Document) -> Run:
+    """Return the run for a task or workflow, and its record of the job."""
+    return Run(
+        run_id=state.get("taskId") or state["workflowId"],
+        is_workflow=not state.get("taskId"),
+        status=Status(state["status"]),
+        job_id=job["jobId"],
+        revision=job["revision"] or 0,
+        params=job["params"],
+        started_by=job["startedBy"] or "",
+        created_at=state["createdAt"] or "",
+        started_at=state["startedAt"] or "",
+        finished_at=state["finishedAt"] or "",
+        deleted=bool(state.get("deleted")),
+    )
+
+
+def _no_run(run_id: str) -> Refused:
+    return Refused({"detail": f"no job has a run {run_id!r}", "code": "NOT_FOUND"}, 404)
+
+
+def _revision(number: int | None) -> list[tuple[str, str]]:
+    return [] if number is None else [("revision", str(number))]

@@ -1,0 +1,155 @@
+"""`dts run`: starts a run of a job. Internal."""
+
+import sys
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from dts_tools.cli.options import api_option, json_option, only_once
+from stage5_ops.job_commands.completion import job_ids, parameter_values
+
+if TYPE_CHECKING:
+    from dts_client.jobs import Run
+    from dts_tools.cli.connection import Connection
+    from stage5_ops.job_commands.connection import JobApi
+
+
+def _pairs(ctx: click.Context, _: click.Parameter, words: Sequence[str]) -> list[tuple[str, str]]:
+    """Split each NAME=VALUE. A repeated name is refused, because no parameter takes several values."""
+    pairs: dict[str, str] = {}
+    for word in words:
+        name, sign, text = word.partition("=")
+        if not sign or not name:
+            raise click.BadParameter(f"{word!r} is not NAME=VALUE.", ctx)
+        if name in pairs:
+            raise click.BadParameter(f"{name!r} is given twice; a parameter takes one value.", ctx)
+        pairs[name] = text
+    return list(pairs.items())
+
+
+@click.command(short_help="Run a job with parameters.", context_settings={"allow_extra_args": True})
+@click.argument("job_id", metavar="JOB", shell_complete=job_ids)
+@click.option(
+    "-p",
+    "--param",
+    "pairs",
+    metavar="NAME=VALUE",
+    multiple=True,
+    callback=_pairs,
+    shell_complete=parameter_values,
+    help="The value of a parameter; once for each.",
+)
+@click.option("-w", "--wait", is_flag=True, help="Print its output as it comes, and wait for its end.")
+@click.option(
+    "--request-id",
+    metavar="ID",
+    multiple=True,
+    callback=only_once,
+    help="Repeating the command with this id starts no second run.",
+)
+@json_option
+@api_option
+@click.pass_context
+def run(ctx: click.Context, /, **options: Any) -> None:
+    """Start a run of JOB, and print the id of its task or workflow. `dts job show JOB` lists its parameters.
+
+    If a required parameter is missing, it asks on a terminal, and fails in a pipe. With --wait, each line of a
+    workflow's output begins with the name of its task; with --json, the task or workflow is printed at its end instead.
+
+    \b
+    Examples:
+      dts run report                                     asks for the parameters
+      dts run report -p day=2027-01-03 -p region=us --wait > report.csv
+      dts run release -p version=1.4.2 --request-id "ci-$BUILD" --wait
+
+    \b
+    Exit codes: 0 started (with --wait: it succeeded) · 1 it failed or was cancelled
+      2 a parameter is wrong or missing · 3 there is no such job · 5 no server
+      4 refused: not allowed, the request id is taken, or the queue is full · 6 output is incomplete
+    """
+    from dts_tools.cli.resubmission import reporting_stored
+    from stage5_ops.job_commands.connection import open_jobs
+    from stage5_ops.job_commands.values import values_for
+
+    if ctx.args:
+        example = ctx.args[0] if "=" in ctx.args[0] else "NAME=VALUE"
+        raise click.UsageError(f"{ctx.args[0]!r} is not an option. Write each parameter like -p {example!r}.")
+    if options["request_id"] == "":
+        raise click.BadParameter("it is empty, so it could not prevent a second run.", param_hint="--request-id")
+    with open_jobs(ctx) as api:
+        job = api.require(options["job_id"])
+        started = _start(api, job["jobId"], values_for(job, dict(options["pairs"])), options["request_id"])
+        with reporting_stored(f"Run {started.run_id}", _show_command(started)):
+            _note(api.place, started)
+            if options["wait"]:
+                ctx.exit(_wait(api.place, started, as_json=options["as_json"]))
+            _print_id(started, as_json=options["as_json"])
+
+
+def _start(api: "JobApi", job_id: str, values: Mapping[str, Any], request_id: str | None) -> "Run":
+    import uuid
+    from dataclasses import replace
+
+    from dts_tools.cli.resubmission import submit_with_retries
+
+    own_id = request_id or uuid.uuid4().hex
+    started = submit_with_retries(lambda: api.run_job(job_id, values, request_id=own_id), {"--request-id": own_id})
+    # If an id made here is known, an earlier try of this command has started the run.
+    return started if request_id else replace(started, existed=False)
+
+
+def _note(place: "Connection", started: "Run") -> None:
+    """Print on stderr if nothing new was started, or where the run goes."""
+    from contextlib import suppress
+
+    from common.domain.errors import DtsError
+    from dts_tools.cli.commands.workflow import print_agents
+    from dts_tools.cli.views.console import print_note
+
+    if started.existed:
+        print_note(f"Nothing new was started: run {started.run_id} has this request id, and is {started.status}.")
+        return
+    with suppress(DtsError):
+        if started.is_workflow:
+            print_agents((place.tasks.workflow(started.run_id) or {}).get("each", {}))
+            return
+        decision = place.tasks.explain(started.run_id) or {}
+        if "hold" in decision:
+            print_note(f"Warning: this run waits: {decision['because']}.")
+        elif started.warning:
+            print_note(f"Warning: this run {started.warning}.")
+
+
+def _wait(place: "Connection", started: "Run", *, as_json: bool) -> int:
+    from common.domain.status import Answer
+    from dts_client.status import Submitted
+    from dts_tools.cli.commands.submit import watch_task
+    from dts_tools.cli.commands.workflow import watch_workflow
+    from stage5_ops.job_commands.following import follow_workflow
+
+    if started.is_workflow:
+        return (
+            watch_workflow(place, started.run_id, as_json=True) if as_json else follow_workflow(place, started.run_id)
+        )
+    task = place.tasks.get(started.run_id)
+    submitted = Submitted(started.run_id, Answer.SAME if started.existed else Answer.OK)
+    encoding = task.spec.output_encoding if task else ""
+    return watch_task(place, submitted, encoding=encoding, follow=not as_json, as_json=as_json)
+
+
+def _print_id(started: "Run", *, as_json: bool) -> None:
+    from dts_tools.cli.views.console import print_json, print_line, print_note
+    from stage5_ops.job_commands.views import run_document
+
+    if as_json:
+        print_json({**run_document(started), "answer": "SAME" if started.existed else "OK"})
+        return
+    print_line(started.run_id)
+    if sys.stderr.isatty():
+        follows = "" if started.is_workflow else f"`dts logs -f {started.run_id}` follows it, "
+        print_note(f"{follows}`{_show_command(started)}` shows it.")
+
+
+def _show_command(started: "Run") -> str:
+    return f"dts {'workflow show' if started.is_workflow else 'get'} {started.run_id}"

@@ -1,0 +1,107 @@
+"""Formats jobs, their parameters and their runs for the terminal and for pipes. Internal."""
+
+import json
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from dts_client.jobs import Run
+from dts_tools.cli.views.console import Cell, status_cell
+from dts_tools.cli.views.times import ago, format_duration, seconds_between
+from stage5_ops.jobs.parameters import Parameter, as_text
+
+Row = Sequence[Cell | str]
+JOB_COLUMNS = ("job", "last run", "when", "next", "revision", "source", "description")
+RUN_COLUMNS = ("run", "status", "created", "took", "by", "revision", "parameters")
+REVISION_COLUMNS = ("revision", "when", "by")
+
+
+def job_row(job: Mapping[str, Any], now: float) -> Row:
+    """Return a job as a row under JOB_COLUMNS."""
+    last = job["runs"][0] if job["runs"] else {"status": "", "createdAt": ""}
+    return (
+        job["jobId"],
+        status_cell(last["status"]),
+        _time(last["createdAt"], now),
+        _next(job, now),
+        str(job["revision"]),
+        job.get("source") or "",
+        job["description"],
+    )
+
+
+def job_details(job: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:
+    """Yield the names and values of a job, without empty ones and without its definition."""
+    details: dict[str, Cell | str | None] = {
+        "jobId": job["jobId"],
+        "description": job["description"],
+        "kind": job["kind"],
+        "revision": str(job["revision"]),
+        "updatedAt": job.get("updatedAt") and _time(job["updatedAt"], now),
+        "updatedBy": job.get("updatedBy"),
+        "source": job.get("source"),
+        "next": _next(job, now),
+        "trouble": job.get("trouble") and Cell(job["trouble"], "red"),
+    }
+    return ((name, value) for name, value in details.items() if value)
+
+
+def parameter_row(name: str, parameter: Parameter) -> Row:
+    """Return a parameter as a row for a pipe. Only a required one has nothing as its default."""
+    default = "" if parameter.required else shlex.quote(as_text(parameter.default))
+    return "param", name, default, takes(parameter), parameter.description
+
+
+def parameter_text(parameter: Parameter) -> str:
+    """Return the description of a parameter, what it takes, and its default."""
+    default = "required" if parameter.required else f"default: {shlex.quote(as_text(parameter.default))}"
+    return f"{parameter.description}\n{takes(parameter)}; {default}".lstrip()
+
+
+def takes(parameter: Parameter) -> str:
+    """Return the values that a parameter takes, in words, with all of its choices."""
+    return f"one of {', '.join(parameter.choices)}" if parameter.choices else parameter.takes
+
+
+def run_row(run: Run, now: float) -> Row:
+    """Return a run as a row under RUN_COLUMNS."""
+    seconds = seconds_between(run.started_at, run.finished_at)
+    values = " ".join(f"{name}={shlex.quote(as_text(value))}" for name, value in run.params.items())
+    return (
+        run.run_id,
+        status_cell(run.status),
+        _time(run.created_at, now),
+        "" if seconds is None else Cell(format_duration(seconds), plain=f"{seconds:.3f}"),
+        run.started_by,
+        str(run.revision or ""),
+        Cell("(no longer stored)" if run.deleted else values, plain=json.dumps(run.params, ensure_ascii=False)),
+    )
+
+
+def run_document(run: Run) -> dict[str, Any]:
+    """Return a run as JSON, with the names of the API. `runId` is there for tasks and workflows alike."""
+    return {
+        "runId": run.run_id,
+        "workflowId" if run.is_workflow else "taskId": run.run_id,
+        "status": run.status,
+        "job": {"jobId": run.job_id, "revision": run.revision, "params": run.params, "startedBy": run.started_by},
+        "createdAt": run.created_at,
+        "startedAt": run.started_at or None,
+        "finishedAt": run.finished_at or None,
+        "deleted": run.deleted,
+    }
+
+
+def revision_row(revision: Mapping[str, Any], now: float) -> Row:
+    """Return a revision as a row under REVISION_COLUMNS."""
+    return str(revision["revision"]), _time(revision["updatedAt"], now), revision.get("updatedBy") or ""
+
+
+def _next(job: Mapping[str, Any], now: float) -> Cell | str:
+    if job.get("paused"):
+        return Cell("paused", "yellow")
+    return _time(job["next"]["utc"], now) if job.get("next") else ""
+
+
+def _time(stamp: str, now: float) -> Cell:
+    return Cell(ago(stamp, now), plain=stamp)
