@@ -9,7 +9,7 @@ from typing import Any
 
 from dts_client import workflows
 from dts_client.api import path_of
-from dts_client.errors import Unanswered, Unavailable
+from dts_client.errors import DtsError, Unanswered, Unavailable
 from dts_client.fields import job_document, params_document
 from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.resources import item_path, read_all, read_item
@@ -71,7 +71,7 @@ class Jobs:
         run_id = started["workflowId" if is_workflow else "taskId"]
         try:
             run = self._read_run(run_id, is_workflow=is_workflow)
-        except Unavailable as error:
+        except DtsError as error:
             raise Unanswered(f"run {run_id} was started, but can't be read now: {error}") from error
         # If an id made here is known, an earlier try of this call has started the run.
         existed = bool(request_id and started.get("existed"))

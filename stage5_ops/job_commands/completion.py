@@ -32,7 +32,7 @@ def parameter_values(ctx: click.Context, _: click.Parameter, incomplete: str) ->
 
     # Click stops at an option that lacks its value, and leaves the words before it in `args`.
     job_id = ctx.params.get("job_id") or next(iter(ctx.args), "")
-    given = {name for name, _ in ctx.params.get("pairs") or ()}
+    given = dict(ctx.params.get("pairs") or ())
 
     def offers() -> Iterator[tuple[str, str]]:
         with open_jobs(ctx) as api:

@@ -38,7 +38,9 @@ class JobApi(Jobs):
         except http.Refused as refused:
             if refused.code != "NOT_FOUND":
                 raise
-            raise WrongInput("this API has no jobs: they need `dts server` or stage 5, from version 0.4 on") from refused
+            raise WrongInput(
+                "this API has no jobs: they need `dts server` or stage 5, from version 0.4 on"
+            ) from refused
 
     def require(self, job_id: str, revision: int | None = None) -> Document:
         """Return the job. Raises NotFound, which suggests a similar id."""

@@ -9,6 +9,7 @@ from common.clock import SystemClock
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.ids import IdGenerator
 from common.domain.result import success
+from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.service.store_service import StoreService
@@ -37,6 +38,10 @@ class ApiBackend:
         host.start()
         cleanup.callback(host.stop)
         self.url = api.url
+
+    def allow_jobs(self) -> None:
+        """Announce a scheduler of stage 5, without which jobs are refused."""
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
 
     def running(self, task_id: str) -> Attempt:
         Leases(self.redis, Keys()).take("agent-1", "b", 600, {"slots": 4})

@@ -100,6 +100,7 @@ def refusal(call: Callable[[], object]) -> str:
 
 
 def prepared(backend: ApiBackend) -> ApiBackend:
+    backend.allow_jobs()
     with Client(backend.url) as dts:
         dts.submit_all([{"content": "true", "task_id": "t1"}, {"content": "true", "task_id": "done"}])
         backend.ended(backend.running("done"), "output\n")

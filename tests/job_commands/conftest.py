@@ -35,6 +35,7 @@ def _api() -> Iterator[ApiBackend]:
 @pytest.fixture
 def backend(_api: ApiBackend) -> ApiBackend:
     _api.redis.flushall()
+    _api.allow_jobs()
     return _api
 
 
