@@ -39,7 +39,7 @@ def parameter_values(ctx: click.Context, _: click.Parameter, incomplete: str) ->
             declared: dict[str, dict[str, Any]] = (api.job(job_id) or {}).get("params") or {}
         for name, one in declared.items():
             if name not in given:
-                for value in one.get("choices") or _WORDS.get(one["type"], ("",)):
+                for value in one.get("choices") or _WORDS.get(str(one["type"])) or [""]:
                     yield f"{name}={value}", one.get("description") or ""
 
     return offered_in_time(ctx, incomplete, offers) if job_id else []
