@@ -15,16 +15,19 @@ _CHATS_OF_0_2 = ("slack", "teams", "dingtalk", "feishu")
 CHATS = (*_CHATS_OF_0_2, "mattermost", "discord", "telegram", "wecom")
 """Forms of messages. `slack+https://…` sends one to any server that takes this form."""
 MAIL = "mailto"
+SECRET = "secret"  # noqa: S105
+"""`secret:NAME` is a receiver whose URL is the value of that secret. Only stage 5 has secrets."""
 EXAMPLE = "write one like https://example.com/hook, or mailto:ops@example.com"
 NO_CHAT_ID = "has no chat_id: write one like https://api.telegram.org/bot<token>/sendMessage?chat_id=<id>"
 LONGEST = 2000
 MOST_RECEIVERS = MOST_HEADERS = 10
 HIDDEN = "***"
-"""What answers show instead of the value of a header."""
+"""What answers show instead of the value of a header, and to viewers instead of the path of a URL."""
 Event = Literal["failed", "recovered", "missed", "succeeded"]
 NotifyValue = dict[str, Any] | list[dict[str, Any]]
 """The field as it is stored: one receiver, or a list of several."""
 
+_SECRET_URL = re.compile(rf"{SECRET}:([A-Za-z0-9][A-Za-z0-9._-]{{0,99}})", re.IGNORECASE)
 _HEADER_NAME = re.compile(r"[A-Za-z0-9_-]{1,100}")
 _HEADER_VALUE = re.compile(r"[ -~]{1,4000}")
 _OWN_HEADERS = re.compile(r"host|connection|content-(length|type)|transfer-encoding|(webhook|proxy)-.*", re.IGNORECASE)
@@ -35,7 +38,9 @@ class Notify(BaseModel):
 
     model_config = DOCUMENT_CONFIG
 
-    url: str = Field(max_length=LONGEST, description="a webhook, the webhook of a chat, or mailto:ops@example.com")
+    url: str = Field(
+        max_length=LONGEST, description="a webhook, that of a chat, mailto:ops@example.com, or secret:NAME"
+    )
     on: list[Event] = Field(
         ["failed", "recovered", "missed"], min_length=1, max_length=4, description="which events are reported"
     )
@@ -72,6 +77,8 @@ class Notify(BaseModel):
     def _by_http(self) -> "Notify":
         if self.headers and urlsplit(self.url).scheme == MAIL:
             raise ValueError("headers: they are for webhooks; the login for mail is in DTS_SMTP_URL")
+        if self.headers and secret_of(self.url):
+            raise ValueError("headers: those of a secret receiver belong into the secret, in the lines after its URL")
         return self
 
 
@@ -88,9 +95,23 @@ def check_url(url: str) -> str:
         name, _, domain = parts.path.partition("@")
         if not (name and domain) or set(parts.path) & set(',;<>@"()') != {"@"} or "@" in domain or parts.query:
             raise ValueError("must have one address after mailto:, like mailto:ops@example.com")
+    elif parts.scheme == SECRET:
+        if not secret_of(url):
+            raise ValueError("must have the name of a secret after secret:, like secret:ops-chat")
     else:
         _check_http(parts)
     return url
+
+
+def secret_of(url: str) -> str:
+    """Return the name in `secret:NAME`; '' for other URLs."""
+    found = _SECRET_URL.fullmatch(url)
+    return found[1] if found else ""
+
+
+def is_hidden(url: str) -> bool:
+    """Return whether this is a URL as viewers see it, like https://example.com/***."""
+    return url.partition("://")[2].partition("/")[2] == HIDDEN
 
 
 def _check_http(parts: SplitResult) -> None:
@@ -101,7 +122,7 @@ def _check_http(parts: SplitResult) -> None:
         raise ValueError(f"names an unknown chat before the +: write one of {', '.join(CHATS)}")
     if parts.username is not None:
         raise ValueError("must not contain a user or a password: send an Authorization header instead")
-    if form == "telegram" and "chat_id" not in parse_qs(parts.query):
+    if form == "telegram" and "chat_id" not in parse_qs(parts.query) and not is_hidden(parts.geturl()):
         raise ValueError(NO_CHAT_ID)
 
 
@@ -184,6 +205,11 @@ def list_receivers(notify: NotifyValue | None) -> list[dict[str, Any]]:
     return notify if isinstance(notify, list) else [notify] if notify else []
 
 
+def secrets_of_receivers(notify: NotifyValue | None) -> list[str]:
+    """Return the names of the secrets in a checked field."""
+    return [name for one in list_receivers(notify) if (name := secret_of(one["url"]))]
+
+
 def needs_0_3(notify: NotifyValue | None) -> bool:
     """Return whether processes of dts 0.2.0 would refuse this checked field, or send its messages wrongly."""
     if not isinstance(notify, dict):
@@ -192,4 +218,4 @@ def needs_0_3(notify: NotifyValue | None) -> bool:
     form, plus, _ = scheme.partition("+")
     # 0.2.0 recognises the name of a chat, and mailto, only in lower case.
     misread = form not in _CHATS_OF_0_2 if plus else scheme != MAIL and scheme.lower() == MAIL
-    return misread or "headers" in notify or "succeeded" in notify.get("on", ())
+    return misread or scheme.lower() == SECRET or "headers" in notify or "succeeded" in notify.get("on", ())

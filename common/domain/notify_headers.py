@@ -4,11 +4,12 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from common.domain.notify import HIDDEN, NotifyValue, list_receivers
+from common.domain.notify import HIDDEN, NotifyValue, is_hidden, list_receivers
 
 Document = dict[str, Any]
 Change = Callable[[str, Document], Document]
 """Takes the place of a `notify` in its document, and a receiver with headers. Returns the changed receiver."""
+HIDDEN_URL = f"the URL ends with /{HIDDEN}, as viewers see it: write it again, or read it with an operator's token"
 _STRING = r'"(?:\\.|[^"\\])*+"?'
 _HEADERS = re.compile(rf'("headers?"\s*:\s*)(?:[{{\[](?:{_STRING}|[^"}}\]])*+[}}\]]?|{_STRING})', re.IGNORECASE)
 
@@ -45,13 +46,27 @@ def restore_headers(document: Mapping[str, Any], stored: Mapping[str, Any]) -> D
             headers[name] = values.pop(0)
         return one | {"headers": headers}
 
+    check_urls_given(document)
     _changed(stored, collect)
     return _changed(document, restore)
 
 
+def check_urls_given(document: Mapping[str, Any]) -> None:
+    """Raise ValueError if a receiver in a task, workflow, schedule or job was copied from a viewer's answer."""
+
+    def check(place: str, one: Document) -> Document:
+        if is_hidden(one["url"]):
+            raise ValueError(f"{place}notify: {HIDDEN_URL}")
+        return one
+
+    _changed(document, check, having="url")
+
+
 def check_not_hidden(notify: NotifyValue | None) -> NotifyValue | None:
-    """Return the field, unless a header was copied from an answer and so has no value. Raises ValueError."""
+    """Return the field, unless a header or URL was copied from an answer that hides it. Raises ValueError."""
     for one in list_receivers(notify):
+        if is_hidden(one["url"]):
+            raise ValueError(HIDDEN_URL)
         for name in _hidden(one):
             raise ValueError(_missing(name))
     return notify
@@ -65,14 +80,14 @@ def _missing(name: str) -> str:
     return f"the header {name} is {HIDDEN}, because dts never shows its value: write the value again"
 
 
-def _changed(document: Mapping[str, Any], change: Change, place: str = "") -> Document:
+def _changed(document: Mapping[str, Any], change: Change, place: str = "", having: str = "headers") -> Document:
     found = dict(document)
     if notify := document.get("notify"):
-        each = [change(place, one) if "headers" in one else one for one in list_receivers(notify)]
+        each = [change(place, one) if having in one else one for one in list_receivers(notify)]
         found["notify"] = each if isinstance(notify, list) else each[0]
     for part in ("task", "workflow"):
         if isinstance(document.get(part), Mapping):
-            found[part] = _changed(document[part], change, f"{place}{part}.")
+            found[part] = _changed(document[part], change, f"{place}{part}.", having)
     if isinstance(tasks := document.get("tasks"), Mapping):
-        found["tasks"] = {name: _changed(task, change, f"{place}tasks.{name}.") for name, task in tasks.items()}
+        found["tasks"] = {name: _changed(task, change, f"{place}tasks.{name}.", having) for name, task in tasks.items()}
     return found

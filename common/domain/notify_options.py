@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
-from common.domain.notify import CHATS, MAIL, NotifyValue, check_notify, list_receivers
+from common.domain.notify import CHATS, MAIL, SECRET, NotifyValue, check_notify, list_receivers
 
 KNOWN = {
     "hooks.slack.com": "slack",
@@ -18,7 +18,7 @@ KNOWN = {
 }
 """Hosts of chats."""
 TEAMS = re.compile(r"\.(webhook\.office\.com|logic\.azure\.com|powerplatform\.com)$")
-_BETWEEN_URLS = re.compile(r"\s*,\s*(?=[a-z+]+://|mailto:)|\s+(?=[a-z+]+://|mailto:)", re.IGNORECASE)
+_BETWEEN_URLS = re.compile(r"\s*,\s*(?=[a-z+]+://|mailto:|secret:)|\s+(?=[a-z+]+://|mailto:|secret:)", re.IGNORECASE)
 
 
 def notify_from_options(
@@ -33,7 +33,7 @@ def notify_from_options(
     each = [url for text in urls for url in _BETWEEN_URLS.split(text)]
     receivers = list_receivers(check_notify({"url": each, **shared}))
     if headers:
-        by_http = [one for one in receivers if urlsplit(one["url"]).scheme != MAIL]
+        by_http = [one for one in receivers if urlsplit(one["url"]).scheme not in (MAIL, SECRET)]
         targets = by_http if len(by_http) == 1 else [one for one in by_http if not detect_format(one["url"])[0]]
         if len(targets) != 1:
             raise ValueError("headers: they need exactly one webhook among the URLs, so that no other gets the secret")

@@ -19,6 +19,7 @@ from common.domain.tracing import Caller, caller
 from common.process.logs import request as request_id
 from common.process.plugins import plugin_modules
 from common.process.settings import Settings
+from common.process.tokens import Role
 from common.service.tasks import TaskService
 from stage4_api.api import (
     agents,
@@ -36,7 +37,7 @@ from stage4_api.api.denial_log import DenialLog
 from stage4_api.api.openapi import openapi
 from stage4_api.api.problems import BAD_PATH, NOT_FOUND, Problem
 from stage4_api.api.requests import parse_body, parse_path, parse_query, read_body
-from stage4_api.api.routes import Context, Request, Route, make_response, register_error_handlers
+from stage4_api.api.routes import Context, Request, Route, hides_urls, make_response, register_error_handlers
 from stage4_api.api.task_watcher import TaskWatcher
 
 STREAMS_FOR_THREAD = 8
@@ -169,6 +170,7 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         sent = flask.request
         token = access.token_of(sent.headers, route.role, sent.remote_addr or "", endpoint) if route.role else None
         name, jobs = (token.name, token.jobs or None) if token else ("", None)
+        hides_urls.set(token is not None and not token.role.covers(Role.OPERATOR))
         by = f"{settings.api}/{name}" if name else settings.api
         query = parse_query(route.query, sent.args) if sent.args else route.query()
         raw = read_body(sent, largest, route.body)
@@ -216,6 +218,7 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
         # This thread will handle other requests.
         request_id.set("")
         caller.set(Caller())
+        hides_urls.set(False)
 
     _allow_origins(app, origins)
 

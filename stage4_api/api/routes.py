@@ -11,6 +11,7 @@ import re
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from math import ceil
 from typing import Any
@@ -26,6 +27,7 @@ from werkzeug.http import parse_etags
 from common.clock import Clock
 from common.domain.errors import DtsError
 from common.domain.ids import IdGenerator
+from common.domain.notify_urls import hide_urls
 from common.domain.task import TaskSpec
 from common.process.tokens import Role
 from common.service.documents import PlacementCheck
@@ -205,8 +207,23 @@ class Route:
         return re.findall(r"\{(\w+)\}", self.path)
 
 
+hides_urls = ContextVar("hides_urls", default=False)
+"""Whether the caller of the current request is less than an operator. Here, so that no route can forget it."""
+_HAS_RECEIVERS = re.compile(rb'"notify":[^n]')
+
+
 def encode_json(document: Any) -> bytes:
-    """Encode a document as JSON. Invalid Unicode, which a task can print, is replaced."""
+    """Encode a document as JSON. Invalid Unicode, which a task can print, is replaced.
+
+    In an answer to a viewer, the URLs of receivers are hidden.
+    """
+    text = _as_json(document)
+    if hides_urls.get() and _HAS_RECEIVERS.search(text):
+        return _as_json(hide_urls(json.loads(text)))
+    return text
+
+
+def _as_json(document: Any) -> bytes:
     try:
         return to_json(document)
     except PydanticSerializationError:

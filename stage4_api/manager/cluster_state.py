@@ -8,6 +8,7 @@ from common.clock import Clock
 from common.contracts import Beats, Bus, Info, Registry
 from common.domain.messages import Heartbeat
 from common.domain.notify_headers import hide_headers_in
+from common.domain.notify_urls import hide_urls_in
 from common.process.settings import Settings
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
 from common.service.schedules import Document
@@ -123,7 +124,7 @@ def _load(beat: Heartbeat, age: float) -> Document:
 
 
 def _letter(letter: DeadLetter) -> Document:
-    body = hide_headers_in(letter.body).encode(errors="replace").decode()
+    body = hide_urls_in(hide_headers_in(letter.body)).encode(errors="replace").decode()
     cut = body if len(body) <= LONGEST else f"{body[:LONGEST]}…"
     shown = {"queue": letter.queue, "at": letter.at, "reason": letter.reason, "id": letter.id, "body": cut}
     return shown | {"key": letter.key, "whole": letter.whole}

@@ -11,6 +11,7 @@ from typing import Any
 
 from common.domain.durations import EXAMPLES, parse_duration
 from common.domain.errors import InvalidTask
+from common.domain.notify_urls import hide_urls
 from common.domain.phrases import Phrase, id_of, phrase, values_of
 from common.domain.syntax.json_reader import load_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey
@@ -205,7 +206,8 @@ def form_values(task: Mapping[str, Any]) -> dict[str, str]:
 
 def settings_of(task: Mapping[str, Any], words: Catalogue) -> list[tuple[str, str]]:
     """Return labels and values of the settings that differ from their defaults, except for the command."""
-    known = _changed(task)
+    # For all roles, because they share rendered pages.
+    known = hide_urls(_changed(task))
     shown = [one for one in FIELDS if one.name in known and one.name not in ("content", "name")]
     return [(label_of(one, words), _display_value(one, known[one.name], words)) for one in shown]
 

@@ -38,6 +38,8 @@ class Sender(Protocol):
         body: Mapping[str, Any],
         headers: Mapping[str, str] | None = None,
         default: int = 0,
+        *,
+        job: str = "",
     ) -> str: ...
 
 
@@ -96,8 +98,10 @@ class Notifier(Service):
 
     def _tried(self, fields: Mapping[str, str]) -> _Tried:
         body, headers = json.loads(fields["body"]), json.loads(fields.get("headers", "{}"))
+        # Senders that were written for 0.3.0 take no job.
+        default, job = int(fields.get("default", 0)), {"job": fields["job"]} if "job" in fields else {}
         try:
-            answer = self._courier.send(fields["id"], fields["url"], body, headers, int(fields.get("default", 0)))
+            answer = self._courier.send(fields["id"], fields["url"], body, headers, default, **job)
         except NotSent as error:
             log.info("%s was not accepted: %s", fields["id"], error)
             # Those that failed together don't come back together.

@@ -4,9 +4,10 @@ from collections.abc import Mapping, Sequence
 from urllib.parse import urlsplit
 
 from common.domain.errors import Rejected
-from common.domain.notify import MAIL, check_notify
+from common.domain.notify import MAIL, SECRET, check_notify, secret_of
 from common.domain.notify_headers import check_not_hidden
 from common.domain.schedules.timing import format_time
+from common.domain.versions import features_used
 from common.process.tokens import Role
 from common.service.audit import Audited
 from common.service.codecs import TUPLE
@@ -58,6 +59,8 @@ class StoreNotifications(Operations):
             receiver = receiver_for_test(url, headers)
         except ValueError as error:
             raise Rejected(str(error)) from None
+        if secret_of(url):
+            self._store.require(features_used([receiver]), Rejected)
         body = webhook_body(TEST, "", format_time(int(self._store.now())), {})
         fields = notification(url, "", body, receiver.get("headers"))
         NotificationStore(self._store).notice("", Outcome((), {notification_id: fields}), by)
@@ -92,6 +95,6 @@ def notification_document(fields: Mapping[str, str]) -> Document:
 def redact_url(url: str) -> str:
     """Return the part of a URL that may be shown: who has the URL of a chat can write there."""
     parts = urlsplit(url)
-    if parts.scheme == MAIL or not url:
+    if parts.scheme in (MAIL, SECRET) or not url:
         return url or DEFAULT
     return f"{parts.scheme}://{parts.netloc}/…"

@@ -10,7 +10,7 @@ from typing import Any
 
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.ids import IdGenerator
-from common.domain.notify import Notify, NotifyValue, check_notify, list_receivers
+from common.domain.notify import Notify, NotifyValue, check_notify, list_receivers, secret_of
 from common.domain.status import Answer, Status
 from common.domain.workflows.dependencies import workflow_status
 from common.process.service import Service
@@ -91,9 +91,9 @@ class NotificationPlanner(Service):
                 if event:
                     failures = row.failures or before.failures
                     data = {**end.data, "schedule": schedule, "failures": failures, "finishedAt": payload["at"]}
-                    notifications |= self._notification(
-                        receiver, end.run, webhook_body(end.kind, event, payload["at"], data)
-                    )
+                    body = webhook_body(end.kind, event, payload["at"], data)
+                    job = self._job_of(end) if secret_of(receiver.url) else ""
+                    notifications |= self._notification(receiver, end.run, body, job)
         return Outcome(counts, notifications)
 
     def _missed(self, payload: Mapping[str, Any]) -> Outcome:
@@ -113,19 +113,27 @@ class NotificationPlanner(Service):
         data = {"scheduleId": schedule_id, "count": payload["count"]}
         data |= {name: last.get(name) for name in ("time", "until", "reason")}
         body = webhook_body("schedule", "missed", payload["at"], data)
-        each = (self._notification(receiver, schedule_id, body) for receiver in receivers)
+        each = (self._notification(receiver, schedule_id, body, schedule.job or "") for receiver in receivers)
         return Outcome((), {name: fields for one in each for name, fields in one.items()})
 
-    def _notification(self, notify: Notify, about: str, body: Mapping[str, Any]) -> dict[str, Mapping[str, str]]:
+    def _notification(
+        self, notify: Notify, about: str, body: Mapping[str, Any], job: str
+    ) -> dict[str, Mapping[str, str]]:
         if self._store.now() - datetime.fromisoformat(body["timestamp"]).timestamp() > TRIED_FOR:
             # No task-manager ran for a long time, or this was an earlier stage until now.
             log.warning("the notification about %s is not sent, because it is more than a day late", about)
             return {}
+        of_job = {"job": job} if job and secret_of(notify.url) else {}
         for number, default in enumerate(self._defaults):
             if notify is default:
                 # A default is read again when it is sent: it may be a secret, and is stored nowhere.
-                return {self._ids.new(): notification("", about, body, default=number)}
-        return {self._ids.new(): notification(notify.url, about, body, notify.headers)}
+                return {self._ids.new(): {**notification("", about, body, default=number), **of_job}}
+        return {self._ids.new(): {**notification(notify.url, about, body, notify.headers), **of_job}}
+
+    def _job_of(self, end: EndEvent) -> str:
+        """Return the id of the job of which this is a run, or ''. Only the server sets it."""
+        keys = self._store.keys
+        return self._notifications.job_of(keys.task(end.run) if end.kind == "task" else keys.workflow(end.run))
 
     def _ends(self, payload: Mapping[str, Any]) -> Iterator[EndEvent]:
         """Yield what has ended with this task: the task itself, and perhaps its workflow."""

@@ -63,6 +63,11 @@ class NotificationStore:
             found = self._redis.hget(count.owner, count.field)
         return None if found is None else str(found)
 
+    def job_of(self, key: str) -> str:
+        """Return the id of the job in the hash of a task or workflow; '' if it is not the run of a job."""
+        with redis_errors():
+            return str(self._redis.hget(key, "job") or "")
+
     def notice(self, note: str, outcome: Outcome, by: str) -> Answer:
         """Remove the oldest note and store what follows from it. SAME if somebody else did. '' is no note."""
         keys = [self._notes, self._keys.notifications_due, self._keys.notifications, self._keys.notification_prefix]

@@ -7,8 +7,9 @@ from typing import Any
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
 from common.clock import Clock
-from common.domain.errors import BadSetting
-from common.domain.notify import HIDDEN, MAIL, NO_CHAT_ID, Notify, list_receivers
+from common.domain.errors import BadSetting, DtsError
+from common.domain.notify import HIDDEN, MAIL, NO_CHAT_ID, Notify, is_hidden, list_receivers, secret_of
+from common.domain.notify_headers import HIDDEN_URL
 from common.domain.notify_options import KNOWN, detect_format, notify_from_options
 from common.process.settings import Settings
 from stage5_ops.notifications.delivery.addresses import parse_networks
@@ -16,6 +17,7 @@ from stage5_ops.notifications.delivery.formats import chat_error, message_lines,
 from stage5_ops.notifications.delivery.mail import MailServer
 from stage5_ops.notifications.delivery.proxies import Proxies
 from stage5_ops.notifications.delivery.responses import redact, request_secrets, response_error, retry_after
+from stage5_ops.notifications.delivery.secret_receivers import Receiver, Reveal, parse_receiver
 from stage5_ops.notifications.delivery.signing import parse_secrets, robot_signature, signature_headers
 from stage5_ops.notifications.delivery.webhooks import NotSent, Reply, WebhookClient
 from stage5_ops.notifications.streaks import TEST
@@ -31,9 +33,16 @@ class NotificationSender:
     """Sends notifications as the settings say. Thread-safe. Raises BadSetting if one of them is invalid."""
 
     def __init__(
-        self, settings: Settings, clock: Clock, within: float = WITHIN, environ: Mapping[str, str] | None = None
+        self,
+        settings: Settings,
+        clock: Clock,
+        within: float = WITHIN,
+        environ: Mapping[str, str] | None = None,
+        *,
+        reveal: Reveal | None = None,
     ) -> None:
-        """`environ` has the proxies; by default it is that of this process."""
+        """`environ` has the proxies; by default it is that of this process. `reveal` is for `secret:NAME`."""
+        self._reveal = reveal
         self._clock, self._within, self._defaults = clock, within, default_receivers(settings)
         try:
             self._secrets = parse_secrets(settings.notify_secret)
@@ -59,21 +68,24 @@ class NotificationSender:
         body: Mapping[str, Any],
         headers: Mapping[str, str] | None = None,
         default: int = 0,
+        *,
+        job: str = "",
     ) -> str:
         """Send it now, signed for this moment. Returns the receiver's answer, without secrets. Raises NotSent.
 
         Without a URL it goes to the default receiver with this index, and a test goes to all of them.
+        `job` is the id of the job that it is about, which decides on the use of a secret.
         Blocks for at most about `within` seconds.
         """
         if url:
-            return self._send(webhook_id, url, body, headers or {})
+            return self._send(webhook_id, url, body, headers or {}, job)
         if not self._defaults:
             raise NotSent("there is no default receiver: DTS_NOTIFY_URL is not set")
         if body["type"] == TEST and len(self._defaults) > 1:
             return self._test_defaults(webhook_id, body)
         if default >= len(self._defaults):
             raise NotSent(f"DTS_NOTIFY_URL has no receiver {default + 1}")
-        return self._send(webhook_id, self._defaults[default].url, body, self._defaults[default].headers)
+        return self._send(webhook_id, self._defaults[default].url, body, self._defaults[default].headers, job)
 
     def _test_defaults(self, webhook_id: str, body: Mapping[str, Any]) -> str:
         with ThreadPoolExecutor(len(self._defaults)) as pool:
@@ -92,8 +104,36 @@ class NotificationSender:
             raise NotSent("; ".join(errors), answer="; ".join(answers))
         return "; ".join(answers)
 
-    def _send(self, webhook_id: str, url: str, body: Mapping[str, Any], headers: Mapping[str, str]) -> str:
-        now = self._clock.time()
+    def _send(
+        self, webhook_id: str, url: str, body: Mapping[str, Any], headers: Mapping[str, str], job: str = ""
+    ) -> str:
+        name = secret_of(url)
+        if not name:
+            return self._send_to(Receiver(url, headers), webhook_id, body)
+        receiver = self._in_secret(name, job)
+        hidden = request_secrets(receiver.url, receiver.headers)
+        try:
+            return redact(self._send_to(receiver, webhook_id, body), hidden)
+        except NotSent as error:
+            # Also what mail servers and libraries say.
+            why, answer = redact(str(error), hidden), redact(error.answer, hidden)
+            raise NotSent(why, final=error.final, again_after=error.again_after, answer=answer) from None
+
+    def _in_secret(self, name: str, job: str) -> Receiver:
+        """Read a secret for one try. Its errors are not final, because an admin can correct it."""
+        if self._reveal is None:
+            raise NotSent(f"this process can't read the secret {name}")
+        try:
+            return parse_receiver(self._reveal([name], job)[name])
+        except DtsError as error:
+            raise NotSent(str(error)) from None
+        except ValueError as error:
+            raise NotSent(f"the secret {name} is not a receiver: {error}") from None
+
+    def _send_to(self, receiver: Receiver, webhook_id: str, body: Mapping[str, Any]) -> str:
+        url, headers, now = receiver.url, receiver.headers, self._clock.time()
+        if is_hidden(url):
+            raise NotSent(HIDDEN_URL, final=True)
         if urlsplit(url).scheme == MAIL:
             if self._mail is None:
                 raise NotSent("there is no mail server: DTS_SMTP_URL is not set")
@@ -105,7 +145,7 @@ class NotificationSender:
         content = render_body(form, body, fields)
         own = {"Content-Type": "application/json; charset=utf-8", "User-Agent": "dts"}
         if not form:
-            own |= signature_headers(self._secrets, webhook_id, int(now), content)
+            own |= signature_headers(receiver.signing_keys or self._secrets, webhook_id, int(now), content)
         given = {name.lower() for name in headers}
         own = {name: value for name, value in own.items() if name.lower() not in given}
         reply = self._poster.post(address, content, {**own, **headers}, now)

@@ -1,0 +1,50 @@
+"""Whoever has the URL of a chat can write there, so viewers see only the scheme and host of receivers. Internal."""
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from common.domain.notify import HIDDEN
+
+_USERS_DATA = frozenset({"args", "kwargs", "env", "labels", "tags", "params", "returned"})
+"""Fields in which `notify` is only a word."""
+_BEGINNING = r"((?:[a-z]+\+)?https?:(?:\\?/){2}[^/\\?#\"]*)"
+_URL = re.compile(rf"{_BEGINNING}(.*)", re.IGNORECASE | re.DOTALL)
+_IN_JSON = re.compile(rf'(?<="){_BEGINNING}(?:\\.|[^"\\])*+', re.IGNORECASE)
+
+
+def hide_url(url: str) -> str:
+    """Return a URL like https://example.com/***. Mail addresses, names of secrets and bare hosts stay as they are."""
+    found = _URL.fullmatch(url)
+    return f"{found[1]}/{HIDDEN}" if found and found[2].strip("/") else url
+
+
+def hide_urls(document: Any) -> Any:
+    """Return a copy of a JSON document in which each `notify`, at any depth, has hidden URLs."""
+    if isinstance(document, list | tuple):
+        return [hide_urls(item) for item in document]
+    if not isinstance(document, Mapping):
+        return document
+    return {name: _field(name, value) for name, value in document.items()}
+
+
+def hide_urls_in(message: str) -> str:
+    """Hide all URLs in a message that has `notify`. It may be invalid JSON, as dead letters are."""
+    return _IN_JSON.sub(lambda found: hide_url(found[0]), message) if "notify" in message else message
+
+
+def _field(name: str, value: Any) -> Any:
+    if name == "notify":
+        return _receivers(value)
+    if name == "tasks" and isinstance(value, Mapping):
+        # These names are chosen by users.
+        return {key: hide_urls(task) for key, task in value.items()}
+    return value if name in _USERS_DATA else hide_urls(value)
+
+
+def _receivers(value: Any) -> Any:
+    if isinstance(value, list | tuple):
+        return [_receivers(one) for one in value]
+    if isinstance(value, Mapping) and "url" in value:
+        return {**value, "url": _receivers(value["url"])}
+    return hide_url(value) if isinstance(value, str) else hide_urls(value)

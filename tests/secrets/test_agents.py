@@ -1,0 +1,32 @@
+"""Secrets on a real joined agent: what the task gets, what is stored, and what a crash leaves."""
+
+from pathlib import Path
+
+import pytest
+
+from dts_tools.lab.until import until
+from tests.joined.servers import Site, site  # noqa: F401
+
+VALUE = "Zq7-correct/horse+battery"
+
+
+@pytest.mark.long
+def test_live_output_is_masked_and_the_next_boot_removes_the_files_of_a_crash(site: Site) -> None:  # noqa: F811
+    agent = site.join("db1")
+    assert site.request("PUT", "/api/v1/secrets/db", {"value": VALUE, "anyTask": True}).status == 201
+    script = 'echo "$PASSWORD" | base64; cat "$KEY"; printf " $KEY "; sleep 600'
+    task = {"taskId": "t", "content": script, "secrets": {"PASSWORD": "db"}, "secretFiles": {"KEY": "db"}}
+    assert site.request("POST", "/api/v1/tasks", task | {"onAgentLost": "fail"}).status == 201
+
+    def printed() -> list[str]:
+        log = site.dts("logs", "t").stdout
+        return log.split() if "/KEY " in log else []
+
+    *masked, path = until(printed, within=60, what="the output of a running task")
+    assert masked == ["***", "***"]
+    agent.kill()
+    assert Path(path).read_text() == VALUE
+    site.wait_for(agent.run())
+
+    assert not Path(path).parent.exists()
+    assert not [one for one in site.home.rglob("*") if one.is_file() and b"correct/horse" in one.read_bytes()]
