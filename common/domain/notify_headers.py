@@ -85,7 +85,7 @@ def _changed(document: Mapping[str, Any], change: Change, place: str = "", havin
     if notify := document.get("notify"):
         each = [change(place, one) if having in one else one for one in list_receivers(notify)]
         found["notify"] = each if isinstance(notify, list) else each[0]
-    for part in ("task", "workflow"):
+    for part in ("task", "workflow", "schedule"):
         if isinstance(document.get(part), Mapping):
             found[part] = _changed(document[part], change, f"{place}{part}.", having)
     if isinstance(tasks := document.get("tasks"), Mapping):

@@ -14,7 +14,7 @@ from operator import itemgetter
 
 from pydantic.alias_generators import to_camel
 
-from common.domain.notify import NotifyValue, needs_0_3
+from common.domain.notify import NotifyValue, needs_0_3, secrets_of_receivers
 from common.domain.task import TaskSpec
 
 WAIT, USER = "onAgentLost:wait", "user"
@@ -27,7 +27,8 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
 JOINED_AGENTS, JOBS = "joined-agents", "jobs"
-STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, JOINED_AGENTS, JOBS})
+NOTIFY_SECRET = "notify:secret"  # noqa: S105
+STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS})
 """The features that only schedulers and task-managers of stage 5 announce."""
 FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in STAGE_5_FIELDS)
 """The fields of a task that all agents of this version understand."""
@@ -47,7 +48,9 @@ FEATURES = {NOTIFY_0_3: "notify: several receivers, headers, the event `succeede
 def features_used(notify: Iterable[NotifyValue | None], tasks: Iterable[TaskSpec] = ()) -> list[str]:
     """Return the features that a submission needs, given all its `notify` fields and all its tasks."""
     features = sorted({name for task in tasks for name in stage_5_fields_used(task)})
-    return [*features, NOTIFY_0_3] if any(needs_0_3(value) for value in notify if value) else features
+    if newer := [value for value in notify if value and needs_0_3(value)]:
+        features += [NOTIFY_SECRET, NOTIFY_0_3] if any(map(secrets_of_receivers, newer)) else [NOTIFY_0_3]
+    return features
 
 
 def stage_5_fields_used(spec: TaskSpec) -> list[str]:

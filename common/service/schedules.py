@@ -21,7 +21,7 @@ from common.service.documents import task_document
 from common.service.job_references import job_references, run_for
 from common.service.operations import Document, Operations, changes, reads
 from common.service.schedule_documents import command_of, outcomes, run_document, schedule_document
-from common.service.secrets import require_secrets
+from common.service.secrets import require_receivers, require_secrets
 from common.service.workflows import notify_fields
 from common.store.results import LastResult, last_known_state, run_id_of
 from common.store.scheduling import ScheduleChange, ScheduleChangeResult, StoredSchedule
@@ -47,6 +47,7 @@ def _require_features(store: TaskStore, _schedule_id: str, schedule: Schedule, *
     ]
     store.require(features_used([*fields, *inner], tasks), InvalidSchedule)
     require_secrets(store, tasks, InvalidSchedule)
+    require_receivers(store, [*fields, *inner], InvalidSchedule, schedule.job or "")
 
 
 def _has_time(arguments: Document) -> bool:

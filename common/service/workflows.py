@@ -3,7 +3,8 @@
 from collections.abc import Sequence
 
 from common.domain.errors import InvalidWorkflow, QueueFull, Unavailable
-from common.domain.notify import NotifyValue
+from common.domain.notify import NotifyValue, is_hidden, list_receivers
+from common.domain.notify_headers import HIDDEN_URL
 from common.domain.status import Answer, Status
 from common.domain.versions import features_used
 from common.domain.workflows.dependencies import RETRIED, WorkflowTaskState, workflow_status
@@ -14,7 +15,7 @@ from common.service.audit import Audited
 from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
 from common.service.job_references import job_references
 from common.service.operations import Document, Operations, changes, reads
-from common.service.secrets import require_secrets
+from common.service.secrets import require_receivers, require_secrets
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.status import Submitted
@@ -34,6 +35,9 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
 def _require_features(store: TaskStore, _workflow_id: str, workflow: Workflow, _by: str) -> None:
     store.require(features_used(notify_fields(workflow), workflow.tasks.values()), InvalidWorkflow)
     require_secrets(store, workflow.tasks.values(), InvalidWorkflow)
+    require_receivers(store, notify_fields(workflow), InvalidWorkflow)
+    if any(is_hidden(one["url"]) for notify in notify_fields(workflow) for one in list_receivers(notify)):
+        raise InvalidWorkflow(f"notify: {HIDDEN_URL}")
 
 
 def store_workflow(store: TaskStore, workflow_id: str, workflow: Workflow, by: str) -> Submitted:

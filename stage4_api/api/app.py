@@ -174,7 +174,9 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         by = f"{settings.api}/{name}" if name else settings.api
         query = parse_query(route.query, sent.args) if sent.args else route.query()
         raw = read_body(sent, largest, route.body)
-        request = Request(parse_path(path, route.ids), query, parse_body(route.body, raw), sent.headers, by, name, jobs)
+        admin = token.role is Role.ADMIN if token else access.open
+        ids, body = parse_path(path, route.ids), parse_body(route.body, raw)
+        request = Request(ids, query, body, sent.headers, by, name, jobs, admin)
         # Health checks are answered even if the API is busy.
         with app.context.working if route.role else nullcontext():
             answer = route.handler(access.context_for(token, app.context), request)

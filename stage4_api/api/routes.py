@@ -128,6 +128,8 @@ class Request:
     """The name of the caller's token; '' if the route or the API needs none."""
     jobs: Sequence[str] | None = None
     """The job patterns of the caller if it is a runner; otherwise None."""
+    admin: bool = False
+    """Whether the caller has the role admin, as everybody has if the API needs no tokens."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """Checks who may use a secret: when a task is submitted, and again at the start gate. Internal."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from common.domain.errors import InvalidTask, Rejected
 from common.domain.job_patterns import matches
@@ -24,6 +24,15 @@ def check_secrets(
     for spec in using:
         if why := why_refused(spec.secret_names, found, job) or _why_no_agent(spec, found):
             raise refusal(why)
+
+
+def check_receivers(store: TaskStore, names: Sequence[str], job: str, refusal: type[Rejected]) -> None:
+    """Raise `refusal` unless notifications about this job, or with '' about anything else, may use these secrets."""
+    found = SecretStore(store).read(names)
+    if why := why_refused(names, found, job):
+        raise refusal(f"notify: {why}")
+    if for_agents := [name for name in names if found[name].record.labels]:
+        raise refusal(f"notify: the secret {for_agents[0]} has labels, so only agents may have it; use one without")
 
 
 def why_refused(names: Iterable[str], found: Mapping[str, Secret], job: str) -> str:
