@@ -27,6 +27,7 @@ def check_history(
     checker = HistoryChecker(CheckSettings(now, all_journaled=True, agents=lives.agents(), **terms), lines, client_log)
     for driver in lives.of(dict.fromkeys([*task_ids, *checker.missing])):
         checker.look(driver)
+    checker.look_at_jobs(queue_client.redis, queue_client.keys)
     return checker.finish(left)
 
 

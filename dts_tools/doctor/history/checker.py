@@ -3,6 +3,9 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from redis import Redis
+
+from common.store.keys import Keys
 from dts_tools.doctor.history.cancellations import check_cancellations
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.concurrency_limits import ConcurrencyLimitCheck
@@ -12,6 +15,7 @@ from dts_tools.doctor.history.durability import check_durability
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.holds import HoldPeriod, check_held_schedule, check_held_task
 from dts_tools.doctor.history.invariants import INVARIANTS, Invariant, RecordKind, Violation
+from dts_tools.doctor.history.job_runs import check_job_runs
 from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
@@ -19,6 +23,7 @@ from dts_tools.doctor.history.results import check_results
 from dts_tools.doctor.history.revocations import Revocations, check_revocations
 from dts_tools.doctor.history.runs import check_runs
 from dts_tools.doctor.history.schedule_times import ScheduleHistory, check_schedule_times
+from dts_tools.doctor.history.secret_uses import check_secret_uses
 from dts_tools.doctor.history.transitions import check_transitions
 from dts_tools.doctor.history.waiting import check_waiting
 
@@ -107,6 +112,11 @@ class HistoryChecker:
         """Check the outcomes of a schedule's times."""
         self._note(check_schedule_times(plan, now=self._terms.now, quiet=self._terms.quiet))
         self._note(check_held_schedule(plan.history, plan.kept.fields.get("scheduleId", "?"), self._terms.holds))
+
+    def look_at_jobs(self, redis: Redis, keys: Keys) -> None:
+        """Check the runs of jobs and the uses of secrets in a store. Raises Unavailable."""
+        self._note(check_job_runs(redis, keys))
+        self._note(check_secret_uses(redis, keys))
 
     @property
     def missing(self) -> list[str]:

@@ -74,5 +74,6 @@ def check_all_histories(
         checker.look(life)
     for plan in read_schedules(*place):
         checker.look_at_schedule(plan)
+    checker.look_at_jobs(*place)
     told("looking for what is left over …")
     return HistoryReport(checker.finish(left()), checker.looked, time.monotonic() - begun)

@@ -1,0 +1,126 @@
+"""Checks that each run of a job is what its revision says: I22. Internal.
+
+It reads the keys of stage5_ops.jobs itself, so that a mistake in the code that builds runs can't hide here, too.
+"""
+
+import json
+from collections.abc import Iterator, Mapping
+from functools import cache, partial
+from typing import Any
+
+from redis import Redis
+
+from common.domain.schedules.runs import SCHEDULED_AT
+from common.domain.workflows.expansion import SHARD, SHARDS
+from common.store.keys import Keys
+from common.transports.redis.client import redis_errors
+from dts_tools.doctor.history.invariants import I22, Violation
+from dts_tools.doctor.history.reader import BATCH
+from dts_tools.doctor.scanning import scan_members
+
+Fields = Mapping[str, str]
+_TEXTS, _JSON = ("cwd", "user"), ("args", "secrets", "secretFiles")
+_READ = (
+    *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
+    *(*_TEXTS, *_JSON),
+)
+_TYPES = {"integer": int, "boolean": bool}
+
+
+def check_job_runs(redis: Redis, keys: Keys) -> Iterator[Violation]:
+    """Yield each run that differs from its revision, unless that is no longer kept. Raises Unavailable."""
+    with redis_errors():
+        if not redis.exists(f"{keys.namespace}jobs:all"):
+            return
+    revision_of = cache(partial(_revision, redis, keys))
+    for task_id, task in _runs(redis, keys):
+        try:
+            wrong = list(_differences(task_id, task, revision_of(task["job"], int(task["jobRevision"]))))
+        except (ValueError, KeyError, TypeError, AttributeError) as error:
+            wrong = [f"it can't be read: {error!r}"]
+        for seen in wrong:
+            yield Violation(I22, task_id, f"job {task['job']}, revision {task.get('jobRevision')}: {seen}")
+
+
+def _runs(redis: Redis, keys: Keys) -> Iterator[tuple[str, Fields]]:
+    seen: set[str] = set()
+    for found in scan_members(redis, keys.all, BATCH):
+        with redis_errors(), redis.pipeline(transaction=False) as pipe:
+            for task_id in found:
+                pipe.hmget(keys.task(task_id), *_READ)
+            answers = pipe.execute(raise_on_error=False)
+        for task_id, values in zip(found, answers, strict=True):
+            if isinstance(values, list) and values[0] and task_id not in seen:
+                seen.add(task_id)
+                yield task_id, {name: value for name, value in zip(_READ, values, strict=True) if value is not None}
+
+
+def _revision(redis: Redis, keys: Keys, job_id: str, number: int) -> dict[str, Any]:
+    """Return its `spec`, `since` and `until` when it was the newest, and the `newest` number; each if it is known."""
+    job = f"{keys.namespace}job:{job_id}"
+    with redis_errors(), redis.pipeline(transaction=True) as pipe:
+        pipe.hget(job, "revision")
+        pipe.hmget(f"{job}:revisions", str(number), f"{number}:about", f"{number + 1}:about")
+        newest, (spec, about, following) = pipe.execute()
+    since, until = (json.loads(one)["updatedAt"] if one else "" for one in (about, following))
+    return {"newest": int(newest or number), "spec": spec and json.loads(spec), "since": since, "until": until}
+
+
+def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Iterator[str]:
+    if int(task["jobRevision"]) > revision["newest"]:
+        yield f"the job has only {revision['newest']} revisions"
+    if not (job := revision["spec"]):
+        return
+    if not revision["since"] <= task["createdAt"] <= (revision["until"] or task["createdAt"]):
+        yield f"that was not the newest revision at {task['createdAt']}, when the run was created"
+    params = json.loads(task["jobParams"])
+    yield from _wrong_params(params, job.get("params", {}))
+    name = task_id.removeprefix(f"{task.get('workflow')}.").partition(".")[0]
+    spec = job.get("task") or job["workflow"]["tasks"].get(name)
+    if spec is None:
+        yield f"its workflow has no task {name}"
+        return
+    actual, expected = _actual(task), _expected(spec, params)
+    # Only names, because the values may be long or private.
+    if names := [name for name in expected if (expected[name] or None) != (actual[name] or None)]:
+        yield f"the run has another {' and '.join(names)}"
+
+
+def _wrong_params(params: Mapping[str, Any], declared: Mapping[str, Any]) -> Iterator[str]:
+    for name in sorted(params.keys() ^ declared.keys()):
+        yield f"the parameter {name} is {'not declared' if name in params else 'missing'}"
+    for name in sorted(params.keys() & declared.keys()):
+        value, rules = params[name], declared[name]
+        if (
+            type(value) is not _TYPES.get(rules["type"], str)
+            or value not in rules.get("choices", [value])
+            or not rules.get("min", value) <= value <= rules.get("max", value)
+        ):
+            yield f"the parameter {name} has a value that it does not take"
+
+
+def _actual(task: Fields) -> dict[str, Any]:
+    env = json.loads(task.get("env") or "{}")
+    return {
+        "content": json.loads(task["content"]) if task.get("argv") else task["content"],
+        "env": _without_added(env),
+        **{name: task.get(name) for name in ("type", *_TEXTS)},
+        **{name: json.loads(task.get(name) or "null") for name in ("kwargs", *_JSON)},
+    }
+
+
+def _expected(spec: Mapping[str, Any], params: Mapping[str, Any]) -> dict[str, Any]:
+    variables = {
+        f"PARAM_{name.upper()}": one if isinstance(one, str) else json.dumps(one) for name, one in params.items()
+    }
+    return {
+        **{name: spec.get(name) for name in ("content", *_TEXTS, *_JSON)},
+        "type": spec.get("type", "SHELL"),
+        "env": _without_added(spec.get("env", {}) | variables),
+        "kwargs": {**spec.get("kwargs", {}), **params} if spec.get("type") == "CALL" else None,
+    }
+
+
+def _without_added(env: Mapping[str, str]) -> dict[str, str]:
+    """Leave out the variables that schedules and workflows set."""
+    return {name: value for name, value in env.items() if name not in (SCHEDULED_AT, SHARD, SHARDS)}

@@ -1,0 +1,91 @@
+"""Checks by the audit log that a secret was given only to tasks that may have it: I23. Internal."""
+
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from datetime import datetime
+from typing import Any
+
+from redis import Redis
+
+from common.domain.attempt import Attempt
+from common.domain.job_patterns import matches
+from common.domain.status import Verb
+from common.domain.workflows.expansion import AGENT_LABEL
+from common.store.keys import Keys
+from common.transports.redis.client import redis_errors
+from dts_tools.doctor.history.invariants import I23, Violation
+from dts_tools.doctor.history.records import Entry, TaskRecords, entries_of
+
+USED = "secret.use"
+"""The verb that the start gate of stage5_ops.secrets logs. Its ids: the task, attempt:N, and the secrets."""
+PAGE = 1000
+
+
+def check_secret_uses(redis: Redis, keys: Keys) -> Iterator[Violation]:
+    """Yield each use that was not allowed. Raises Unavailable.
+
+    Only the current rules of a secret are stored. They apply to attempts that started after their last change.
+    """
+    with redis_errors():
+        if not redis.exists(f"{keys.namespace}secrets", f"{keys.namespace}secrets:used"):
+            return
+        for at, fields in _uses(redis, keys):
+            task_id, attempt, *names = fields["ids"].split()
+            agent = fields["by"].rpartition("/")[2]
+            # I3 reports a task that can't be read.
+            with suppress(ValueError, TypeError, AttributeError):
+                for seen in _wrong(
+                    redis, keys, at, Attempt(task_id, int(attempt.removeprefix("attempt:")), agent), names
+                ):
+                    yield Violation(I23, task_id, seen, (f"audit: {json.dumps(fields)}",))
+
+
+def _uses(redis: Redis, keys: Keys) -> Iterator[tuple[float, Mapping[str, str]]]:
+    first = "-"
+    while True:
+        rows: Any = redis.xrange(keys.audit, first, count=PAGE)
+        for entry_id, fields in rows:
+            first = f"({entry_id}"
+            if fields.get("verb") == USED:
+                yield int(entry_id.partition("-")[0]) / 1000, fields
+        if len(rows) < PAGE:
+            return
+
+
+def _wrong(redis: Redis, keys: Keys, at: float, to: Attempt, names: list[str]) -> Iterator[str]:
+    task_id, agent = to.task_id, to.agent
+    with redis.pipeline(transaction=True) as pipe:
+        pipe.hmget(keys.task(task_id), "job", "secrets", "secretFiles")
+        pipe.lrange(keys.history(task_id), 0, -1)
+        pipe.hmget(f"{keys.namespace}secrets", names)
+        pipe.hmget(keys.agent(agent), "boot", "labels")
+        (job, *mappings), history, records, (boot, labels) = pipe.execute(raise_on_error=False)
+    entries = [entry for entry in entries_of(history) if entry.at <= at + 0.001]
+    if not entries:
+        # The task was deleted after its retention.
+        return
+    life = TaskRecords(task_id, None, entries)
+    assigned, start = life.granted(to.attempt, Verb.ASSIGN), life.granted(to.attempt, Verb.START)
+    if not (assigned and start and assigned.boot[0] == agent):
+        yield f"{agent} got the secrets of attempt {to.attempt}, but had no permission to start it"
+        return
+    asked = {name for text in mappings for name in json.loads(text or "{}").values()}
+    # The labels of an earlier boot are unknown.
+    known = json.loads(labels or "{}") if boot == assigned.boot[1] else None
+    for name, record in zip(names, records, strict=True):
+        if name not in asked:
+            yield f"it got the secret {name}, which it does not name"
+        elif record and (why := _against_rules(json.loads(record), start, job or "", (agent, known))):
+            yield f"it got the secret {name}, {why}"
+
+
+def _against_rules(rules: Mapping[str, Any], start: Entry, job: str, to: tuple[str, dict[str, str] | None]) -> str:
+    if datetime.fromisoformat(rules.get("updatedAt", "")).timestamp() >= start.at:
+        return ""
+    if not rules.get("anyTask") and not (job and matches(rules.get("jobs", ()), job)):
+        return f"which the job {job} may not use" if job else "which is only for jobs"
+    agent, known = to
+    wanted = rules.get("labels", {})
+    labels = (wanted if known is None else known) | {AGENT_LABEL: agent}
+    return "" if wanted.items() <= labels.items() else f"which is not for an agent with the labels of {agent}"
