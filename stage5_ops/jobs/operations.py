@@ -17,6 +17,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.jobs.errors import InvalidJob
 from stage5_ops.jobs.history import RUNS_SHOWN, JobHistory
 from stage5_ops.jobs.model import Job, check_id
+from stage5_ops.jobs.references.checks import check_job_change
 from stage5_ops.jobs.starting import JobStarter, Start
 from stage5_ops.jobs.store import JobStore, StoredJob, Writer, summary_of
 
@@ -116,6 +117,7 @@ class StoreJobs(Operations):
         `source`, that stays as it is. Raises InvalidJob; and NeedsAdmin if the old or the new revision has secrets.
         """
         job = _with_stored_headers(job, self._jobs.get(job_id))
+        check_job_change(self._store, job_id, job)
         answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)
         return ChangeResult(answer, self.job(job_id), created)
 
@@ -123,8 +125,10 @@ class StoreJobs(Operations):
     def delete_job(self, job_id: str, by: str, revision: str = "", admin: bool = False) -> Answer:
         """Delete a job. Its runs stay, and running ones continue.
 
-        Returns OK, NOT_FOUND, or CONFLICT if it has another `revision`. Raises NeedsAdmin if it has secrets.
+        Returns OK, NOT_FOUND, or CONFLICT if it has another `revision`. Raises NeedsAdmin if it has secrets, and
+        InvalidJob if a schedule or another job names it.
         """
+        check_job_change(self._store, job_id, None)
         return self._jobs.delete(job_id, Writer(by, admin, revision))
 
     @changes(_RUNS, Role.OPERATOR, f"POST {PATH}/runs", repeatable=_has_id)

@@ -9,6 +9,7 @@ from pydantic import BaseModel, Field, StringConstraints, field_validator, model
 from pydantic.alias_generators import to_camel
 
 from common.domain.documents import DOCUMENT_CONFIG
+from common.domain.job_reference import value_of
 from common.domain.phrases import phrase
 from stage5_ops.jobs.patterns import MAX_PATTERN, anchored, check_pattern, matches
 
@@ -25,7 +26,6 @@ _OPTIONS = {
 }
 _JSON_TYPES = {"integer": "integer", "boolean": "boolean"}
 _DATE = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
-_BOOLEANS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 Integer = Annotated[int, Field(ge=-MAX_INTEGER, le=MAX_INTEGER)]
 Choice = Annotated[str, StringConstraints(max_length=200)]
 
@@ -104,9 +104,7 @@ class Parameter(BaseModel):
 
     def from_text(self, text: str) -> Value:
         """Convert what was typed into a form or on a command line. Invalid text stays, so that it is refused."""
-        if self.type == "integer" and re.fullmatch(r"[-+]?(0|[1-9][0-9]{0,30})", text.strip()):
-            return int(text)
-        return _BOOLEANS.get(text.strip().lower(), text) if self.type == "boolean" else text
+        return value_of(self.type, text)
 
     def json_schema(self) -> dict[str, Any]:
         """Return the JSON Schema of its values. `x-type` is the parameter's type."""

@@ -18,6 +18,8 @@ from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.jobs.errors import InvalidParams
+from stage5_ops.jobs.references.checks import stored_jobs
+from stage5_ops.jobs.references.runs import resolve_workflow
 from stage5_ops.jobs.runs import RunRequest, build_run
 from stage5_ops.jobs.store import JobStore, StoredJob
 
@@ -79,6 +81,8 @@ class JobStarter:
             run = build_run(revision, request)
         except InvalidParams as error:
             return {"answer": INVALID, "problems": error.problems}
+        if isinstance(run, Workflow):
+            run = resolve_workflow(stored_jobs(self._store), run, request)
         if isinstance(run, Workflow):
             kind, answer = "workflowId", self._store.put_workflow(request.run_id, run, request.started_by).answer
         else:

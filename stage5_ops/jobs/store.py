@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
@@ -14,9 +15,12 @@ from common.transports.redis.client import redis_errors
 from stage5_ops.jobs.errors import InvalidJob, NeedsAdmin
 from stage5_ops.jobs.keys import JobKeys
 from stage5_ops.jobs.model import Job
+from stage5_ops.jobs.references.own_schedule import schedule_args, why_id_is_taken
 from stage5_ops.jobs.runs import Revision
 
 KEPT_REVISIONS = 50
+TRIES = 5
+"""How often to store a job again whose schedule was paused or resumed at the same time."""
 MAX_CACHED = 20_000
 """The longest definition that is kept in memory once it was parsed, in characters."""
 SUMMARY = ("jobId", "revision", "source", "summary", "createdAt", "updatedAt", "updatedBy")
@@ -79,7 +83,7 @@ class JobStore:
     """Thread-safe; raises the errors of TaskStore. Every change can be repeated."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._redis, self._keys = store.redis, JobKeys(store.keys)
+        self._store, self._redis, self._keys = store, store.redis, JobKeys(store.keys)
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
     def ids(self) -> list[str]:
@@ -124,18 +128,33 @@ class JobStore:
         return [{"revision": number, **json.loads(text)} for number, text in zip(numbers, found, strict=True) if text]
 
     def put(self, job_id: str, job: Job, writer: Writer, source: str | None = None) -> tuple[Answer, bool]:
-        """Store a job. Returns the answer of put_job.lua, and whether the job is new. Raises NeedsAdmin."""
+        """Store a job with its own schedule. Returns the answer of put_job.lua, and whether the job is new.
+
+        Raises NeedsAdmin, and InvalidJob if another schedule has its id.
+        """
         args: list[str | int] = [_json(job.document()), job.digest(), "1" if job.has_secrets else ""]
         args += [int(source is not None), source or "", KEPT_REVISIONS, _json(summary_of(job))]
-        answer, created = self._call("put_job", job_id, writer, args)
-        return _permitted(answer, job_id), bool(created)
+        for _ in range(TRIES):
+            schedule = schedule_args(self._store, job_id, self._readable(job_id), job) if job.schedule else []
+            answer, created = self._call("put_job", job_id, writer, [*args, *schedule])
+            if answer != Answer.STALE_STATE:
+                return _permitted(answer, job_id), bool(created)
+            if why := why_id_is_taken(self._store, job_id, job):
+                raise InvalidJob(why)
+        return Answer.CONFLICT, False
 
     def delete(self, job_id: str, writer: Writer) -> Answer:
         """Delete a job: OK, NOT_FOUND or CONFLICT. Raises NeedsAdmin."""
         return _permitted(self._call("delete_job", job_id, writer, []), job_id)
 
+    def _readable(self, job_id: str) -> Job | None:
+        with suppress(InvalidJob):
+            return stored.job if (stored := self.get(job_id)) else None
+        return None
+
     def _call(self, script: str, job_id: str, writer: Writer, args: Sequence[str | int]) -> Any:
         keys = [self._keys.job(job_id), self._keys.revisions(job_id), self._keys.all, self._keys.deleted]
+        keys += self._store.schedule_keys(job_id)
         return self._scripts.call(script, writer.by, keys, [job_id, writer.seen, int(writer.admin), *args])
 
 

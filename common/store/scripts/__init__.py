@@ -30,6 +30,8 @@ SHARED = {
     "requeue": ["wait"],
 }
 """What scripts share with others, in addition to the prelude and dependencies.lua."""
+FOR_PLUGINS = ("write_schedule",)
+"""What the scripts of plug-ins can use, in addition to the prelude and dependencies.lua."""
 CALLED = {"exchange": ["report", "claim"]}
 """Whole scripts that others call as functions."""
 
@@ -51,7 +53,7 @@ def source(name: str, folder: str = __name__) -> str:
         # Without its header, so that the script has only one.
         text = f"local function {called}(KEYS, ARGV)\n{_HEADER.sub('', _read(called))}end\n\n{text}"
     included, used = [text], _words(text)
-    shared = SHARED.get(name, ()) if own else ()
+    shared = SHARED.get(name, ()) if own else FOR_PLUGINS
     parts = [part for file in ("prelude", "dependencies", *shared) for part in _parts(file)]
     # From the last part to the first, because a part can only use those before it.
     for part, defines, uses in reversed(parts):

@@ -133,12 +133,15 @@ local function start(one, task, task_history, from)
     return
   end
   local kind = 'taskId'
-  if digest ~= '' then
+  -- If its job was changed meanwhile, the time stays first in line, and the leader builds the run again at once.
+  if digest ~= '' and stale_job(from + 3) then
+    return
+  elseif digest ~= '' then
     create(task, task_history, run, digest, '', from + 3, from + 2 + count)
     room = room - 1
   else
     local answer, other = unpack(create_workflow(KEYS[17], KEYS[15], KEYS[18], room, from + 3))
-    if answer == 'FULL' then
+    if answer == 'FULL' or answer == 'STALE_STATE' then
       return
     elseif answer ~= 'OK' then
       table.remove(one.waiting, 1)

@@ -1,5 +1,5 @@
 -- Included in scripts that write schedules: schedule, and those of plug-ins.
--- Defines write_schedule
+-- Defines write_schedule, drop_own_schedule
 
 -- Notes the waiting runs of a schedule as skipped.
 local function drop_waiting(outcomes, schedule, history, waiting)
@@ -48,4 +48,12 @@ local function write_schedule(k, at, for_job)
   redis.call('ZADD', all, tonumber(look) or math.huge, id)
   ring('bell:schedules')
   return { 'OK', revision }
+end
+
+-- Deletes a schedule if its job owns it. Its keys begin at KEYS[k], as in schedule.lua.
+local function drop_own_schedule(k, id)
+  if fields(KEYS[k + 2], 'ownedByJob')[1] then
+    redis.call('UNLINK', KEYS[k + 2], KEYS[k + 3])
+    redis.call('ZREM', KEYS[k], id)
+  end
 end

@@ -24,18 +24,22 @@ def why_id_is_taken(store: TaskStore, job_id: str, job: Job) -> str:
     )
 
 
-def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job | None) -> tuple[list[str], list[str]]:
-    """Return the keys and arguments with which a job's script stores its schedule; no arguments remove it.
+def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> list[str]:
+    """Return the arguments with which a job's script stores its schedule; none if it has no schedule.
 
     A pause by hand stays, unless the job's own `paused` changes.
     """
     schedule = own_schedule(job_id, new)
     if schedule is None:
-        return store.schedule_keys(job_id), []
+        return []
     (stored,) = store.schedules([job_id])
-    if stored and schedule.paused == (old.schedule.paused if old and old.schedule else False):
+    before, after = _paused(old), _paused(new)
+    if stored and (before == after or (after is None and not before)):
         schedule = schedule.model_copy(update={"paused": stored.paused})
     decision = initial_decision(schedule, job_id, store.now())
-    return store.schedule_keys(job_id), store.schedule_args(
-        job_id, schedule, decision, stored.due.revision if stored else "0"
-    )
+    return store.schedule_args(job_id, schedule, decision, stored.due.revision if stored else "0")
+
+
+def _paused(job: Job | None) -> bool | str | None:
+    """Return None if the job does not set `paused`."""
+    return job.schedule.paused if job and job.schedule and "paused" in job.schedule.model_fields_set else None

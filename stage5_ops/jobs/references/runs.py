@@ -65,9 +65,13 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
     for name, task in workflow.tasks.items():
         if task.job:
             params = _filled_in(task.params, outer.params) if outer else task.params
-            written[name] = task.model_copy(update={"params": params})
+            written[name] = WorkflowTaskSpec.model_validate(
+                {"job": task.job, "params": params, "needs": task.needs, "when": task.when}
+            )
             try:
-                tasks[name] = _task_of(find_task_job(lookup, task.job), task, replace(request, params=params))
+                tasks[name] = _task_of(
+                    find_task_job(lookup, task.job), task, replace(request, params=params, digest="")
+                )
             except InvalidParams as error:
                 raise InvalidWorkflow(f"tasks.{name}: job {task.job!r}: {error}") from None
             except InvalidWorkflow as error:

@@ -1,5 +1,5 @@
--- delete_job: deletes a job with its revisions. Its runs stay, and running ones continue.
--- KEYS    8 job:<id>  9 job:<id>:revisions  10 jobs:all  11 jobs:deleted
+-- delete_job: deletes a job with its revisions and its own schedule. Its runs stay, and running ones continue.
+-- KEYS    8 job:<id>  9 job:<id>:revisions  10 jobs:all  11 jobs:deleted  12-15 its schedule, as in schedule.lua
 -- ARGV    3 id  4 the revision that the caller saw, or '' for any  5 '1' if the caller is an admin
 -- Returns OK; NOT_FOUND; CONFLICT: it has another revision; FENCED: it has secrets, and the caller is not an admin
 local id, seen, admin = unpack(ARGV, 3, 5)
@@ -14,4 +14,5 @@ end
 redis.call('HSET', KEYS[11], id, revision)
 redis.call('UNLINK', KEYS[8], KEYS[9])
 redis.call('SREM', KEYS[10], id)
+drop_own_schedule(12, id)
 return 'OK'
