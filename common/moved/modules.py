@@ -425,6 +425,7 @@ MOVED = {
     "stage5_ops.console.doorway": "stage5_ops.console.login",
     "stage5_ops.console.glance": "stage5_ops.compatibility",
     "stage5_ops.console.guard": "stage5_ops.console.security",
+    "stage5_ops.console.jobs": "stage5_ops.job_pages.job",
     "stage5_ops.console.letters": "stage5_ops.console.dead_letters",
     "stage5_ops.console.marks": "stage5_ops.console.page_versions",
     "stage5_ops.console.notifications": "stage5_ops.notifications.pages",

@@ -930,6 +930,7 @@ RENAMED = {
     },
     "stage5_ops.console.task": {"whole_log": "download_log"},
     "stage5_ops.console.tasks": {"said_of": "messages_for"},
+    "stage5_ops.job_pages.job": {"Column": "stage5_ops.job_pages.run_statistics:Column"},
     "stage5_ops.metrics.agent": {"AgentFigures": "AgentMetrics"},
     "stage5_ops.metrics.api": {"RequestFigures": "RequestMetrics"},
     "stage5_ops.metrics.base": {"LogFigures": "LogMetrics", "figures": "create_registry"},

@@ -70,4 +70,4 @@ def live_destinations(traffic: list[dict[str, object]]) -> list[dict[str, int]]:
     return [one for one in traffic if not str(one["name"]).endswith((".dlq", ":dead"))]  # type: ignore[misc]
 
 
-PAGES = [PageRoute("GET", path, role_of(StoreService.overview), overview) for path in ("/", "/overview")]
+PAGES = [PageRoute("GET", "/overview", role_of(StoreService.overview), overview)]

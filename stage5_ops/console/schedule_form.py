@@ -18,6 +18,7 @@ from stage4_api.api.routes import retry_once
 from stage5_ops.console.fields import BY_NAME
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.schedules import id_of, unknown
+from stage5_ops.console.sources import refuse_if_from_git
 
 TIMES = ("cron", "every", "timezone", "except", "from", "until")
 CHOICES = ("overlap", "catchUp", "jitter")
@@ -35,6 +36,7 @@ def edit(visit: PageRequest) -> Response:
     found = visit.context.service.schedule(schedule_id)
     if found is None:
         raise unknown(schedule_id)
+    refuse_if_from_git(visit, found)
     spec = schedule_from_document(found).document()
     cron, task = spec.get("cron", ""), spec.get("task", {})
     given = {name: str(spec.get(name, "")) for name in (*TIMES, *CHOICES)}
@@ -56,11 +58,12 @@ def save(visit: PageRequest) -> Response:
         found = visit.context.service.schedule(schedule_id)
         if found and not given["revision"]:
             raise InvalidSchedule(f"a schedule {schedule_id!r} already exists")
+        refuse_if_from_git(visit, found)
         schedule = _schedule(given, schedule_from_document(found).document() if found else {})
+        put = visit.context.service.put_schedule
+        changed = retry_once(lambda: put(schedule_id, schedule, visit.by, given["revision"]))
     except (InvalidSchedule, InvalidTask) as error:
         return _form(visit, given, 422, str(error), stored=found)
-    put = visit.context.service.put_schedule
-    changed = retry_once(lambda: put(schedule_id, schedule, visit.by, given["revision"]))
     kind = "good" if changed.answer.done else "note"
     return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"save.{changed.answer}", kind))
 
@@ -86,7 +89,8 @@ def _form(
 ) -> Response:
     task = (stored or {}).get("task") or {}
     # The form can't edit these; they are kept.
-    kept = "workflow" if (stored or {}).get("workflow") else "listed" if isinstance(task.get("content"), list) else ""
+    listed = "listed" if isinstance(task.get("content"), list) else ""
+    kept = next((name for name in ("workflow", "job") if (stored or {}).get(name)), listed)
     zones = sorted(available_timezones())
     return visit.page("schedule-form.html", status, live=False, given=given, wrong=wrong, kept=kept, zones=zones)
 
@@ -112,9 +116,8 @@ def _schedule(given: Mapping[str, str], before: Mapping[str, Any]) -> Schedule:
         spec["jitter"] = trimmed(given["jitter"])
     if "notify" in before:
         spec["notify"] = before["notify"]
-    return Schedule.of(
-        {**spec, **({"workflow": before["workflow"]} if "workflow" in before else {"task": kept | asked})}
-    )
+    runs = {name: before[name] for name in ("workflow", "job", "params") if name in before}
+    return Schedule.of(spec | (runs or {"task": kept | asked}))
 
 
 PAGES = [

@@ -15,6 +15,7 @@ from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.sources import refuse_if_from_git
 
 LISTED = 100
 
@@ -92,6 +93,7 @@ def backfill(visit: PageRequest) -> Response:
 def delete(visit: PageRequest) -> Response:
     """Delete a schedule. Its tasks stay."""
     schedule_id = id_of(visit)
+    refuse_if_from_git(visit, visit.context.service.schedule(schedule_id))
     if retry_once(lambda: visit.context.service.delete_schedule(schedule_id, visit.by)) is Answer.NOT_FOUND:
         raise unknown(schedule_id)
     return visit.then("/schedules", FlashMessage("delete.OK", values={"id": schedule_id}))

@@ -113,7 +113,7 @@ def submitted_fields() -> dict[str, str]:
     """Return what the user typed into the form of this request, so that it is not lost if the session has ended."""
     if request.method != "POST" or not _is_same_origin() or (request.content_length or 0) > FORM:
         return {}
-    if request.path not in ("/tasks/new", "/schedules/new"):
+    if not re.fullmatch("/tasks/new|/schedules/new|/new-job|/jobs/[^/]+/(run|edit)", request.path):
         return {}
     return {name: text for name, text in request.form.items() if name != "form_key" and text}
 

@@ -1,0 +1,46 @@
+"""Finds the job that a page is about, and says who may edit it. Internal."""
+
+import re
+from contextlib import suppress
+
+from common.domain.schedules.schedule import ID
+from common.service.operations import Document
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage5_ops.console.page_request import PageRequest
+from stage5_ops.jobs.errors import InvalidJob
+from stage5_ops.jobs.model import Job
+from stage5_ops.jobs.operations import StoreJobs
+
+
+def jobs_of(visit: PageRequest) -> StoreJobs:
+    """Return the operations on jobs. For a runner, they know only its own jobs."""
+    return StoreJobs.on(visit.context.service)
+
+
+def id_of(visit: PageRequest) -> str:
+    """Return the job's id from the path. Raises Problem if no job can have it."""
+    if not re.fullmatch(ID, job_id := visit.path["job_id"]):
+        raise unknown(job_id)
+    return job_id
+
+
+def find_job(visit: PageRequest) -> Document:
+    """Return the job in the path. Raises Problem if there is none."""
+    found = jobs_of(visit).job(id_of(visit))
+    if found is None:
+        raise unknown(id_of(visit))
+    return found
+
+
+def unknown(job_id: str) -> Problem:
+    """Return the error for an unknown job."""
+    return Problem(NOT_FOUND, f"there is no job {job_id[:100]!r}")
+
+
+def is_editable(visit: PageRequest, job: Document) -> bool:
+    """Return whether to offer the user to edit and delete this job."""
+    if job.get("source") or not visit.may("operator"):
+        return False
+    with suppress(InvalidJob):
+        return visit.may("admin") or not Job.of_document(job).has_secrets
+    return False

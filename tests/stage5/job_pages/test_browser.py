@@ -1,0 +1,73 @@
+"""The pages of jobs in a real browser."""
+
+from collections.abc import Iterator
+
+import pytest
+from selenium.webdriver import Chrome
+from selenium.webdriver.common.keys import Keys
+
+from dts_tools.lab.errors import MissingServer
+from stage5_ops.jobs.operations import StoreJobs
+from tests.conftest import skip_or_fail
+from tests.stage5.console.chromium import chromium
+from tests.stage5.console.conftest import ConsoleBackend, MakeApi
+from tests.stage5.console.page import Page
+from tests.stage5.job_pages.sample_jobs import REPORT, play, put
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture(scope="module")
+def chrome() -> Iterator[Chrome]:
+    try:
+        with chromium(size="390,844") as browser:
+            yield browser
+    except MissingServer as error:
+        skip_or_fail(error)
+
+
+@pytest.fixture
+def page(chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend) -> Page:
+    put(backend, "report", REPORT)
+    return Page(chrome, make_api())
+
+
+def test_a_report_is_started_from_a_phone_while_the_page_changes(page: Page, backend: ConsoleBackend) -> None:
+    page.open("/")
+    page.click("td .button")
+    page.type("#param-note", " and more")
+    page.click("[value=today]")
+    page.type("#param-day", "01032027")
+    play(backend, "report", "-", day="today")
+    page.shows(".runs", "Failed")
+    assert page.run("return document.documentElement.scrollWidth <= innerWidth")
+    # The first request is on its way when the second click comes.
+    page.run("const form = document.getElementById('run'); form.requestSubmit(); setTimeout(() => form.submit(), 5)")
+    page.shows(".run-of", "daily and more")
+    run, _ = (StoreJobs.on(backend.service).job_runs("report", 10) or {})["runs"]
+    assert run["params"]["day"] == "2027-01-03"
+    backend.prints(backend.run(run["taskId"]), "42 rows\n")
+    page.shows("#log", "42 rows")
+    assert page.complaints() == []
+
+
+def test_new_runs_appear_in_the_list_and_arrow_keys_reach_them(page: Page, backend: ConsoleBackend) -> None:
+    page.open("/")
+    page.shows("#pulse", "live")
+    first, _ = play(backend, "report", "+-", day="today")
+    page.shows(".last", "Failed")
+    page.type("tbody th a", Keys.TAB)
+    page.press(Keys.ARROW_LEFT)
+    page.press(Keys.ENTER)
+    page.shows(".times", first)
+
+
+def test_the_editor_selects_the_wrong_line(page: Page) -> None:
+    page.open("/new-job")
+    page.run("const editor = document.querySelector('.editor'); editor.value = editor.value.replace('date', 'day')")
+    page.click("#save")
+    page.shows("#wrong", "line 5")
+    selected = page.run(
+        "const one = document.activeElement; return one.value.slice(one.selectionStart, one.selectionEnd)"
+    )
+    assert selected == "  day: {type: day, default: today}"
