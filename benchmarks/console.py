@@ -33,15 +33,17 @@ from tests.stage5.console.chromium import chromium
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
 from tests.stage5.console.login import log_in
 from tests.stage5.console.sample_schedules import failed
+from tests.stage5.job_pages.sample_jobs import REPORT, play, put
 
 FEW, MANY = 100, 100_000
 PAGES = (
-    *("/", "/tasks", "/tasks?status=PENDING", "/tasks?status=RUNNING", "/tasks?name=night", "/tasks/t0000050"),
+    *("/overview", "/tasks", "/tasks?status=PENDING", "/tasks?status=RUNNING", "/tasks?name=night", "/tasks/t0000050"),
     *("/tasks/new", "/agents", "/system", "/bus", "/dead-letters"),
 )
 ROUNDS = 20
 CHANGES = 8
 SCHEDULES = 1000
+JOBS = 2000
 
 
 @contextmanager
@@ -162,15 +164,28 @@ def show_schedules() -> None:
             backend.service.put_schedule(f"backup-{number}", schedule, "costs")
             run = backend.service.run_schedule(f"backup-{number}", "costs").document or {}
             backend.ends(backend.run(run["taskId"]), None if number % 10 else failed(1, "no space left"))
-        paths = ("/", "/schedules", "/schedules?search=customer-999", "/schedules?failing=1")
+        paths = ("/overview", "/schedules", "/schedules?search=customer-999", "/schedules?failing=1")
         rows = ((path, f"{1000 * cost(backend, api.browser(), path):.0f} ms") for path in paths)
         print_table(("page", f"{SCHEDULES:,} schedules"), rows, elastic=[])
 
 
+def show_jobs(count: int) -> None:
+    """Print the costs of the pages of jobs. Each job has a schedule and ten runs, and every tenth job is failing."""
+    with console() as (backend, api), patch.dict(FRESH, clear=True):
+        for number in range(count):
+            schedule = {"cron": f"{number % 60} 3 * * *", "params": {"day": "yesterday"}}
+            put(backend, f"report-{number}", REPORT | {"schedule": schedule})
+            play(backend, f"report-{number}", "+" * 9 + ("+" if number % 10 else "-"), day="today")
+        paths = ("/", "/jobs?search=sales", "/jobs?search=report-19", "/jobs?failing=1", "/jobs/report-0")
+        rows = ((path, f"{1000 * cost(backend, api.browser(), path):.0f} ms") for path in paths)
+        print_table(("page", f"{count:,} jobs"), rows, elastic=[])
+
+
 @click.command()
-@click.argument("part", type=click.Choice(["all", "open", "outages", "pages", "schedules"]), default="all")
+@click.argument("part", type=click.Choice(["all", "jobs", "open", "outages", "pages", "schedules"]), default="all")
 @click.option("--open", "seconds", default=10.0, show_default=True, help="For how many seconds to measure open pages.")
-def main(part: str, seconds: float) -> None:
+@click.option("--jobs", default=JOBS, show_default=True, help="With how many jobs to measure their pages.")
+def main(part: str, seconds: float, jobs: int) -> None:
     """Run the measurement, or only one PART of it."""
     if part in ("all", "open"):
         show_open(seconds)
@@ -180,6 +195,8 @@ def main(part: str, seconds: float) -> None:
         show_pages()
     if part in ("all", "schedules"):
         show_schedules()
+    if part in ("all", "jobs"):
+        show_jobs(jobs)
 
 
 if __name__ == "__main__":

@@ -23,6 +23,7 @@ from dts_tools.lab.until import until
 from tests.servers import RedisProcess
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, StubOverviewService
 from tests.stage5.console.sample_schedules import add_sample_schedules
+from tests.stage5.job_pages.sample_jobs import add_sample_jobs
 
 AGENTS = ("agent-1", "agent-2", "agent-3", "agent-4")
 WORK = (
@@ -133,6 +134,7 @@ def sample_console() -> Iterator[tuple[str, str]]:
         cleanup.callback(api.close)
         a_day_of_metrics(backend)
         add_sample_schedules(backend)
+        add_sample_jobs(backend)
         ended = threading.Event()
         worker = threading.Thread(target=work, args=(backend, ended))
         worker.start()

@@ -16,17 +16,19 @@ from tests.stage5.console.chromium import chromium
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import failed
+from tests.stage5.job_pages.sample_jobs import add_sample_jobs
 
-# One look at each of 19 pages, with a long time limit, because other tests may use the processor.
+# One look at each page, with a long time limit, because other tests may use the processor.
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 PAGES = (
     *("/", "/tasks", "/tasks?status=FAILED", "/tasks/runs", "/tasks/fails", "/tasks/new", "/jobs?name=fails"),
     *("/schedules", "/schedules/nightly", "/schedules/nightly/edit", "/workflows", "/workflows/build"),
     "/tokens",
+    *("/overview", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit"),
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
 )
-IN_CHINESE = ("/", "/tasks/fails", "/tasks/new", "/system")
+IN_CHINESE = ("/", "/jobs/report", "/tasks/fails", "/tasks/new", "/system")
 """Both languages have the same templates. So only some pages are checked again."""
 LETTER = {
     "queue": "queue:tasks",
@@ -51,10 +53,12 @@ CONTRAST = "color-contrast"
 WATCH = """
 const actions = "a[href], button, input, select, textarea, summary, [tabindex='0']";
 window.left = new Set([...document.querySelectorAll(actions)].filter((one) =>
-  one.checkVisibility({ visibilityProperty: true }) && !one.disabled && one.type !== "hidden"));
+  one.checkVisibility({ visibilityProperty: true }) && !one.disabled && one.type !== "hidden" && one.tabIndex >= 0));
 window.unseen = [];
 document.addEventListener("focusin", ({ target }) => {
   left.delete(target);
+  // Arrow keys lead to the other radio buttons of a group.
+  if (target.type === "radio") document.getElementsByName(target.name).forEach((one) => left.delete(one));
   const [box, style] = [target.getBoundingClientRect(), getComputedStyle(target)];
   const marked = style.outlineStyle !== "none" && parseFloat(style.outlineWidth) > 0;
   if (!marked || box.bottom <= 0 || box.top >= innerHeight) unseen.push(target.outerHTML);
@@ -91,6 +95,7 @@ def busy(backend: ConsoleBackend) -> ConsoleBackend:
     )
     tasks = {"test": {"content": "true"}, "publish": {"content": "true", "needs": ["test"]}}
     backend.service.submit_workflow("build", Workflow.of({"tasks": tasks}), "tester")
+    add_sample_jobs(backend)
     backend.store.record_minute()
     backend.store.record_minute()
     traffic = [{"name": "queue:status", "waiting": 3, "sent": 10}]
@@ -141,7 +146,7 @@ def _unreachable(page: Page, path: str) -> list[str]:
     """Return the actions that can't be reached or seen with the keyboard."""
     actions = page.run(WATCH)
     assert actions > 10, path
-    page.press(Keys.TAB * (actions + 10))
+    page.press(Keys.TAB * (actions + 15))
     return [
         f"{path}: {problem}: {one}"
         for problem in ("left", "unseen")

@@ -12,6 +12,7 @@ from tests.stage5.console.conftest import BOOT, ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import LONG, add_sample_schedules
 from tests.stage5.console.test_accessibility import LETTER, SERVERS
+from tests.stage5.job_pages.sample_jobs import REPORT, play, put
 
 pytestmark = pytest.mark.long
 
@@ -65,8 +66,11 @@ def fill(backend: ConsoleBackend) -> list[str]:
         "traffic": [{"name": f"task-dispatch-topic.{AGENT}", "waiting": 3, "sent": 48_210}],
     }
     runs = {one["scheduleId"]: one["lastResult"] for one in backend.service.schedules(100)[0]}
+    put(backend, LONG, REPORT | {"description": LONG * 9})
+    (of_job,) = play(backend, LONG, "-", day="today", note=LONG * 9)
     return [
-        *("/", "/tasks", "/tasks/new", f"/tasks/{runs[LONG]['taskId']}", f"/jobs?name={LONG}"),
+        *("/", f"/jobs/{LONG}", f"/jobs/{LONG}/definition", f"/tasks/{of_job}"),
+        *("/overview", "/tasks", "/tasks/new", f"/tasks/{runs[LONG]['taskId']}", f"/jobs?name={LONG}"),
         *("/schedules", f"/schedules/{LONG}", "/schedules/nightly-etl", f"/schedules/{LONG}/edit"),
         *("/workflows", f"/workflows/{runs['nightly-etl']['workflowId']}", "/notifications"),
         *("/agents", f"/agents/{AGENT}", "/system", "/dead-letters", "/audit"),

@@ -21,7 +21,8 @@ DOCS = Path(__file__).parents[3] / "docs"
 LARGEST = 100_000
 """How many bytes a picture may have."""
 PICTURES = {
-    "overview": ("/", "en", False),
+    "jobs": ("/", "en", False),
+    "overview": ("/overview", "en", False),
     "schedules": ("/schedules", "en", False),
     "task": ("/tasks/reindex-2026-11-28", "en", False),
     "tasks-dark": ("/tasks?status=RUNNING&status=FAILED", "en", True),

@@ -3,9 +3,11 @@
 from dataclasses import replace
 from typing import Any
 
-from common.domain.result import Reason, failure
-from stage5_ops.jobs.model import Job
 from stage5_ops.jobs.operations import StoreJobs
+
+from common.domain.result import Reason, failure
+from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from stage5_ops.jobs.model import Job
 from tests.stage5.console.conftest import ConsoleBackend
 
 REPORT: dict[str, Any] = {
@@ -37,7 +39,13 @@ OTHERS = (
 """Id, description, cron expression, and the runs: + succeeded, - failed, > is running."""
 
 
+def allow_jobs(backend: ConsoleBackend) -> None:
+    """Announce what a task-manager of stage 5 announces."""
+    backend.store.announce("manager m1", [*STAGE_5_FEATURES, *FEATURES], [], 3600)
+
+
 def put(backend: ConsoleBackend, job_id: str, definition: dict[str, Any], source: str | None = None) -> None:
+    allow_jobs(backend)
     saved = StoreJobs.on(backend.service).put_job(job_id, Job.of(definition), "api-1/mia", source=source, admin=True)
     assert saved.answer.done
 

@@ -5,14 +5,19 @@ import re
 from typing import Any
 
 import pytest
+from stage5_ops.jobs.operations import StoreJobs
 
 from common.domain.schedules.schedule import Schedule
 from stage5_ops.job_pages.editor import EXAMPLE
-from stage5_ops.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
-from tests.stage5.job_pages.sample_jobs import PLAIN, RELEASE, REPORT, put
+from tests.stage5.job_pages.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put
 
 HOOK = {"url": "https://example.org/hook/s3cret-path", "headers": {"Authorization": "s3cret-header"}}
+
+
+@pytest.fixture(autouse=True)
+def _stage_5(backend: ConsoleBackend) -> None:
+    allow_jobs(backend)
 
 
 def text_of(page: str) -> str:
