@@ -6,6 +6,7 @@ from itertools import islice
 
 from flask import Response, request
 
+from common.domain.notify_urls import hide_urls
 from common.domain.yaml_files import yaml_text
 from common.service.operations import Document
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -44,7 +45,7 @@ def show_definition(visit: PageRequest) -> Response:
 def as_yaml(visit: PageRequest, job: Document) -> str:
     """Return the definition in an answer of the API as a file for `dts apply`, without what the user may not see."""
     definition = {name: value for name, value in job.items() if value and name not in RESPONSE_FIELDS}
-    return yaml_text([definition])
+    return yaml_text([definition if visit.may("operator") else hide_urls(definition)])
 
 
 def changes(old: str, new: str) -> Iterator[tuple[str, str]]:
