@@ -5,9 +5,9 @@ from collections.abc import Iterator
 import pytest
 from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
-from stage5_ops.jobs.operations import StoreJobs
 
 from dts_tools.lab.errors import MissingServer
+from stage5_ops.jobs.operations import StoreJobs
 from tests.conftest import skip_or_fail
 from tests.stage5.console.chromium import chromium
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi

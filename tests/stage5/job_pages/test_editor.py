@@ -5,10 +5,10 @@ import re
 from typing import Any
 
 import pytest
-from stage5_ops.jobs.operations import StoreJobs
 
 from common.domain.schedules.schedule import Schedule
 from stage5_ops.job_pages.editor import EXAMPLE
+from stage5_ops.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 from tests.stage5.job_pages.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put
 

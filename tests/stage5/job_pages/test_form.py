@@ -4,9 +4,9 @@ import re
 from typing import Any
 
 import pytest
-from stage5_ops.jobs.operations import StoreJobs
 
 from common.domain.errors import Unanswered
+from stage5_ops.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, PageResponse, Tokens
 from tests.stage5.job_pages.sample_jobs import RELEASE, REPORT, play, put, start
 

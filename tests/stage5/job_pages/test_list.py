@@ -3,8 +3,8 @@
 import re
 
 import pytest
-from stage5_ops.jobs.operations import StoreJobs
 
+from stage5_ops.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 from tests.stage5.job_pages.sample_jobs import PLAIN, REPORT, play, put
 
