@@ -1,5 +1,6 @@
 """Opens the API for the commands on jobs, and turns its refusals into messages and exit codes. Internal."""
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from difflib import get_close_matches
@@ -7,6 +8,7 @@ from itertools import islice
 
 import click
 
+from common.domain.job_patterns import PATTERN
 from dts_client import errors, http
 from dts_client.http import Document, Http
 from dts_client.jobs import Jobs
@@ -44,7 +46,7 @@ class JobApi(Jobs):
 
     def require(self, job_id: str, revision: int | None = None) -> Document:
         """Return the job. Raises NotFound, which suggests a similar id."""
-        if found := self.job(job_id, revision):
+        if is_id(job_id) and (found := self.job(job_id, revision)):
             return found
         if revision is not None:
             self.require(job_id)
@@ -62,6 +64,8 @@ class JobApi(Jobs):
     @contextmanager
     def suggesting(self, job_id: str) -> Iterator[None]:
         """If the API does not find the job in this block, raise NotFound with a similar id."""
+        if not is_id(job_id):
+            raise self._not_found(job_id)
         try:
             yield
         except http.Refused as refused:
@@ -72,9 +76,14 @@ class JobApi(Jobs):
     def _not_found(self, job_id: str) -> NotFound:
         known = {one["jobId"].lower(): one["jobId"] for one in islice(self.jobs(), COMPARED)}
         typed = job_id.lower()
-        near = get_close_matches(typed, known, n=1) or [one for one in known if typed in one]
+        near = get_close_matches(typed, known, n=1) or [one for one in known if typed and typed in one]
         hint = f" Did you mean {known[near[0]]!r}?" if near else ""
         return NotFound(f"there is no job {job_id!r}.{hint} `dts job list` shows the jobs that you may use")
+
+
+def is_id(text: str) -> bool:
+    """Return whether a job can have this id. Other text could change the path of a request."""
+    return "*" not in text and bool(re.fullmatch(PATTERN, text))
 
 
 @contextmanager
@@ -92,5 +101,10 @@ def open_jobs(ctx: click.Context) -> Iterator[JobApi]:
             raise
         raise errors.Unready(f"{error}. {HOW_TO_GET_ONE}") from error
     except http.Refused as refused:
-        kinds = {404: NotFound, 409: Refused, 412: Refused, 429: Refused}
-        raise kinds.get(refused.status, WrongInput)(str(refused)) from refused
+        raise error_for(refused) from refused
+
+
+def error_for(refused: http.Refused, prefix: str = "") -> CommandError:
+    """Return the error with the exit code for a refusal of the API."""
+    kinds = {404: NotFound, 409: Refused, 429: Refused}
+    return kinds.get(refused.status, WrongInput)(f"{prefix}{refused}")

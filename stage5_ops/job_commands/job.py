@@ -88,7 +88,7 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
     """
     from common.domain.yaml_files import yaml_text
     from dts_tools.cli.errors import Refused
-    from dts_tools.cli.views.console import many_lines, print_json
+    from dts_tools.cli.views.console import many_lines, on_terminal, print_json
     from stage5_ops.job_commands.connection import open_jobs
 
     if as_yaml and as_json:
@@ -101,7 +101,8 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
         _print_job(found, now)
     elif _fields(found, "task", "workflow"):
         definition = _fields(found, "jobId", "description", "params", "task", "workflow", "schedule")
-        click.echo(many_lines(yaml_text([definition])), nl=False)
+        text = yaml_text([definition])
+        click.echo(many_lines(text) if on_terminal() else text, nl=False)
     else:
         raise Refused(f"your token may run {job_id}, but not read what it runs. Leave out --yaml")
 

@@ -91,10 +91,15 @@ def _start(api: "JobApi", job_id: str, values: Mapping[str, Any], request_id: st
     import uuid
     from dataclasses import replace
 
+    from dts_client.http import Refused
     from dts_tools.cli.resubmission import submit_with_retries
+    from stage5_ops.job_commands.connection import error_for
 
     own_id = request_id or uuid.uuid4().hex
-    started = submit_with_retries(lambda: api.run_job(job_id, values, request_id=own_id), {"--request-id": own_id})
+    try:
+        started = submit_with_retries(lambda: api.run_job(job_id, values, request_id=own_id), {"--request-id": own_id})
+    except Refused as refused:
+        raise error_for(refused, f"{job_id} was not started: ") from refused
     # If an id made here is known, an earlier try of this command has started the run.
     return started if request_id else replace(started, existed=False)
 

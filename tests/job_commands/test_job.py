@@ -58,3 +58,16 @@ def test_tasks_are_listed_by_their_job_and_not_by_their_name(dts: Dts, client: C
     run, _ = client.run_job("report", DAY), client.run_job("release")
     assert [row[0] for row in rows(dts, "list", "--job", "report")] == [run.run_id]
     assert len(rows(dts, "list", "--job", "re*")) == 3
+    assert dts("list", "--job", "a b").exit_code == ExitCode.USAGE
+
+
+@pytest.mark.parametrize("text", ["", "..", "report/runs", "rep*"])
+def test_text_that_is_no_id_names_no_job(dts: Dts, text: str) -> None:
+    for command in ("show", "history", "remove"):
+        result = dts("job", command, text)
+        assert (result.exit_code, "there is no job" in result.stderr) == (ExitCode.NOT_FOUND, True)
+
+
+def test_the_log_of_a_workflow_run_points_to_its_tasks(dts: Dts, client: Client) -> None:
+    run = client.run_job("release")
+    assert f"`dts logs {run.run_id}.build`" in dts("logs", run.run_id).stderr

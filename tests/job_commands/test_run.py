@@ -13,6 +13,7 @@ from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
 from tests.cli.conftest import Dts
 from tests.cli.fake_agent import FakeAgent
+from tests.job_commands.conftest import BUILD
 from tests.job_commands.test_client import lose_answers
 
 RUN = ("run", "report", "-p", "day=2027-01-03")
@@ -90,6 +91,15 @@ def test_each_line_of_a_workflow_has_the_name_of_its_task(dts: Dts, agent: FakeA
     dts.clock.acts.extend([*acts, agent.takes, lambda: agent.succeeds("live\n")])
     result = dts("run", "release", "--wait")
     assert (result.exit_code, result.stdout) == (ExitCode.OK, "build\tcompiled\nbuild\tlinked\ndeploy\tlive\n")
+
+
+def test_all_attempts_in_a_workflow_are_printed(dts: Dts, client: Client, agent: FakeAgent) -> None:
+    client.put_job("flaky", workflow={"tasks": {"a": {**BUILD, "retries": 1, "retryDelay": 0}}})
+    dts.clock.acts.extend([agent.takes, lambda: agent.prints("first"), agent.fails, agent.takes])
+    dts.clock.acts.append(lambda: agent.succeeds("second\n"))
+    result = dts("run", "flaky", "--wait")
+    assert (result.exit_code, result.stdout) == (ExitCode.OK, "a\tfirst\na\tsecond\n")
+    assert "a attempt 2\n" in result.stderr
 
 
 def test_a_failed_workflow_names_the_task_that_failed(dts: Dts, agent: FakeAgent) -> None:

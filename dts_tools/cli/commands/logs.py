@@ -51,6 +51,12 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     encoding = _encoding(options["encoding"])
     with open_connection(ctx, options["redis_url"]) as place:
         task = place.tasks.get(task_id)
+        if task is None and (workflow := place.tasks.workflow(task_id)):
+            first = workflow["tasks"][0]["taskId"]
+            raise NotFound(
+                f"{task_id} is a workflow. Name one of its tasks, like `dts logs {first}`; "
+                f"`dts workflow show {task_id}` lists them"
+            )
         if task is None:
             raise NotFound(f"there is no task {task_id}. `dts list` shows the existing ones")
         attempt = _attempt(task, options["attempt"])

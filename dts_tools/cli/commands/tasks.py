@@ -159,16 +159,21 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
 
 def _query(options: Mapping[str, Any]) -> "Query":
+    from common.domain.job_patterns import checked_patterns
     from common.domain.query import Query
     from common.domain.status import Status
 
+    try:
+        patterns = checked_patterns(options["jobs"]) if options["jobs"] else ()
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="--job") from None
     return Query(
         statuses=tuple(map(Status, options["statuses"])),
         types=tuple(type_.upper() for type_ in options["types"]),
         name=options["name"],
         agents=tuple(options["agents"]),
         tags=dict(options["tags"]),
-        jobs=tuple(options["jobs"]),
+        jobs=patterns,
         oldest_first=options["oldest_first"],
     )
 
