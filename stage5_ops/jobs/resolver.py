@@ -1,11 +1,13 @@
 """The part of this plug-in that schedules and workflows call if they name a job. Internal."""
 
 from common.domain.errors import InvalidSchedule, InvalidWorkflow
+from common.domain.job_run import job_of
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
 from common.domain.versions import JOBS
 from common.domain.workflows.workflow import Workflow
+from common.service.secrets import require_secrets
 from common.store.tasks import TaskStore
 from stage5_ops.jobs.references.checks import ANY_TIME, stored_jobs
 from stage5_ops.jobs.references.runs import resolve_workflow, scheduled_run
@@ -28,7 +30,11 @@ class Resolver:
 
     def resolve(self, workflow: Workflow, by: str) -> Workflow:
         self._store.require([JOBS], InvalidWorkflow)
-        return resolve_workflow(stored_jobs(self._store), workflow, RunRequest("", by, self._store.now()))
+        resolved = resolve_workflow(stored_jobs(self._store), workflow, RunRequest("", by, self._store.now()))
+        for task in resolved.tasks.values():
+            if run := job_of(task):
+                require_secrets(self._store, [task], InvalidWorkflow, run.job_id)
+        return resolved
 
 
 RESOLVER = Resolver

@@ -4,6 +4,7 @@ import json
 import logging
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -15,6 +16,8 @@ from common.domain.status import Answer, Status
 from common.domain.workflows.dependencies import workflow_status
 from common.process.service import Service
 from common.store.tasks import TaskStore
+from stage5_ops.jobs.errors import InvalidJob
+from stage5_ops.jobs.store import JobStore
 from stage5_ops.notifications.store import TRIED_FOR, FailureCounter, NotificationStore, Outcome, notification
 from stage5_ops.notifications.streaks import FailureStreak, update_streak, webhook_body
 
@@ -103,7 +106,7 @@ class NotificationPlanner(Service):
         if stored is None:
             return Outcome()
         schedule = stored.schedule
-        own = schedule.notify or (schedule.task or schedule.workflow or schedule).notify
+        own = schedule.notify or (schedule.task or schedule.workflow or schedule).notify or self._of_job(schedule.job)
         receivers = [one for one in _receivers(own) or self._defaults if "missed" in one.on]
         if not receivers:
             return Outcome()
@@ -115,6 +118,14 @@ class NotificationPlanner(Service):
         body = webhook_body("schedule", "missed", payload["at"], data)
         each = (self._notification(receiver, schedule_id, body, schedule.job or "") for receiver in receivers)
         return Outcome((), {name: fields for one in each for name, fields in one.items()})
+
+    def _of_job(self, job_id: str | None) -> NotifyValue | None:
+        """Return the `notify` of a job's task or workflow; None if the job is missing or damaged."""
+        with suppress(InvalidJob):
+            stored = JobStore(self._store).get(job_id) if job_id else None
+            if runs := stored and (stored.job.task or stored.job.workflow):
+                return runs.notify
+        return None
 
     def _notification(
         self, notify: Notify, about: str, body: Mapping[str, Any], job: str

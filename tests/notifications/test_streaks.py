@@ -6,8 +6,11 @@ from common.clock import SystemClock
 from common.domain.result import Reason, failure, success
 from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
+from common.domain.versions import STAGE_5_FEATURES
 from common.domain.workflows.workflow import Workflow
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
+from stage5_ops.jobs.model import Job
+from stage5_ops.jobs.operations import StoreJobs
 from tests.notifications.conftest import NotificationHarness
 from tests.notifications.receiver import WebhookReceiver, receiving
 
@@ -70,6 +73,16 @@ def test_a_missed_run_is_reported(harness: NotificationHarness) -> None:
         pass
     assert events(harness) == [("schedule.missed", "hourly")]
     assert '"count": 2' in harness.sent()[0]["body"]
+
+
+def test_a_missed_run_of_a_job_goes_to_the_receivers_of_its_task(harness: NotificationHarness) -> None:
+    harness.store.announce("scheduler s1", STAGE_5_FEATURES, [], 600)
+    job = {"schedule": {"cron": "0 * * * *", "catchUp": "none"}, "task": {"content": "true", "notify": HOOK}}
+    StoreJobs.on(harness.service).put_job("hourly", Job.of(job), "tester")
+    harness.now += 3 * 3600
+    while not ScheduleScan(harness.store, Term("scheduler-1", 1), SystemClock()).step():
+        pass
+    assert events(harness) == [("schedule.missed", "hourly")]
 
 
 def test_a_workflow_is_reported_once_as_a_whole(harness: NotificationHarness) -> None:

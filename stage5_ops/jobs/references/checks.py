@@ -65,7 +65,7 @@ def problems_after(
     problems += [
         f"schedule {name!r}: {why}" for name, one in schedules.items() if (why := _of_schedule(after, name, one))
     ]
-    problems += [why for name, job in jobs.items() if job and (why := why_id_is_taken(store, name, job))]
+    problems += _shared_ids(store, jobs, schedules)
     changed = {name for name, job in jobs.items() if _affects_others(before, name, job)}
     if not changed:
         return problems
@@ -82,6 +82,19 @@ def problems_after(
         ):
             problems.append(_would_break(f"schedule {name!r}", why))
     return problems
+
+
+def _shared_ids(
+    store: TaskStore, jobs: Mapping[str, Job | None], schedules: Mapping[str, Schedule | None]
+) -> Iterator[str]:
+    """Yield where a job's own schedule and another schedule would have the same id."""
+    for name, job in jobs.items():
+        if job and name not in schedules and (why := why_id_is_taken(store, name, job)):
+            yield why
+    written = [name for name, schedule in schedules.items() if schedule]
+    for name, stored in zip(written, store.schedules(written) if written else (), strict=True):
+        if own_schedule(name, jobs[name]) if name in jobs else stored and stored.owned_by_job:
+            yield f"schedule {name!r}: the `schedule` of the job {name!r} has this id; choose another one"
 
 
 def _would_break(what: str, why: str) -> str:

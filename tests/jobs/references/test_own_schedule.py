@@ -4,9 +4,11 @@ import pytest
 
 from common.domain.errors import InvalidSchedule
 from common.domain.schedules.files import schedule_from_document
+from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from stage5_ops.jobs.errors import InvalidJob
 from stage5_ops.jobs.model import Job
+from stage5_ops.jobs.references.checks import problems_after
 from stage5_ops.jobs.store import JobStore, Writer
 from tests.jobs.conftest import REPORT
 from tests.jobs.references.conftest import HOURLY, YESTERDAY, System
@@ -74,3 +76,13 @@ def test_it_can_be_run_and_backfilled_but_not_edited(system: System) -> None:
         system.service.delete_schedule("report", "bob")
     exported = schedule_from_document(system.schedule("report"))
     assert system.service.put_schedule("report", exported, "bob").answer is Answer.SAME
+
+
+def test_changes_that_are_planned_together_are_checked_together(system: System) -> None:
+    system.put_schedule("report", task={"content": "other"})
+    scheduled, plain = Job.of(REPORT | {"schedule": OWN}), Schedule.of(HOURLY | {"task": {"content": "x"}})
+    assert problems_after(system.store, {"report": scheduled}, {"report": None}) == []
+    (problem,) = problems_after(system.store, {"report": scheduled}, {"report": plain})
+    assert problem.startswith("schedule 'report': the `schedule` of the job")
+    system.put_schedule()
+    assert problems_after(system.store, {"report": None}, {"sales": None}) == []

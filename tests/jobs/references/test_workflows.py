@@ -113,3 +113,9 @@ def test_a_job_that_a_workflow_job_names_cannot_be_broken(system: System) -> Non
 def test_a_job_cannot_name_itself(system: System) -> None:
     with pytest.raises(InvalidJob, match="is a workflow"):
         system.put_job(task=None, workflow={"tasks": {"a": STEP}})
+
+
+def test_a_missing_secret_of_the_job_fails_the_submission(system: System) -> None:
+    system.put_job(task=REPORT["task"] | {"secrets": {"PGPASSWORD": "db"}})
+    with pytest.raises(InvalidWorkflow, match="there is no secret db"):
+        system.submit({"a": STEP})
