@@ -7,7 +7,7 @@ from ipaddress import ip_address
 
 EXPOSED = "exposed"
 """The argument of a call which says that an earlier hop of its request was not private."""
-SECRET = "secretChange"  # noqa: S105
+SECRET = "secret_change"  # noqa: S105
 """The name of the argument that has the value of a secret. A call with it is only sent on a private connection."""
 
 
