@@ -54,7 +54,7 @@ def _may_use_secrets(store: TaskStore, task_ids: Sequence[str], _by: str) -> Non
         with suppress(CorruptTask):
             task = store.get(task_ids[0])
             if task and task.status in (Status.FAILED, Status.CANCELLED):
-                require_secrets(store, [task.spec], InvalidTask)
+                require_secrets(store, [task.spec], InvalidTask, task.job.job_id if task.job else "")
 
 
 def _have_ids(arguments: Document) -> bool:

@@ -76,7 +76,7 @@ class SecretGate:
                 f"the secret {names[0]} can't be sent to {agent}, because a connection on the way has no TLS. "
                 "`dts docs secrets` says where it is needed"
             )
-        return self._vault.reveal(names, fields.get("job", ""), agent, labels)
+        return self._vault.reveal(names, task.job.job_id if task.job else "", agent, labels)
 
     def _labels(self, agent: str) -> dict[str, str]:
         """The server writes the lease of a joined agent, with the labels of its join token."""

@@ -81,7 +81,9 @@ def read_value(name: str, *, keep_newline: bool) -> str:
         try:
             value = data.decode("utf-8-sig")
         except UnicodeError:
-            raise click.UsageError(f"the value is not UTF-8 text. Encode it: base64 FILE | dts secret set {name}") from None
+            raise click.UsageError(
+                f"the value is not UTF-8 text. Encode it: base64 FILE | dts secret set {name}"
+            ) from None
         # `echo` and editors end a password with a newline. Keys of several lines need theirs.
         if not keep_newline and value.find("\n") == len(value) - 1 >= 0:
             value = value.removesuffix("\n").removesuffix("\r")
