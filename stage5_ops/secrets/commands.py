@@ -137,7 +137,7 @@ def list_secrets(redis_url: str | None, as_json: bool) -> None:
 @tasks_option
 @json_option
 def remove(name: str, force: bool, redis_url: str | None, as_json: bool) -> None:
-    """Remove the secret NAME for good. If jobs or schedules use it, they are named, and it stays unless you add --force.
+    """Remove the secret NAME for good. If jobs or schedules use it, they are named, and it stays without --force.
 
     \b
     Examples:

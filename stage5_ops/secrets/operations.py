@@ -88,7 +88,7 @@ class StoreSecrets(Operations):
         f"POST {KEY_PATH}:rotate",
     )
     def rotate_secret_key(self, key: str, by: str) -> Document:
-        """Encrypt all secrets with a new key, or go on with that. Ask again with its `key` until the `state` is done."""
+        """Encrypt all secrets with a new key, or go on with that. Ask again with `key` until its `state` is done."""
         return Rotation(self._store).advance(key)
 
 
