@@ -7,11 +7,13 @@ from typing import Any
 
 import pytest
 
+from common.clock import SystemClock
 from common.domain.audit import AuditQuery
 from common.process.settings import Settings
 from common.process.tokens import Role, append_token, new_token
-from dts_client import Client
 from dts_client.errors import BadSetting
+from dts_client.http import Http
+from dts_client.secrets import check_confidential
 from stage5_ops.secrets.transport import is_confidential
 from tests.secrets.conftest import VALUE, Manager
 from tests.stage4.api.conftest import ApiClient, MakeApi
@@ -114,9 +116,9 @@ def test_neither_the_client_nor_the_api_takes_a_value_without_tls(api: ApiClient
     refused = api.app.test_client().put(PATH, json={"value": VALUE}, headers={"X-Forwarded-Proto": "http"})
     assert "without TLS" in refused.text
     assert not backend.redis.exists("secrets")
-    # The first address would answer, so nothing is ever sent to the second.
-    with Client(f"{api.serve()},http://dts.invalid") as client, pytest.raises(BadSetting, match="has no TLS"):
-        client.put_secret("db", VALUE)
+    check_confidential(Http("https://dts.invalid,http://localhost:1,http://[::1]:1", "", SystemClock()))
+    with pytest.raises(BadSetting, match=r"dts\.invalid has no TLS"):
+        check_confidential(Http("http://127.0.0.1:1,http://dts.invalid", "", SystemClock()))
 
 
 def test_the_console_creates_edits_and_removes_a_secret(browser: Browser, backend: Manager) -> None:

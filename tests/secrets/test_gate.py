@@ -138,7 +138,9 @@ def test_the_scheduler_chooses_only_agents_that_may_have_the_secret_and_says_why
 
     def choose(*agents: Candidate) -> Any:
         store, strategies = backend.store, load_strategies({})
-        placement = Placement(store, lambda: agents, strategies, "least-load", SystemClock(), narrow=SecretLabels(store))
+        placement = Placement(
+            store, lambda: agents, strategies, "least-load", SystemClock(), narrow=SecretLabels(store)
+        )
         placement.look()
         return placement.choose(store.ready())
 
