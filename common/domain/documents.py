@@ -31,9 +31,20 @@ _SKIPPED = frozenset({"str", "list[str]", "bool", "list[constrained-str]"})
 
 
 class DocumentReader:
-    """Reads one kind of document. `what` is its name in messages; `parts` is the model of the objects in it."""
+    """Reads one kind of document. `what` is its name in messages; `parts` is the model of the objects in it.
 
-    def __init__(self, what: str, refusal: type[Rejected], parts: type[BaseModel], largest: int) -> None:
+    `other_parts` are the models of the objects under some of its fields, where they differ.
+    """
+
+    def __init__(
+        self,
+        what: str,
+        refusal: type[Rejected],
+        parts: type[BaseModel],
+        largest: int,
+        other_parts: Mapping[str, type[BaseModel]] | None = None,
+    ) -> None:
+        self._other_parts = other_parts or {}
         self._what, self._refusal, self._parts, self._largest = what, refusal, parts, largest
 
     def parse(self, model: type[M], raw: bytes | str) -> M:
@@ -93,6 +104,7 @@ class DocumentReader:
         path, _, name = where.rpartition(".")
         if name in WORKFLOW_FIELDS:
             return "; tasks in a `workflow` have it"
-        known = [info.alias or field for field, info in (self._parts if path else model).model_fields.items()]
+        part = self._other_parts.get(path.partition(".")[0], self._parts) if path else model
+        known = [info.alias or field for field, info in part.model_fields.items()]
         near = get_close_matches(name, known, n=1)
         return f"; did you mean {near[0]!r}?" if near else ""

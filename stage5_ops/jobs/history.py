@@ -44,10 +44,8 @@ class JobHistory:
         time, _, name = cursor.partition(":")
         if cursor and not (time.isascii() and time.isdecimal() and name):
             raise InvalidTask(f"not a cursor: {cursor[:100]!r}")
-        (found,) = self._read([job_id], "whole", limit + 1, (time, name))
-        runs = [run for run in found["runs"] if not (run.get("deleted") and len(found["runs"]) > limit)]
-        last = runs[limit - 1] if len(runs) > limit else None
-        return RunPage([_run(run) for run in runs[:limit]], f"{float(last['at']):.0f}:{last['run']}" if last else "")
+        (found,) = self._read([job_id], "whole", limit, (time, name))
+        return RunPage([_run(run) for run in found["runs"]], found["more"])
 
     def last_runs(self, job_ids: Sequence[str]) -> list[list[Document]]:
         """Return the newest runs of each job, without their parameters."""
@@ -58,7 +56,7 @@ class JobHistory:
         return [
             job_id
             for job_id, found in zip(jobs, self._read(jobs, "ended", RUNS_SHOWN), strict=True)
-            if found["trouble"] or any(run.get("failed") or _was_failed(run) for run in found["runs"])
+            if found["trouble"] or any(_status(run) is Status.FAILED for run in found["runs"])
         ]
 
     def timetables(self, jobs: Sequence[StoredJob]) -> list[Document]:
@@ -79,10 +77,6 @@ class JobHistory:
                 args: list[str | int] = [final, "", count, *after, detail, *job_ids[first : first + BATCH]]
                 found += json.loads(self._script(keys=self._store.keys.indexes, args=args))
         return found
-
-
-def _was_failed(run: Document) -> bool:
-    return "deleted" in run and _status(run) is Status.FAILED
 
 
 def _status(run: Document) -> Status:

@@ -7,17 +7,22 @@ from collections.abc import Mapping
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import BaseModel, Field, StringConstraints, field_validator, model_validator
+from pydantic_core import to_json
 
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.notify import NotifyField
 from common.domain.schedules.schedule import ID, LARGEST, Timetable
-from common.domain.task import TaskSpec
+from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from stage5_ops.jobs.errors import InvalidJob
 from stage5_ops.jobs.parameters import Parameter
-from stage5_ops.jobs.values import problems_of, variable_of
+from stage5_ops.jobs.patterns import MAX_SIZE, size_of
+from stage5_ops.jobs.values import MAX_BYTES, problems_of, variable_of
 
 MAX_PARAMETERS = 50
+MAX_TASK_BYTES = MAX_CONTENT - 3 * MAX_BYTES
+"""The largest task of a job with parameters. Their values and names must fit beside it, for a function twice."""
+MAX_VARIABLES = 900
 JobId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
 """Like the id of a schedule, because a job's own schedule has the job's id."""
 RESPONSE_FIELDS = frozenset(
@@ -85,6 +90,8 @@ class Job(BaseModel):
                 )
             if (other := seen.setdefault(variable_of(name), name)) != name:
                 raise ValueError(f"{other!r} and {name!r} would both be {variable_of(name)}: rename one")
+        if sum(size_of(one.pattern) for one in params.values() if one.pattern) > 2 * MAX_SIZE:
+            raise ValueError("their patterns are too large together; write + or * instead of {n,m}")
         return params
 
     @field_validator("task", mode="before")
@@ -103,6 +110,8 @@ class Job(BaseModel):
             raise ValueError("workflow.workflowId: each run gets its own id")
         for place, task in self.tasks.items():
             self._check_collisions(place, task)
+            if self.params:
+                _check_room(place, task)
         if self.schedule and (problems := problems_of(self.params, self.schedule.params)):
             raise ValueError("; ".join(f"schedule.params.{name}: {problem}" for name, problem in problems.items()))
         return self
@@ -170,7 +179,7 @@ class Job(BaseModel):
         return hashlib.blake2b(text.encode(), digest_size=12).hexdigest()
 
 
-_READER = DocumentReader("job", InvalidJob, TaskSpec, LARGEST)
+_READER = DocumentReader("job", InvalidJob, TaskSpec, LARGEST, {"params": Parameter, "schedule": JobSchedule})
 
 
 def check_id(job_id: str) -> str:
@@ -181,6 +190,16 @@ def check_id(job_id: str) -> str:
             "with a letter or digit first"
         )
     return job_id
+
+
+def _check_room(place: str, task: TaskSpec) -> None:
+    """Raise ValueError if a run could exceed the limits of a task. Runs are not validated again."""
+    size = len(to_json([task.content, task.args, task.kwargs, task.env]))
+    if size > MAX_TASK_BYTES or max(len(task.env), len(task.kwargs)) > MAX_VARIABLES:
+        raise ValueError(
+            f"{place}: it leaves no room for the parameters; content, args and env can have {MAX_TASK_BYTES:,} bytes "
+            f"and {MAX_VARIABLES} variables. {TOO_LARGE_HINT}"
+        )
 
 
 def _secrets_of(task: TaskSpec) -> dict[str, Mapping[str, str]]:

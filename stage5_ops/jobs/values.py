@@ -31,9 +31,9 @@ def problems_of(parameters: Parameters, given: Mapping[str, Any]) -> dict[str, s
             problems[name] = phrase("param.missing", "is required, and takes {}", parameter.takes)
         elif name in given and (problem := parameter.problem(value)):
             problems[name] = problem
-        elif size <= MAX_BYTES < (size := size + len(as_text(value).encode())):
+        elif (size := size + len(as_text(value).encode())) > MAX_BYTES:
             english = "is too long: all parameters together take at most {} bytes"
-            problems[name] = phrase("param.too-large", english, str(MAX_BYTES))
+            return problems | {name: phrase("param.too-large", english, str(MAX_BYTES))}
     return problems
 
 
@@ -45,7 +45,8 @@ def check_values(parameters: Parameters, given: Mapping[str, Any]) -> None:
 
 def message_of(problems: Mapping[str, str]) -> str:
     """Return one message for the result of `problems_of`."""
-    return "; ".join([f"the parameter {name!r} {problem}" for name, problem in problems.items()][:MAX_PROBLEMS])
+    sentences = [f"the parameter {name!r} {problem}" for name, problem in problems.items()]
+    return "; ".join(sentences[:MAX_PROBLEMS]).replace("?; the", "? The")
 
 
 def resolve_values(parameters: Parameters, given: Mapping[str, Any], today: date) -> dict[str, Value]:

@@ -36,8 +36,19 @@ def task_details(task: Task, now: float) -> Iterator[tuple[str, Cell | str]]:
         unusual = {"when": bool(task.spec.needs), "backgroundEnded": bool(value)}
         if name == "returned" and value is not None:
             yield name, json.dumps(value, ensure_ascii=False)
+        elif name == "job" and value:
+            yield from job_details(value)
         elif filled and unusual.get(name, True):
             yield name, _detail(name, value, now)
+
+
+def job_details(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the names and values of the `job` of a task or workflow."""
+    yield "job", job["jobId"]
+    yield "revision", str(job["revision"])
+    if job["params"]:
+        yield "params", _text(job["params"])
+    yield "startedBy", job["startedBy"]
 
 
 def run_time(task: Task, now: float) -> Cell | str:

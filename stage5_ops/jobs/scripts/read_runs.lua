@@ -3,8 +3,9 @@
 -- ARGV    3 how many runs of each job  4 and 5 the time (ms) and name of the run after which to begin, or ''
 --         6 what to return: 'ended': only the newest run that has ended; 'brief'; 'whole': also their parameters
 --         then the ids of the jobs
--- Returns JSON, per job: {runs, trouble: why its own schedule can't start runs}
---         A run has `run` (its name in the index), `at` (its time there), `createdAt`, and `tasks`: the different
+-- Returns JSON, per job: {runs, more: `<time>:<name>` of the last run if older ones follow, trouble: why its own
+--         schedule can't start runs}
+--         A run has `run` (its name in the index), `createdAt`, and `tasks`: the different
 --         states of its tasks. A deleted run follows if it is the only one that is known to have ended.
 local count, after_time, after, detail = tonumber(ARGV[3]), ARGV[4], ARGV[5], ARGV[6]
 
@@ -33,8 +34,8 @@ local function add_task(run, key, seen)
   end
 end
 
-local function read(name, at)
-  local key, run = space .. name, { run = name, at = at, tasks = {} }
+local function read(name)
+  local key, run = space .. name, { run = name, tasks = {} }
   local created, members = unpack(fields(key, 'createdAt', 'tasks'), 1, 2)
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
@@ -62,9 +63,10 @@ end
 local function of_job(id)
   local job, found, ended = space .. 'job:' .. id, {}, false
   local first = first_rank(job .. ':runs')
-  local names = redis.call('ZREVRANGE', job .. ':runs', first, first + count - 1, 'WITHSCORES')
-  for i = 1, #names, 2 do
-    local run = read(names[i], names[i + 1])
+  local names = redis.call('ZREVRANGE', job .. ':runs', first, first + count, 'WITHSCORES')
+  local more = names[2 * count + 1] and names[2 * count] .. ':' .. names[2 * count - 1] or ''
+  for i = 1, math.min(#names, 2 * count), 2 do
+    local run = read(names[i])
     ended = ended or run and not run.open
     if run and (detail ~= 'ended' or ended) then
       found[#found + 1] = run
@@ -79,7 +81,7 @@ local function of_job(id)
       found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true } } }
     end
   end
-  return { runs = found, trouble = fields(space .. 'schedule:' .. id, 'trouble')[1] or '' }
+  return { runs = found, more = more, trouble = fields(space .. 'schedule:' .. id, 'trouble')[1] or '' }
 end
 
 local answers = {}
