@@ -4,6 +4,7 @@ import hashlib
 import json
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import BaseModel, Field, StringConstraints, field_validator, model_validator
@@ -12,6 +13,8 @@ from pydantic_core import to_json
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.notify import NotifyField
 from common.domain.schedules.schedule import ID, LARGEST, Timetable
+from common.domain.syntax.json_reader import load_json
+from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from stage5_ops.jobs.errors import InvalidJob
@@ -156,6 +159,17 @@ class Job(BaseModel):
     def of_document(cls, document: Mapping[str, Any]) -> Self:
         """Like `of`, for an answer of the API: fields that only answers have are ignored."""
         return cls.of({name: value for name, value in document.items() if name not in RESPONSE_FIELDS})
+
+    @classmethod
+    def parse_document(cls, raw: bytes | str) -> Self:
+        """Like `parse`, but an answer of the API can be sent back: fields that only answers have are ignored."""
+        try:
+            return cls.parse(raw)
+        except InvalidJob:
+            with suppress(BadSyntax, DuplicateKey, UnicodeError, RecursionError):
+                if isinstance(values := load_json(raw), dict) and "revision" in values:
+                    return cls.of_document(values)
+            raise
 
     def document(self) -> dict[str, Any]:
         """Return it as JSON values, without its id and without defaults. Parameters always have their type."""

@@ -11,7 +11,7 @@ from pydantic.alias_generators import to_camel
 from common.domain.documents import DOCUMENT_CONFIG
 from common.domain.job_reference import value_of
 from common.domain.phrases import phrase
-from stage5_ops.jobs.patterns import MAX_PATTERN, anchored, check_pattern, matches
+from stage5_ops.jobs.patterns import MAX_PATTERN, anchored, check_pattern, longest_text, matches
 
 Value = str | int | bool
 DEFAULT_LENGTH, MAX_LENGTH = 10_000, 30_000
@@ -69,6 +69,8 @@ class Parameter(BaseModel):
             raise ValueError("choices must differ from each other, and must not contain NUL")
         if self.min is not None and self.max is not None and self.min > self.max:
             raise ValueError("min is larger than max")
+        if "max_length" in self.model_fields_set and self.longest < self.max_length:
+            raise ValueError(f"with a pattern of this size, maxLength can be {self.longest:,} at most")
         if not self.required and (problem := self.problem(self.default)):
             raise ValueError(f"its default is invalid: {problem}")
         return self
@@ -76,6 +78,11 @@ class Parameter(BaseModel):
     @property
     def required(self) -> bool:
         return self.default is None
+
+    @property
+    def longest(self) -> int:
+        """The most characters of a text. A large pattern lowers the default."""
+        return min(self.max_length, longest_text(self.pattern)) if self.pattern else self.max_length
 
     @property
     def takes(self) -> str:
@@ -91,7 +98,7 @@ class Parameter(BaseModel):
             return phrase("param.choice", "one of {}", ", ".join(self.choices[:20]) + more)
         if self.pattern:
             english = "text that matches {}, with at most {} characters"
-            return phrase("param.pattern", english, self.pattern, str(self.max_length))
+            return phrase("param.pattern", english, self.pattern, str(self.longest))
         return phrase("param.text", "text with at most {} characters", str(self.max_length))
 
     def problem(self, value: object) -> str:
@@ -111,7 +118,7 @@ class Parameter(BaseModel):
         rules: dict[str, Any] = {}
         if self.type == "text":
             refused = r"\u0000" if self.allow_leading_dash else r"^-|\u0000"
-            rules = {"maxLength": self.max_length, "not": {"pattern": refused}}
+            rules = {"maxLength": self.longest, "not": {"pattern": refused}}
             rules["pattern"] = self.pattern and anchored(self.pattern)
         elif self.type == "integer":
             rules = {"minimum": self.min, "maximum": self.max}
@@ -134,7 +141,7 @@ class Parameter(BaseModel):
         return value in self.choices if self.type == "choice" else value in RELATIVE_DAYS or _is_date(value)
 
     def _text_problem(self, text: str) -> str:
-        if len(text) > self.max_length:
+        if len(text) > self.longest:
             return phrase("param.long", "takes {}, but has {}", self.takes, str(len(text)))
         if "\0" in text or not _is_unicode(text):
             return phrase("param.nul", "takes {}, without NUL and without invalid Unicode", self.takes)

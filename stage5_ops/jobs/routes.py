@@ -50,7 +50,7 @@ def put_job(context: Context, request: Request) -> Reply:
     if request.body.job_id not in (None, job_id):
         detail = f"jobId: it is {request.body.job_id!r} in the body, but {job_id!r} in the path; use one id"
         raise Problem(problems.INVALID_JOB, detail)
-    changed = retry_once(lambda: jobs.put_job(job_id, request.body, request.by, _seen(request)))
+    changed = retry_once(lambda: jobs.put_job(job_id, request.body, request.by, _seen(request), admin=request.admin))
     if changed.document is None:
         raise _none(job_id)
     if not changed.answer.done:
@@ -61,7 +61,7 @@ def put_job(context: Context, request: Request) -> Reply:
 def delete_job(context: Context, request: Request) -> Reply:
     """Delete a job. Its runs stay, and running ones continue. Only admins may delete a job that has secrets."""
     job_id, jobs = request.path["jobId"], StoreJobs.on(context.service)
-    answer = retry_once(lambda: jobs.delete_job(job_id, request.by, _seen(request)))
+    answer = retry_once(lambda: jobs.delete_job(job_id, request.by, _seen(request), admin=request.admin))
     if answer is Answer.OK:
         return Reply({"jobId": job_id})
     now = jobs.job(job_id) if answer is Answer.CONFLICT else None
@@ -169,7 +169,7 @@ ROUTES = [
             200: ResponseSpec("The job is replaced, or was the same already.", models.JobShown, headers=LOCATION),
         },
         query=models.JobRevisionSeen,
-        body=Body(Job, Job.parse, LARGEST),
+        body=Body(Job, Job.parse_document, LARGEST),
         problems=(problems.INVALID_JOB, problems.JOB_CHANGED, NOT_FOUND),
         ids=IDS,
         tag="jobs",

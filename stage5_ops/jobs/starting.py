@@ -8,13 +8,15 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from common.clock import SystemClock
-from common.domain.errors import DtsError, Unavailable
+from common.domain.errors import DtsError, InvalidTask, InvalidWorkflow, Rejected, Unavailable
 from common.domain.ids import IdGenerator
+from common.domain.job_run import job_of
 from common.domain.status import Answer
-from common.domain.task import Submission
+from common.domain.task import Submission, TaskSpec
 from common.domain.workflows.workflow import Workflow
 from common.service.documents import PlacementCheck, agent_documents
 from common.service.operations import Document
+from common.service.secrets import require_secrets
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.jobs.errors import InvalidParams
@@ -65,10 +67,13 @@ class JobStarter:
             request = replace(request, run_id=run_id_of(start.job_id, start.request_id), digest=digest)
         for _ in range(TRIES):
             stored = self._jobs.get(start.job_id)
-            # After reading the job: if an edit has turned its task into a workflow, an earlier run is seen here.
-            if start.request_id and (earlier := self._earlier(start.job_id, request)):
-                return earlier
-            outcome = self._create(stored, request) if stored else {"answer": Answer.NOT_FOUND}
+            # Whatever refuses the run now: a repeated request is answered with the run that it started before.
+            try:
+                outcome = self._create(stored, request) if stored else {"answer": Answer.NOT_FOUND}
+            except Rejected:
+                if earlier := self._earlier(start.job_id, request):
+                    return earlier
+                raise
             if outcome["answer"] is Answer.OK:
                 return outcome
             if outcome["answer"] is not Answer.STALE_STATE:
@@ -83,14 +88,20 @@ class JobStarter:
             return {"answer": INVALID, "problems": error.problems}
         if isinstance(run, Workflow):
             run = resolve_workflow(stored_jobs(self._store), run, request)
-        if isinstance(run, Workflow):
+            for task in run.tasks.values():
+                self._check_secrets(task, InvalidWorkflow)
             kind, answer = "workflowId", self._store.put_workflow(request.run_id, run, request.started_by).answer
         else:
+            self._check_secrets(run, InvalidTask)
             kind, answer = "taskId", self._store.submit([run], request.started_by, self._ids)[0].answer
         if answer is Answer.OK:
             return {"answer": answer, kind: request.run_id, **self._placement(run, request.run_id)}
         # Only `_earlier` can tell whether what has this id is a run of this job.
         return {"answer": Answer.CONFLICT if answer is Answer.SAME else answer}
+
+    def _check_secrets(self, task: TaskSpec, refusal: type[Rejected]) -> None:
+        # A task of a workflow can be the run of another job.
+        require_secrets(self._store, [task], refusal, run.job_id if (run := job_of(task)) else "")
 
     def _placement(self, run: Submission | Workflow, run_id: str) -> Document:
         """Return the `warning` of a task or the `each` of a workflow, as their submissions do."""

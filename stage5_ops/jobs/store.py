@@ -61,7 +61,9 @@ class StoredJob:
         try:
             return _cached(spec) if len(spec) <= MAX_CACHED else Job.parse(spec)
         except InvalidJob as error:
-            raise InvalidJob(f"the job {self.job_id!r} can't be read back: {error}. Write it again") from None
+            raise InvalidJob(
+                f"the job {self.job_id!r} can't be read back: {error}. Delete it, then write it again"
+            ) from None
 
     @property
     def current(self) -> Revision:

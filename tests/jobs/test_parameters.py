@@ -4,12 +4,12 @@ import json
 from datetime import datetime
 from typing import Any
 
-import jsonschema
+import jsonschema_rs
 import pytest
 
 from common.domain.errors import InvalidTask
 from common.domain.job_run import job_of
-from common.domain.syntax.yaml_reader import load_yaml
+from common.domain.syntax.yaml_reader import parse_yaml
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
 from stage5_ops.jobs.errors import InvalidJob, InvalidParams
@@ -68,7 +68,7 @@ def test_a_value_is_taken_or_refused_as_its_schema_says(parameter: dict[str, Any
     params = _job({"p": parameter}).params
     found = problems_of(params, {"p": value})
     assert problem in found["p"] if problem else not found
-    schema = jsonschema.Draft202012Validator(params_schema(params), format_checker=jsonschema.FormatChecker())
+    schema = jsonschema_rs.Draft202012Validator(params_schema(params), validate_formats=True)
     assert schema.is_valid({"p": value}) == (not problem)
 
 
@@ -133,7 +133,7 @@ def test_a_pattern_that_would_hang_python_is_checked() -> None:
 
 
 @pytest.mark.parametrize(
-    ("pattern", "size"), [("ab+", 2), ("[a{9}]{3}", 3), (r"\({2}", 2), ("(a|b){2,5}c", 16), ("(a{10}){ 10, }", 100)]
+    ("pattern", "size"), [("ab+", 2), ("[a{9}]{3}", 3), (r"\({2}", 2), ("(a|b){2,5}c", 16), ("(a{10}){10,}", 100)]
 )
 def test_a_large_pattern_takes_only_shorter_texts(pattern: str, size: int) -> None:
     assert size_of(pattern) == size
@@ -150,7 +150,7 @@ params:
   dry: {type: boolean, default: false}
 task: {content: ./report, timeout: 5m}
 """
-    job = Job.of(load_yaml(text))
+    job = Job.of(parse_yaml(text)[0])
     assert _run(job, {}).env == {"PARAM_DAY": "2027-01-03", "PARAM_VERSION": "1.10", "PARAM_DRY": "false"}
     assert Job.parse(json.dumps(job.document())).digest() == job.digest()
 

@@ -90,7 +90,8 @@ def test_the_source_is_kept_beside_the_revisions(api: ApiClient, backend: ApiBac
     taken = StoreJobs.on(backend.service).put_job("report", Job.of(REPORT), "ann", source="ops").document
     assert taken
     assert (taken["revision"], taken["source"]) == (1, "ops")
-    assert put(api, "report", CHANGED | {"source": "other"})["source"] == "ops"
+    assert put(api, "report", CHANGED)["source"] == "ops"
+    assert api("PUT", PATH, CHANGED | {"source": "other"}).code == "INVALID_JOB"
 
 
 def test_an_invalid_request_stores_nothing(api: ApiClient, backend: ApiBackend) -> None:
@@ -108,9 +109,10 @@ def test_jobs_are_refused_while_a_process_of_an_older_release_runs(api: ApiClien
     assert "task-manager old" in refused.json["detail"]
 
 
-def test_a_damaged_job_is_listed_and_can_be_written_again(api: ApiClient, backend: ApiBackend) -> None:
+def test_a_damaged_job_is_listed_and_can_be_deleted(api: ApiClient, backend: ApiBackend) -> None:
     put(api, "report", REPORT)
     backend.redis.hset("job:report", mapping={"spec": "{", "summary": "["})
     assert api("GET", "/api/v1/jobs").json["total"] == 1
     assert "can't be read back" in api("POST", f"{PATH}/runs").json["detail"]
+    assert api("DELETE", PATH).status == 200
     assert api("PUT", PATH, REPORT).json["description"] == REPORT["description"]

@@ -22,6 +22,7 @@ RUNS = "/api/v1/jobs/job/runs"
 FAILURE = failure(Reason.EXIT_CODE, "exit code 3", exit_code=3)
 PARAMS = {"params": {"day": {"type": "date", "default": "today"}}}
 KINDS = [PARAMS | {"task": REPORT["task"]}, PARAMS | {"workflow": RELEASE["workflow"]}]
+REFUSING = [{"task": {"content": "no parameters"}}, PARAMS | {"task": {"content": "x", "secrets": {"A": "missing"}}}]
 each_kind = pytest.mark.parametrize("job", KINDS, ids=["task", "workflow"])
 
 
@@ -129,7 +130,7 @@ def test_a_repeated_request_is_the_same_run_whatever_has_changed(
     tomorrow = SystemClock().time() + 86_400
     changes = [
         lambda: monkeypatch.setattr(SystemClock, "time", lambda _: tomorrow),
-        *(lambda other=other: put(api, "job", other) for other in (*KINDS, {"task": {"content": "no parameters"}})),
+        *(lambda other=other: put(api, "job", other) for other in (*KINDS, *REFUSING)),
         lambda: api("DELETE", "/api/v1/jobs/job"),
     ]
     for change in changes:

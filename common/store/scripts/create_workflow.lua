@@ -23,6 +23,10 @@ local function create_workflow(all, tasks, workflows, room, at)
     end
   end
   local own, first = tonumber(ARGV[at + 6]), at + 7
+  -- The first of two equal requests for a run may have created a task, if the job was one then.
+  if own > 0 and redis.call('EXISTS', tasks .. id) == 1 then
+    return { 'CONFLICT', id }
+  end
   at = first + own
   local stale, member = own > 0 and stale_job(first), at
   for _ = 1, tonumber(count) do

@@ -48,7 +48,11 @@ while at <= #ARGV do
   if not answer and room <= 0 then
     answer = { 'FULL', id }
   end
-  answer = answer or stale_job(at + 4) and { 'STALE_STATE', id }
+  if not answer and ARGV[at + 4] == 'job' then
+    -- The first of two equal requests may have created a workflow, if the job was one then.
+    answer = redis.call('EXISTS', space .. 'workflow:' .. id) == 1 and { 'CONFLICT', id }
+      or stale_job(at + 4) and { 'STALE_STATE', id }
+  end
   answer = answer or unknown_need(task, id, at + 4, at + 3 + count)
   if not answer then
     create(task, history, id, digest, request_id, at + 4, at + 3 + count)

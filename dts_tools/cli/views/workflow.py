@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from dts_tools.cli.views.console import Cell, on_terminal, print_note, print_table, status_cell
+from dts_tools.cli.views.task import job_details
 from dts_tools.cli.views.times import ago, format_duration, seconds_between
 
 ROW = ("workflow", "status", "ended", "tasks", "created", "took")
@@ -40,6 +41,8 @@ def show_workflow(workflow: Mapping[str, Any], now: float) -> None:
     took = _took(workflow, now)
     seconds = took.text if isinstance(took, Cell) else took
     print_note(str(workflow["workflowId"]), status_cell(str(workflow["status"])), seconds, f"({progress_of(workflow)})")
+    if job := workflow.get("job"):
+        print_note(", ".join(f"{name} {value}" for name, value in job_details(job)))
     # The tree shows what each task needs; the message has the reason why it did not run.
     shown = [at for at, column in enumerate(TREE) if column != "needs"]
     print_table([TREE[at] for at in shown], ([row[at] for at in shown] for row in rows), elastic=["message"])
