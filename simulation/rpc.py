@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
+from socket import AF_UNIX
 from typing import Any
 
 from common.domain.errors import DtsError, Unavailable
@@ -94,6 +95,9 @@ LATE = 4.0
 
 class FakeSocket:
     """Replaces the connected socket that `common.rpc.protocol.dial` returns."""
+
+    family = AF_UNIX
+    """So it counts as private."""
 
     def __init__(self, exchange: RpcRouter, address: str) -> None:
         now.loop.sleep(now.loop.random.random() * NEAR)

@@ -1,6 +1,8 @@
 """The hook for schedules and workflows that name a job. The plug-in stage5_ops.jobs implements it. Internal."""
 
-from typing import Protocol
+from collections.abc import Callable
+from functools import cache
+from typing import Protocol, cast
 
 from common.domain.errors import Rejected
 from common.domain.schedules.runs import PendingRun, build_run
@@ -26,9 +28,14 @@ class JobReferences(Protocol):
 
 def job_references(store: TaskStore) -> JobReferences:
     """Load the plug-in. Call it only for a schedule or workflow that names a job. Raises Rejected."""
+    return _resolver()(store)
+
+
+@cache
+def _resolver() -> Callable[[TaskStore], JobReferences]:
+    """Cached, because finding it looks into the folder of each plug-in."""
     for module in plugin_modules("resolver"):
-        references: JobReferences = module.RESOLVER(store)
-        return references
+        return cast(Callable[[TaskStore], JobReferences], module.RESOLVER)
     raise Rejected("jobs are not available, because the plug-in `jobs` is not installed; install dts again")
 
 

@@ -92,7 +92,7 @@ delete_schedule = plain_route(
     StoreService.delete_schedule,
     ResponseSpec("The schedule is deleted.", models.ScheduleDeleted),
     lambda _, schedule_id: {"scheduleId": schedule_id},
-    problems=(NOT_FOUND,),
+    problems=(NOT_FOUND, INVALID_SCHEDULE),
 )
 pause_schedule = plain_route(
     StoreService.pause_schedule,
