@@ -157,13 +157,10 @@ def test_no_answer_to_a_viewer_has_a_url_and_operators_can_store_what_they_read(
     assert ask(viewer, "tasks/t", **{"If-None-Match": ask(viewer, "tasks/t").headers["ETag"]}).status == 304
     assert "Ch4tKey" not in json.dumps(call(site, "GET", "audit"))
 
-    def changed(token: dict[str, str], path: str, *fields: str) -> int:
-        read = ask(token, path).json()
-        return ask(operator, path, {name: read[name] for name in fields} | {"description": "changed"}).status
-
-    assert [changed(one, "schedules/nightly", "every", "workflow", "notify") for one in (viewer, operator)] == [
-        422,
-        200,
-    ]
-    assert [changed(one, "jobs/j", "workflow") for one in (viewer, operator)] == [422, 200]
-    assert ask(operator, "schedules/nightly").data.count(b"Ch4tKey") == 3
+    for path, change in (("schedules/nightly", {"every": "2d"}), ("jobs/j", {"description": "changed"})):
+        refused, stored = (
+            ask(operator, path, change | {"workflow": ask(reader, path).json()["workflow"]})
+            for reader in (viewer, operator)
+        )
+        assert (refused.status, b"as viewers see it" in refused.data) == (422, True), refused.data
+        assert (stored.status, stored.data.count(b"Ch4tKey")) == (200, 2), stored.data
