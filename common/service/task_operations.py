@@ -20,7 +20,7 @@ from common.service.audit import Audited, is_new
 from common.service.codecs import many
 from common.service.documents import latest_decision, task_document
 from common.service.operations import Document, Operations, changes, reads
-from common.service.secrets import require_secrets
+from common.service.secrets import require_receivers, require_secrets
 from common.store.attempt_logs import full_output
 from common.store.reading import Progress
 from common.store.tasks import TaskStore
@@ -46,6 +46,7 @@ def _each_task(verb: str) -> Audited:
 def _require_features(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
     store.require(features_used((one.notify for one in submissions), submissions), InvalidTask)
     require_secrets(store, submissions, InvalidTask)
+    require_receivers(store, (one.notify for one in submissions), InvalidTask)
 
 
 def _may_use_secrets(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:

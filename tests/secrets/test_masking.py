@@ -1,6 +1,7 @@
 """Secrets are replaced with *** in output, errors and returned values, in the forms in which programs print them."""
 
 import base64
+import html
 import json
 import random
 import shlex
@@ -51,6 +52,7 @@ PRINTED: dict[str, Callable[[str], str]] = {
     "json of go": lambda _: r"pä55 w/rd'\"\\\u003c\u0026\u003e?~密",
     "repr": lambda value: repr(value)[1:-1],
     "repr of bytes": lambda value: repr(value.encode())[2:-1],
+    "html": html.escape,
     "shell": lambda value: shlex.quote(value)[1:-1],
     "base64": lambda value: base64.b64encode(value.encode()).decode(),
     "base64 of echo": lambda value: base64.b64encode(f"{value}\n".encode()).decode(),

@@ -1,8 +1,12 @@
 """A receiver in a secret, and hidden URLs, with a real server and a joined agent."""
 
 import json
+import re
+import ssl
 from collections.abc import Iterator
 from typing import Any
+from urllib.parse import urlencode
+from urllib.request import HTTPCookieProcessor, HTTPSHandler, ProxyHandler, Request, build_opener
 
 import pytest
 import urllib3
@@ -61,6 +65,21 @@ def call(site: Site, method: str, path: str, body: Any = None) -> Any:
     answer = site.request(method, f"/api/v1/{path}", body)
     assert answer.status < 300, answer.data
     return answer.json()
+
+
+def console_pages(site: Site, token: str, *paths: str) -> list[str]:
+    """Log in to the console, and return these pages."""
+    browser = build_opener(
+        HTTPCookieProcessor(), ProxyHandler({}), HTTPSHandler(context=ssl.create_default_context(cafile=site.ca))
+    )
+
+    def load(path: str, **form: str) -> str:
+        sent = Request(site.url + path, urlencode(form).encode() or None, {"Origin": site.url})
+        with browser.open(sent, timeout=30) as page:
+            return str(page.read().decode())
+
+    load("/login", **dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', load("/login"))), token=token)
+    return [load(path) for path in paths]
 
 
 def tried(site: Site, about: str) -> dict[str, Any]:
@@ -156,6 +175,10 @@ def test_no_answer_to_a_viewer_has_a_url_and_operators_can_store_what_they_read(
         assert b"Ch4tKey" in ask(operator, path).data, path
     assert ask(viewer, "tasks/t", **{"If-None-Match": ask(viewer, "tasks/t").headers["ETag"]}).status == 304
     assert "Ch4tKey" not in json.dumps(call(site, "GET", "audit"))
+
+    pages = console_pages(site, viewer["token"], "/tasks/t", "/workflows/w", "/schedules/nightly", "/jobs/j/definition")
+    assert "Ch4tKey" not in "".join(pages)
+    assert f"{receiver.port}/***" in pages[0]
 
     for path, change in (("schedules/nightly", {"every": "2d"}), ("jobs/j", {"description": "changed"})):
         refused, stored = (

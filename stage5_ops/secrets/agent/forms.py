@@ -1,6 +1,5 @@
 """The forms in which programs print a secret: as it is, line by line, escaped, or in base64. Internal."""
 
-import html
 import json
 import re
 from base64 import b64encode
@@ -17,6 +16,8 @@ _UNESCAPED_IN_URLS = ("", "/", "!*'()")
 _PERCENT = re.compile(r"%[0-9A-F]{2}")
 _UNICODE = re.compile(r"(?<=\\u)[0-9a-f]{4}")
 _AS_IN_GO = str.maketrans({"<": r"\u003c", ">": r"\u003e", "&": r"\u0026"})
+_IN_HTML = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#x27;"})
+"""As `html.escape` does it, whose module would load a large table into each agent."""
 _URL_SAFE = str.maketrans("+/", "-_")
 _WRAPPED_AT = (64, 76)
 """The lengths of the lines of `openssl base64` and of `base64`."""
@@ -64,7 +65,7 @@ def _escaped(text: str) -> Iterator[str]:
         for form in (repr(before + text), ascii(before + text), repr((before + text).encode())[1:]):
             yield form[1 + len(before) : -1]
     # `set -x` in bash, and shlex.quote.
-    yield from (text.replace("'", r"'\''"), text.replace("'", "'\"'\"'"), html.escape(text))
+    yield from (text.replace("'", r"'\''"), text.replace("'", "'\"'\"'"), text.translate(_IN_HTML))
 
 
 def _in_base64(data: bytes) -> Iterator[str]:
