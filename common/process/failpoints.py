@@ -36,6 +36,7 @@ POINTS = {
     "updates-stored": "a task-manager has stored them",
     "updates-acknowledged": "a task-manager has acknowledged them",
     "notification-sent": "a receiver has answered a notification, and that is not stored",
+    "apply-step-done": "a task-manager has made one of the changes of `dts apply`",
 }
 """Name of each point -> what has just happened there."""
 

@@ -38,7 +38,8 @@ TRIES = 5
 _OF_A_FAILURE = ("taskId", "name", "reason", "exitCode", "updatedAt")
 
 
-def _require_features(store: TaskStore, _schedule_id: str, schedule: Schedule, *_: object) -> None:
+def check_schedule(store: TaskStore, _schedule_id: str, schedule: Schedule, *_: object) -> None:
+    """Raise InvalidSchedule unless all processes can run the schedule, and it may use its secrets."""
     fields = [schedule.notify, schedule.task.notify if schedule.task else None]
     inner = notify_fields(schedule.workflow) if schedule.workflow else []
     tasks = [
@@ -62,7 +63,7 @@ class StoreSchedules(Operations):
         "schedule.put",
         Role.OPERATOR,
         f"PUT {PATH}",
-        check=_require_features,
+        check=check_schedule,
         first="id",
         forms={"schedule": SCHEDULE},
         result=CHANGED,

@@ -73,6 +73,7 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "job": lambda dts: (dts.job("j", 1)["params"], dts.job("none")),
     "jobs": lambda dts: [one["jobId"] for one in dts.jobs("j")],
     "job_revisions": lambda dts: [one["revision"] for one in dts.job_revisions("j")],
+    "apply": lambda dts: dts.apply(ROOT / "tests/apply/folder", source="ops")["changes"],
     "delete_job": lambda dts: dts.delete_job("j"),
     "run_job": lambda dts: dts.run_job("j", {"day": date(2099, 1, 7)}).params,
     "job_runs": lambda dts: dts.run_job("j") and [one.status for one in dts.job_runs("j")],

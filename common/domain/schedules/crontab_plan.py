@@ -151,7 +151,7 @@ class _Planner:
         if any(step.action == "differs" for step in steps):
             # Without --replace a change only adds the source. Once that is known, edits are harder to recognise.
             steps = [replace(step, action="keep") if step.action == "change" else step for step in steps]
-        leftovers = [one.schedule_id for one in self._free if one.source]
+        leftovers = [one.schedule_id for one in self._free if one.source and not one.document.get("source")]
         return ImportPlan(
             steps, leftovers, [one.schedule_id for one in self._free if not one.source], self._options.prune
         )
@@ -238,11 +238,14 @@ class _Planner:
             schedule = _with_user_and_wait(schedule, entry.user, stored, self._options)
         except InvalidSchedule as error:
             return ImportStep(entry.line, schedule_id, schedule, "refuse", str(error))
+        action, message = self._action(schedule, stored) if stored else ("create", "")
+        if stored and action != "keep" and (files := stored.document.get("source")):
+            why = f"{schedule_id} is now defined in {files}; change it there, and run `dts apply`"
+            return ImportStep(entry.line, schedule_id, schedule, "refuse", why)
         if line not in self._pairs and (
             why := self._doubt(line) or self._taken(line, stored) or self._twin(line, stored)
         ):
             return ImportStep(entry.line, schedule_id, schedule, "refuse", why)
-        action, message = self._action(schedule, stored) if stored else ("create", "")
         if action == "change" and stored and stored.command is None and not stored.source:
             message = f"it replaces {schedule_id}, which was not imported from a crontab"
         return ImportStep(entry.line, schedule_id, schedule, action, message)

@@ -9,6 +9,7 @@ from dts_tools.cli.commands.schedule_import import import_crontab
 from dts_tools.cli.commands.schedule_storing import (
     BY,
     Done,
+    all_schedules,
     changed_fields,
     join_names,
     put,
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 __all__ = ["BY", "Done", "apply", "import_crontab", "put", "show"]
 
 
-@click.command(short_help="Create or change schedules from files.")
+@click.command(short_help="Store schedules from files, without a server's `dts apply`.")
 @click.argument("files", metavar="FILE...", nargs=-1, required=True, type=click.File("rb"))
 @click.option("--dry-run", is_flag=True, help="Check the files and show what would change; nothing is stored.")
 @json_option
@@ -34,6 +35,9 @@ __all__ = ["BY", "Done", "apply", "import_crontab", "put", "show"]
 @click.pass_context
 def apply(ctx: click.Context, files: Sequence[Any], dry_run: bool, as_json: bool, redis_url: str | None) -> None:
     """Create or change schedules from JSON or YAML files. A file may have several; `-` is standard input.
+
+    It is for stages 1 to 4. With a `dts server`, use `dts apply`, which reads the same files and also does jobs,
+    folders, diffs and deletions. Schedules that `dts apply` manages are not changed here.
 
     All files are checked before the first schedule is changed. Applying the same files again changes nothing. A paused
     schedule stays paused, unless the file says otherwise. Schedules that are not in the files stay as they are.
@@ -54,9 +58,22 @@ def apply(ctx: click.Context, files: Sequence[Any], dry_run: bool, as_json: bool
     if dry_run:
         _preview(wanted, stored_or_none(ctx, redis_url), as_json=as_json)
         return
-    with open_connection(ctx, redis_url) as place, reporting(list(wanted), as_json=as_json) as done:
-        for schedule_id, schedule in wanted.items():
-            done.append(put(place.tasks, schedule_id, schedule))
+    with open_connection(ctx, redis_url) as place:
+        _refuse_managed(wanted, all_schedules(place.tasks))
+        with reporting(list(wanted), as_json=as_json) as done:
+            for schedule_id, schedule in wanted.items():
+                done.append(put(place.tasks, schedule_id, schedule))
+
+
+def _refuse_managed(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]]) -> None:
+    """Raise InvalidSchedule if this would change a schedule that the next `dts apply` changes back."""
+    from common.domain.errors import InvalidSchedule
+
+    for one in stored:
+        if one.get("source") and one["scheduleId"] in wanted and changed_fields(wanted[one["scheduleId"]], one):
+            raise InvalidSchedule(
+                f"{one['scheduleId']} belongs to the source {one['source']}; nothing was changed. Use `dts apply`"
+            )
 
 
 def _read(files: Sequence[Any]) -> dict[str, "Schedule"]:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from dts_tools.cli.commands.schedule_passwords import note_passwords, printable, with_secrets
 from dts_tools.cli.commands.schedule_storing import (
     BY,
     all_schedules,
@@ -56,6 +57,13 @@ _PREVIEWS = {
 @click.option("--source", metavar="NAME", help="A name for this crontab, by which later imports find its schedules.")
 @click.option("--replace", is_flag=True, help="Also change existing schedules that differ.")
 @click.option("--prune", is_flag=True, help="Delete the schedules of --source whose lines are gone.")
+@click.option(
+    "--secret",
+    "secrets",
+    metavar="VARIABLE",
+    multiple=True,
+    help="Take this variable from a secret instead of storing its value (repeatable).",
+)
 @click.option("--dry-run", is_flag=True, help="Print the schedules as YAML for `apply`; nothing is changed.")
 @json_option
 @tasks_option
@@ -80,6 +88,7 @@ def import_crontab(
     \b
     Exit codes: 0 all lines converted · 2 some were not, or there is none; standard error says why · 5 no server
     """
+    from common.domain.schedules.crontab_passwords import Passwords
     from common.domain.schedules.crontab_plan import plan_import
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.views.console import print_note
@@ -87,6 +96,8 @@ def import_crontab(
     options = _options(given)
     zone = given["timezone"] or _local_zone()
     entries = _entries(crontab, zone, system=given["system"])
+    passwords = Passwords(entries, options.source or options.prefix, given["secrets"])
+    entries = with_secrets(entries, passwords, given["secrets"])
     warn_of_days(entry.schedule for entry in entries if entry.schedule)
     if dry_run:
         stored = stored_or_none(ctx, redis_url)
@@ -95,7 +106,7 @@ def import_crontab(
                 options = for_agents(options, place.tasks.agents())
         plan = plan_import(entries, stored or [], options)
         _note_lines(entries, plan)
-        _preview(plan, as_json=as_json, compared=stored is not None)
+        _preview(printable(plan, passwords, given["secrets"]), as_json=as_json, compared=stored is not None)
     else:
         with open_connection(ctx, redis_url) as place:
             stored = all_schedules(place.tasks)
@@ -104,6 +115,7 @@ def import_crontab(
             _apply(place.tasks, plan, {one["scheduleId"]: one for one in stored}, as_json=as_json)
     _note_leftovers(plan, options)
     note_users(entries, plan)
+    note_passwords(ctx, passwords, given["secrets"])
     if zones := dict.fromkeys(step.schedule.timezone for step in plan.steps):
         print_note(f"Times are in the time zone {' or '.join(zones)}.")
     jobs = sum(entry.runs for entry in entries)

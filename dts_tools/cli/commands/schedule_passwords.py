@@ -1,0 +1,83 @@
+"""What `dts schedule import` does about the passwords in a crontab. It never prints one on a screen. Internal."""
+
+import os
+import shlex
+import stat
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import click
+
+from dts_tools.cli.commands.schedule_storing import join_names
+
+if TYPE_CHECKING:
+    from common.domain.schedules.crontab import CrontabEntry
+    from common.domain.schedules.crontab_passwords import Passwords
+    from common.domain.schedules.crontab_plan import ImportPlan
+
+
+def with_secrets(
+    entries: Sequence["CrontabEntry"], passwords: "Passwords", chosen: Sequence[str]
+) -> list["CrontabEntry"]:
+    """Return the entries with secrets for the variables that --secret names."""
+    known = sorted({one.variable for one in passwords.found})
+    if unknown := [name for name in chosen if name not in known]:
+        others = f" Passwords were found in {', '.join(known)}." if known else ""
+        raise click.UsageError(f"--secret: no job of this crontab has the variable {unknown[0]}.{others}")
+    return [
+        replace(entry, schedule=passwords.as_secrets(entry.schedule, chosen)) if entry.schedule and chosen else entry
+        for entry in entries
+    ]
+
+
+def printable(plan: "ImportPlan", passwords: "Passwords", chosen: Sequence[str]) -> "ImportPlan":
+    """Return the plan for --dry-run. Only a file gets the passwords; a terminal or a pipe gets names of secrets."""
+    from dts_tools.cli.views.console import print_note
+
+    variables = {one.variable for one in passwords.found} - set(chosen)
+    if not variables:
+        return plan
+    with suppress(OSError, ValueError):
+        out = os.fstat(sys.stdout.fileno())
+        # With 2>&1 the file is a log.
+        if stat.S_ISREG(out.st_mode) and not os.path.samestat(out, os.fstat(sys.stderr.fileno())):
+            print_note("warning: the file that was written has passwords; don't commit it.")
+            return plan
+    print_note("The passwords are not printed: the schedules are shown with secrets in their place.")
+    steps = [replace(step, schedule=passwords.as_secrets(step.schedule, variables)) for step in plan.steps]
+    return replace(plan, steps=steps)
+
+
+def note_passwords(ctx: click.Context, passwords: "Passwords", chosen: Sequence[str]) -> None:
+    """Name the passwords that stay in the schedules, and print the commands that turn them into secrets."""
+    from dts_tools.cli.views.console import print_note
+
+    left = [one for one in passwords.found if one.variable not in chosen]
+    if not left:
+        return
+    names = list(dict.fromkeys(one.variable for one in left))
+    print_note(f"warning: every viewer can read these values, which look like passwords: {', '.join(names)}.")
+    print_note("To turn them into secrets, run this as an admin of a `dts server`. Each `set` asks for the value:")
+    for one in left:
+        jobs = f"the job{'s in lines' if one.lines[1:] else ' in line'} {join_names(list(map(str, one.lines)), 5)}"
+        print_note(f"  dts secret set {one.secret} --any-task    # {one.variable} of {jobs}")
+    print_note(
+        f"  {shlex.join([*_command(ctx), *(word for name in (*chosen, *names) for word in ('--secret', name))])}"
+    )
+
+
+def _command(ctx: click.Context) -> list[str]:
+    """Return this import again, with --replace and without --dry-run. --redis is left out: it may have a password."""
+    given = ctx.params
+    name = str(getattr(given["crontab"], "name", "<stdin>"))
+    words = ["dts", "schedule", "import", "-" if name == "<stdin>" else name]
+    for option in ("timezone", "prefix", "source"):
+        words += [f"--{option}", given[option]] if given[option] else []
+    for key, value in dict(given["labels"]).items():
+        words += ["--label", f"{key}={value}"]
+    words += {True: ["--system"], False: ["--user"]}.get(given["system"], [])
+    words += {True: ["--keep-users"], False: ["--drop-users"]}.get(given["keep_users"], [])
+    return [*words, "--replace"]

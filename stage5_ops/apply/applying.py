@@ -1,0 +1,156 @@
+"""One apply from start to end, in a task-api: read, lock, plan, check, change. Internal."""
+
+import hashlib
+import json
+import re
+import uuid
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import asdict
+
+from common.domain.errors import DtsError, Unanswered, Unavailable
+from common.service.operations import Document
+from stage4_api.api.problems import APPLY_CONFLICT, INVALID_FILES, Problem
+from stage4_api.api.routes import Context
+from stage5_ops.apply.kinds import KINDS, Key, Stored
+from stage5_ops.apply.models import ApplyRequest
+from stage5_ops.apply.operations import LOCK_SECONDS, StoreApply
+from stage5_ops.apply.plan import Plan, make_plan
+from stage5_ops.apply.reader import Definition, FileError, read_files
+from stage5_ops.apply.sources import Source
+
+BATCH = 200
+WAIT_SECONDS = 2 * LOCK_SECONDS
+"""How long to wait for another apply; longer than the lock of a killed one lasts."""
+_AGAIN = "Run it again"
+
+
+class Applying:
+    """Carries out one request. It goes on if the caller disconnects."""
+
+    def __init__(self, context: Context, request: ApplyRequest, by: str, *, admin: bool) -> None:
+        self._context, self._request, self._by, self._admin = context, request, by, admin
+        self._service, self._source, self._id = StoreApply.on(context.service), Source.of(request), uuid.uuid4().hex
+        contents = sorted((self._source.mark(file), file.text or file.base64 or "") for file in request.files)
+        self._digest = hashlib.blake2b(json.dumps(contents).encode(), digest_size=16).hexdigest()
+
+    def run(self) -> Document:
+        """Return the result. Raises Problem, Unavailable and Unanswered."""
+        request = self._request
+        self._refuse_rival()
+        wanted, errors = read_files(request.files)
+        if not wanted and not errors:
+            refusal = "--prune refuses that, because it would delete everything" if request.prune else "check the path"
+            errors = [FileError(None, None, f"there is no definition in any .yaml, .yml or .json file; {refusal}")]
+        with self._locked(needed=not (request.dry_run or errors)):
+            plan = self._checked_plan(wanted, errors)
+            if plan.changes and request.plan_id not in ("", plan.digest()):
+                detail = f"the stored objects have changed since the dry run; nothing was changed. {_AGAIN}"
+                raise Problem(APPLY_CONFLICT, detail, done=0)
+            if not request.dry_run:
+                self._carry_out(plan)
+        return {
+            "source": str(self._source),
+            "dryRun": request.dry_run,
+            "planId": plan.digest(),
+            "changes": [change.document() for change in plan.changes],
+            "unchanged": plan.unchanged,
+            "leftovers": plan.leftovers,
+            "warnings": plan.warnings,
+        }
+
+    def _checked_plan(self, wanted: Mapping[Key, Definition], errors: list[FileError]) -> Plan:
+        """Return the plan. Raises Problem with all errors."""
+        plan = make_plan(self._request, wanted, self._stored(), complete=not errors)
+        for start in range(0, len(plan.changes), BATCH):
+            batch = plan.changes[start : start + BATCH]
+            self._service.renew_apply(self._id)
+            problems = self._service.apply_problems([change.step for change in batch], self._admin)
+            for change, problem in zip(batch, problems, strict=True):
+                if problem:
+                    deleting = f"{change.step['kind']} {change.step['id']} can't be deleted: {problem}"
+                    one = change.definition
+                    plan.errors.append(one.error(problem) if one else FileError(None, None, deleting))
+        # An invalid job would also be reported as missing, by all that name it.
+        invalid = [f"{one.kind.name} {one.id!r}" for one in wanted.values() if one.model is None]
+        for steps in plan.related_steps(BATCH):
+            self._service.renew_apply(self._id)
+            references = self._service.apply_references(steps)
+            plan.errors += [_placed(text, wanted) for text in references if not any(name in text for name in invalid)]
+        if found := sorted({*errors, *plan.errors}, key=lambda one: (one.file or "", one.line or 0, one.message)):
+            places = (":".join(map(str, filter(None, (one.file, one.line)))) for one in found)
+            lines = (f"{place}: {one.message}".removeprefix(": ") for place, one in zip(places, found, strict=True))
+            raise Problem(INVALID_FILES, "\n".join(["nothing was changed:", *lines]), errors=list(map(asdict, found)))
+        return plan
+
+    def _stored(self) -> dict[Key, Stored]:
+        found: dict[Key, Stored] = {}
+        for kind in KINDS:
+            page: Document = {"cursor": ""}
+            while page := self._service.apply_inventory(kind, page["cursor"]):
+                found |= {(kind, one["id"]): one for one in page["objects"]}
+                self._service.renew_apply(self._id)
+                if not page["cursor"]:
+                    break
+        return found
+
+    def _carry_out(self, plan: Plan) -> None:
+        steps, done = plan.steps, 0
+        while done < len(steps):
+            batch, progress = steps[done : done + BATCH], [done, len(steps)]
+            try:
+                result = self._service.apply_steps(self._id, batch, progress, self._by, self._admin)
+            except Unavailable as error:
+                raise Unanswered(f"the apply stopped after at least {done} of {len(steps)} changes: {error}") from error
+            done += result["done"]
+            if result["problem"]:
+                detail = f"{result['problem']}. {done} of {len(steps)} changes were made. {_AGAIN} for the rest"
+                raise Problem(APPLY_CONFLICT, detail, done=done)
+
+    def _refuse_rival(self) -> Document | None:
+        """Return the apply that is under way. Raises Problem if it has other files for the same objects.
+
+        Waiting for that one would undo or prune what it has just made, and nobody knows whose files are newer.
+        """
+        other = self._service.running_apply()
+        if other and other["digest"] != self._digest and self._source.overlaps(_source_of(other)):
+            detail = f"{other['by']} is applying other files of this source now; nothing was changed. {_AGAIN} later"
+            raise Problem(APPLY_CONFLICT, detail, done=0)
+        return other
+
+    @contextmanager
+    def _locked(self, *, needed: bool) -> Iterator[None]:
+        if needed:
+            self._take_lock()
+        try:
+            yield
+        finally:
+            # Otherwise it expires.
+            with suppress(DtsError):
+                self._service.unlock_apply(self._id)
+
+    def _take_lock(self) -> None:
+        source, context = self._source, self._context
+        paths = json.dumps(source.paths and sorted(source.paths))
+        fields = {"source": source.name, "paths": paths, "digest": self._digest, "by": self._by}
+        end = context.clock.time() + WAIT_SECONDS
+        while not self._service.lock_apply(self._id, fields):
+            other = self._refuse_rival()
+            with context.resting() as may_wait:
+                if other and (not may_wait or context.clock.time() > end or context.stopping.is_set()):
+                    detail = f"{other['by']} is still applying {other['source']}; nothing was changed. {_AGAIN} later"
+                    raise Problem(APPLY_CONFLICT, detail, done=0)
+                context.clock.wait(context.stopping, 0.2)
+
+
+def _source_of(lock: Document) -> Source:
+    paths = json.loads(lock["paths"])
+    return Source(lock["source"], paths and frozenset(paths))
+
+
+def _placed(problem: str, wanted: Mapping[Key, Definition]) -> FileError:
+    """Return the error at the first object in the files that it names, like `schedule 'nightly': ...`."""
+    for named in re.finditer(rf"\b({'|'.join(KINDS)}) '([^']+)'(: )?", problem):
+        if definition := wanted.get((named[1], named[2])):
+            return definition.error(problem.removeprefix(named[0]))
+    return FileError(None, None, problem)

@@ -1,0 +1,121 @@
+"""The operations with which a task-api applies files. Each is short, however many files there are. Internal."""
+
+import time
+from collections.abc import Sequence
+
+from common.domain.errors import Rejected, Unanswered
+from common.domain.status import Answer
+from common.process.failpoints import failpoint
+from common.process.tokens import Role
+from common.service.audit import audit_entry
+from common.service.operations import Document, Operations, changes, reads
+from common.store.scripts import Scripts
+from common.transports.redis.client import redis_errors
+from stage5_ops.apply.keys import lock_key
+from stage5_ops.apply.kinds import KINDS, Caller, Step, reference_problems
+
+LOCK_SECONDS = 15
+"""How long the lock outlasts a task-api that was killed."""
+PAGE = 500
+WORK_SECONDS = 0.5
+"""How long one call goes on with changes; far less than the time limit of RPC."""
+
+
+class StoreApply(Operations):
+    """A lock lets one apply change objects at a time. Each change also checks the revision that it replaces."""
+
+    @reads(Role.OPERATOR)
+    def apply_inventory(self, kind: str, cursor: str) -> Document:
+        """Return a page of the stored `objects` of a kind, with nothing hidden, and the next `cursor` or ''."""
+        ids = sorted(one for one in KINDS[kind].ids(self._store) if one > cursor)
+        return {"objects": KINDS[kind].read(self._store, ids[:PAGE]), "cursor": ids[PAGE - 1] if ids[PAGE:] else ""}
+
+    @reads(Role.OPERATOR)
+    def apply_problems(self, steps: Sequence[Step], admin: bool) -> list[str]:
+        """Return for each step why it would be refused, or ''. References are left to `apply_references`."""
+        return [self._problem(step, admin=admin) for step in steps]
+
+    @reads(Role.OPERATOR)
+    def apply_references(self, steps: Sequence[Step]) -> list[str]:
+        """Return the references that would be wrong after all these steps."""
+        return reference_problems(self._store, steps)
+
+    @reads(Role.VIEWER)
+    def running_apply(self) -> Document | None:
+        """Return the fields of the lock; None if no apply is under way."""
+        with redis_errors():
+            return dict(self._store.redis.hgetall(lock_key(self._store.keys))) or None  # type: ignore[arg-type]
+
+    @changes(None, Role.OPERATOR)
+    def lock_apply(self, apply_id: str, fields: dict[str, str]) -> bool:
+        """Take or renew the lock, and store `fields` in it. Returns False if another apply has it."""
+        return self._lock("take", apply_id, *(text for pair in fields.items() for text in pair))
+
+    @changes(None, Role.OPERATOR)
+    def renew_apply(self, apply_id: str) -> bool:
+        """Renew the lock. Returns False if it has expired."""
+        return self._lock("renew", apply_id)
+
+    @changes(None, Role.OPERATOR)
+    def unlock_apply(self, apply_id: str) -> None:
+        """Release the lock, if this apply has it."""
+        self._lock("release", apply_id)
+
+    # A second call would take the changes of the first for somebody else's.
+    @changes(None, Role.OPERATOR, repeatable=False)
+    def apply_steps(
+        self, apply_id: str, steps: Sequence[Step], progress: Sequence[int], by: str, admin: bool
+    ) -> Document:
+        """Make the first of these changes. Returns how many are `done`, and the `problem` that stopped the next or ''.
+
+        `progress` is how many changes of the whole apply are done, and their total.
+        """
+        if not self._lock("renew", apply_id, "done", progress[0], "total", progress[1]):
+            return {"done": 0, "problem": "this apply stalled for so long that its lock expired"}
+        end, done, problem = time.monotonic() + WORK_SECONDS, 0, ""
+        if not progress[0]:
+            self._audit("apply", steps[0]["source"].partition("//")[0], by)
+        for step in steps:
+            if problem := self._carry_out(step, Caller(self._store, by, admin)):
+                break
+            done += 1
+            failpoint("apply-step-done")
+            if time.monotonic() > end:
+                break
+        return {"done": done, "problem": problem}
+
+    def _audit(self, verb: str, name: str, by: str) -> None:
+        if self._recorder:
+            self._recorder.record([audit_entry(verb, [name], by)])
+
+    def _problem(self, step: Step, *, admin: bool) -> str:
+        try:
+            KINDS[step["kind"]].check(Caller(self._store, "", admin), step)
+        except Rejected as error:
+            return str(error)
+        return ""
+
+    def _carry_out(self, step: Step, caller: Caller) -> str:
+        kind = KINDS[step["kind"]]
+        verb = f"{kind.name}.{'delete' if step['definition'] is None else 'put'}"
+        try:
+            answer = kind.write(caller, step)
+        except Rejected as error:
+            return f"{kind.name} {step['id']}: {error}"
+        except Unanswered:
+            # The change may have been made.
+            if self._recorder:
+                self._recorder.later([audit_entry(verb, [step["id"]], caller.by)])
+            raise
+        if answer.done:
+            self._audit(verb, step["id"], caller.by)
+        gone = step["definition"] is None and answer is Answer.NOT_FOUND
+        return "" if answer.done or gone else f"{kind.name} {step['id']} was changed by somebody else meanwhile"
+
+    def _lock(self, verb: str, apply_id: str, *fields: str | int) -> bool:
+        keys = self._store.keys
+        scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
+        return bool(scripts.call("lock", "", [lock_key(keys)], [verb, apply_id, LOCK_SECONDS * 1000, *fields]))
+
+
+OPERATIONS = [StoreApply]

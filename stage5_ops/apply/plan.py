@@ -1,0 +1,131 @@
+"""Compares the files with the stored objects, and decides what to change in which order. Internal."""
+
+import hashlib
+import json
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+
+from common.domain.errors import Rejected
+from common.service.operations import Document
+from stage5_ops.apply.diff import changed_fields
+from stage5_ops.apply.kinds import KINDS, Key, Step, Stored
+from stage5_ops.apply.models import Action, ApplyRequest
+from stage5_ops.apply.reader import Definition, FileError
+from stage5_ops.apply.sources import Source
+
+NEW = "0"
+"""The revision of an object that must not exist yet."""
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A step, and how to show it."""
+
+    step: Step
+    action: Action
+    fields: list[Document]
+    rank: int
+    related: frozenset[str]
+    """Its own id, and those of the jobs that it names before or after the change."""
+    definition: Definition | None = None
+
+    def document(self) -> Document:
+        place = {
+            "file": self.definition and self.definition.file.name,
+            "line": self.definition and self.definition.line,
+        }
+        return {"kind": self.step["kind"], "id": self.step["id"], "action": self.action, **place, "fields": self.fields}
+
+
+@dataclass
+class Plan:
+    """The changes that make the store equal to the files. With `errors`, none may be made."""
+
+    changes: list[Change] = field(default_factory=list)
+    unchanged: int = 0
+    leftovers: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    errors: list[FileError] = field(default_factory=list)
+
+    @property
+    def steps(self) -> list[Step]:
+        return [change.step for change in self.changes]
+
+    def related_steps(self, size: int) -> Iterator[list[Step]]:
+        """Yield all steps in batches of about `size`. Steps that refer to the same job are in the same batch."""
+        by_id: dict[str, list[Change]] = {}
+        for change in self.changes:
+            for name in change.related:
+                by_id.setdefault(name, []).append(change)
+        batch: dict[Key, Step] = {}
+        while by_id:
+            names = [next(iter(by_id))]
+            while names:
+                for change in by_id.pop(names.pop(), ()):
+                    batch[change.step["kind"], change.step["id"]] = change.step
+                    names += change.related
+            if len(batch) >= size or not by_id:
+                yield list(batch.values())
+                batch = {}
+
+    def digest(self) -> str:
+        """Return a hash that is the same as long as the changes and the revisions that they replace are."""
+        return hashlib.blake2b(json.dumps(self.steps).encode(), digest_size=16).hexdigest()
+
+
+def make_plan(
+    request: ApplyRequest, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored], *, complete: bool
+) -> Plan:
+    """Return the plan. `complete`: whether all files could be read, so that a missing object is really gone."""
+    plan, source = Plan(), Source.of(request)
+    for key, definition in wanted.items():
+        if definition.model is None:
+            continue
+        old = stored.get(key)
+        if old and not source.owns(old["source"]) and not request.take_over:
+            plan.errors.append(definition.error(_foreign(old), definition.line))
+        try:
+            _compare(plan, definition, old, source.mark(definition.file))
+        except Rejected as error:
+            plan.errors.append(definition.error(str(error)))
+    gone = [old for key, old in stored.items() if complete and key not in wanted and source.owns(old["source"])]
+    if request.prune:
+        plan.changes += map(_deletion, gone)
+    else:
+        plan.leftovers = [f"{old['kind']} {old['id']}" for old in gone]
+    plan.changes.sort(key=lambda change: (change.rank, change.step["kind"], change.step["id"]))
+    return plan
+
+
+def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) -> None:
+    kind = definition.kind
+    before = old["definition"] if old else {}
+    after = kind.document(definition.model, before)
+    plan.warnings += [f"{kind.name} {definition.id}: {text}" for text in kind.warnings(definition.model, before)]
+    fields = changed_fields(kind.compared(before, after), kind.compared(after, before))
+    if old and old["source"] != mark:
+        fields.append({"field": "source", "old": old["source"] or None, "new": mark})
+    if not fields:
+        plan.unchanged += 1
+        return
+    step = Step(
+        kind=kind.name, id=definition.id, revision=old["revision"] if old else NEW, source=mark, definition=after
+    )
+    related = _related(definition.id, before, after)
+    plan.changes.append(Change(step, "change" if old else "create", fields, kind.ranks(after)[0], related, definition))
+
+
+def _deletion(old: Stored) -> Change:
+    step = Step(kind=old["kind"], id=old["id"], revision=old["revision"], source=old["source"], definition=None)
+    _, rank = KINDS[old["kind"]].ranks(old["definition"])
+    return Change(step, "delete", [], rank, _related(old["id"], old["definition"]))
+
+
+def _related(object_id: str, *definitions: Document) -> frozenset[str]:
+    return frozenset({object_id, *re.findall(r'"job": "([^"]+)"', json.dumps(definitions))})
+
+
+def _foreign(old: Stored) -> str:
+    owner = f"belongs to the source {old['source']}" if old["source"] else "was not made by `dts apply`"
+    return f"it exists already, and {owner}. Choose another id or, to manage it from this file, add --take-over"

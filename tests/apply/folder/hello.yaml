@@ -1,0 +1,3 @@
+jobId: hello
+task:
+  content: echo hello
