@@ -3,7 +3,7 @@
 import time
 from collections.abc import Sequence
 
-from common.domain.errors import Rejected, Unanswered
+from common.domain.errors import Rejected
 from common.domain.status import Answer
 from common.process.failpoints import failpoint
 from common.process.tokens import Role
@@ -73,20 +73,24 @@ class StoreApply(Operations):
         if not self._lock("renew", apply_id, "done", progress[0], "total", progress[1]):
             return {"done": 0, "problem": "this apply stalled for so long that its lock expired"}
         end, done, problem = time.monotonic() + WORK_SECONDS, 0, ""
-        if not progress[0]:
-            self._audit("apply", steps[0]["source"].partition("//")[0], by)
-        for step in steps:
-            if problem := self._carry_out(step, Caller(self._store, by, admin)):
-                break
-            done += 1
-            failpoint("apply-step-done")
-            if time.monotonic() > end:
-                break
+        entries = [] if progress[0] else [audit_entry("apply", [steps[0]["source"].partition("//")[0]], by)]
+        try:
+            for step in steps:
+                verb = f"{step['kind']}.{'delete' if step['definition'] is None else 'put'}"
+                # Before the change, which may have been made even if its answer is lost.
+                entries.append(audit_entry(verb, [step["id"]], by))
+                if problem := self._carry_out(step, Caller(self._store, by, admin)):
+                    entries.pop()
+                    break
+                done += 1
+                failpoint("apply-step-done")
+                if time.monotonic() > end:
+                    break
+        finally:
+            # Together, because each write waits for the disk.
+            if self._recorder:
+                self._recorder.record(entries)
         return {"done": done, "problem": problem}
-
-    def _audit(self, verb: str, name: str, by: str) -> None:
-        if self._recorder:
-            self._recorder.record([audit_entry(verb, [name], by)])
 
     def _problem(self, step: Step, *, admin: bool) -> str:
         try:
@@ -97,18 +101,10 @@ class StoreApply(Operations):
 
     def _carry_out(self, step: Step, caller: Caller) -> str:
         kind = KINDS[step["kind"]]
-        verb = f"{kind.name}.{'delete' if step['definition'] is None else 'put'}"
         try:
             answer = kind.write(caller, step)
         except Rejected as error:
             return f"{kind.name} {step['id']}: {error}"
-        except Unanswered:
-            # The change may have been made.
-            if self._recorder:
-                self._recorder.later([audit_entry(verb, [step["id"]], caller.by)])
-            raise
-        if answer.done:
-            self._audit(verb, step["id"], caller.by)
         gone = step["definition"] is None and answer is Answer.NOT_FOUND
         return "" if answer.done or gone else f"{kind.name} {step['id']} was changed by somebody else meanwhile"
 
