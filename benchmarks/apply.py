@@ -8,6 +8,8 @@ import tempfile
 import time
 from pathlib import Path
 
+import click
+
 from tests.joined.servers import Site
 
 JOB = """jobId: report-{number}
@@ -35,7 +37,7 @@ def main() -> None:
             done = site.dts("apply", folder, "--prune")
             if done.returncode:
                 raise SystemExit(done.stderr)
-            print(f"{what:<16}{time.monotonic() - start:6.1f} s")
+            click.echo(f"{what:<16}{time.monotonic() - start:6.1f} s")
 
         for number, file in enumerate(files):
             file.write_text(JOB.format(number=number, minute=number % 60))
