@@ -48,6 +48,8 @@ class Step(TypedDict):
     revision: str
     source: str
     definition: Document | None
+    rank: int
+    """Lower ranks are first. Steps of one rank don't depend on each other."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,10 @@
 
 import time
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
+from common.domain.audit import AuditEntry
 from common.domain.errors import Rejected
 from common.domain.status import Answer
 from common.process.failpoints import failpoint
@@ -17,6 +20,8 @@ from stage5_ops.apply.kinds import KINDS, Caller, Step, reference_problems
 LOCK_SECONDS = 15
 """How long the lock outlasts a task-api that was killed."""
 PAGE = 500
+AT_ONCE = 16
+"""How many changes are made at once. Each waits for the disk, and Redis syncs it once for all that arrive together."""
 WORK_SECONDS = 0.5
 """How long one call goes on with changes; far less than the time limit of RPC."""
 
@@ -72,25 +77,25 @@ class StoreApply(Operations):
         """
         if not self._lock("renew", apply_id, "done", progress[0], "total", progress[1]):
             return {"done": 0, "problem": "this apply stalled for so long that its lock expired"}
-        end, done, problem = time.monotonic() + WORK_SECONDS, 0, ""
+        end, done, problems = time.monotonic() + WORK_SECONDS, 0, list[str]()
         entries = [] if progress[0] else [audit_entry("apply", [steps[0]["source"].partition("//")[0]], by)]
+        carry_out = partial(self._carry_out, caller=Caller(self._store, by, admin))
+        group: list[Step] = []
         try:
-            for step in steps:
-                verb = f"{step['kind']}.{'delete' if step['definition'] is None else 'put'}"
-                # Before the change, which may have been made even if its answer is lost.
-                entries.append(audit_entry(verb, [step["id"]], by))
-                if problem := self._carry_out(step, Caller(self._store, by, admin)):
-                    entries.pop()
-                    break
-                done += 1
-                failpoint("apply-step-done")
-                if time.monotonic() > end:
-                    break
+            with ThreadPoolExecutor(AT_ONCE, "apply") as threads:
+                while steps[done:] and not problems and (not done or time.monotonic() < end):
+                    group = [step for step in steps[done : done + AT_ONCE] if step["rank"] == steps[done]["rank"]]
+                    results = list(threads.map(carry_out, group))
+                    problems = list(filter(None, results))
+                    made, group = [step for step, problem in zip(group, results, strict=True) if not problem], []
+                    entries += [_entry(step, by) for step in made]
+                    done += len(made)
+                    failpoint("apply-step-done")
         finally:
-            # Together, because each write waits for the disk.
             if self._recorder:
-                self._recorder.record(entries)
-        return {"done": done, "problem": problem}
+                # After an error, the changes of the last group may have been made.
+                self._recorder.record([*entries, *(_entry(step, by) for step in group)])
+        return {"done": done, "problem": next(iter(problems), "")}
 
     def _problem(self, step: Step, *, admin: bool) -> str:
         try:
@@ -112,6 +117,10 @@ class StoreApply(Operations):
         keys = self._store.keys
         scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
         return bool(scripts.call("lock", "", [lock_key(keys)], [verb, apply_id, LOCK_SECONDS * 1000, *fields]))
+
+
+def _entry(step: Step, by: str) -> AuditEntry:
+    return audit_entry(f"{step['kind']}.{'delete' if step['definition'] is None else 'put'}", [step["id"]], by)
 
 
 OPERATIONS = [StoreApply]

@@ -25,7 +25,6 @@ class Change:
     step: Step
     action: Action
     fields: list[Document]
-    rank: int
     related: frozenset[str]
     """Its own id, and those of the jobs that it names before or after the change."""
     definition: Definition | None = None
@@ -94,7 +93,7 @@ def make_plan(
         plan.changes += map(_deletion, gone)
     else:
         plan.leftovers = [f"{old['kind']} {old['id']}" for old in gone]
-    plan.changes.sort(key=lambda change: (change.rank, change.step["kind"], change.step["id"]))
+    plan.changes.sort(key=lambda change: (change.step["rank"], change.step["kind"], change.step["id"]))
     return plan
 
 
@@ -110,16 +109,23 @@ def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) 
         plan.unchanged += 1
         return
     step = Step(
-        kind=kind.name, id=definition.id, revision=old["revision"] if old else NEW, source=mark, definition=after
+        kind=kind.name,
+        id=definition.id,
+        revision=old["revision"] if old else NEW,
+        source=mark,
+        definition=after,
+        rank=kind.ranks(after)[0],
     )
     related = _related(definition.id, before, after)
-    plan.changes.append(Change(step, "change" if old else "create", fields, kind.ranks(after)[0], related, definition))
+    plan.changes.append(Change(step, "change" if old else "create", fields, related, definition))
 
 
 def _deletion(old: Stored) -> Change:
-    step = Step(kind=old["kind"], id=old["id"], revision=old["revision"], source=old["source"], definition=None)
     _, rank = KINDS[old["kind"]].ranks(old["definition"])
-    return Change(step, "delete", [], rank, _related(old["id"], old["definition"]))
+    step = Step(
+        kind=old["kind"], id=old["id"], revision=old["revision"], source=old["source"], definition=None, rank=rank
+    )
+    return Change(step, "delete", [], _related(old["id"], old["definition"]))
 
 
 def _related(object_id: str, *definitions: Document) -> frozenset[str]:

@@ -89,6 +89,14 @@ def test_a_job_and_its_schedule_change_their_parameters_together(site: Site) -> 
         assert done(answer.json())[1].endswith("schedule p-daily")
 
 
+def test_a_schedule_becomes_the_schedule_of_a_job_with_its_name(site: Site) -> None:
+    post(site, "q", "scheduleId: q\nevery: 1d\ntask: {content: a}")
+    text = job("q", more="schedule: {every: 1d}\n")
+    assert post(site, "q", text).status == 422
+    assert done(post(site, "q", text, prune=True).json()) == ["delete schedule q", "create job q"]
+    assert post(site, "q", f"{text}---\nscheduleId: q\nevery: 1d\njob: q", dryRun=True).status == 422
+
+
 def test_all_checks_of_the_server_come_before_the_first_change(site: Site, client: Client, tmp_path: Path) -> None:
     client.put_job("b-hand", task={"content": "true"})
     (tmp_path / "a.yaml").write_text(job("b-good") + job("b-hand"))
@@ -153,7 +161,7 @@ def test_two_at_once_never_leave_a_mixture(site: Site, client: Client) -> None:
 
 @pytest.mark.long
 def test_an_apply_that_is_killed_is_completed_by_the_next(site: Site, client: Client, tmp_path: Path) -> None:
-    text = "".join(job(f"f-{number}") for number in range(3))
+    text = job("f-a") + "---\nscheduleId: f-daily\nevery: 1d\njob: f-a\n"
     (site.home / "failpoint").write_text(f"apply-step-done:kill:{tmp_path / 'pid'}")
     assert post(site, "f", text).json()["code"] == "UNANSWERED"
     until(lambda: site.request("GET", "/api/v1/jobs").status == 200, within=60)
@@ -162,7 +170,7 @@ def test_an_apply_that_is_killed_is_completed_by_the_next(site: Site, client: Cl
     with site.store() as store:
         # The task-api could not release the lock; that the next one waits for it needs no 15 s.
         store.redis.pexpire(lock_key(store.keys), 1000)
-    assert done(post(site, "f", text).json()) == ["create job f-1", "create job f-2"]
+    assert done(post(site, "f", text).json()) == ["create schedule f-daily"]
 
 
 @pytest.mark.long
