@@ -93,15 +93,15 @@ class TaskReader:
             entries = self._redis.lrange(self.keys.history(task_id), 0, -1)
         return [decode_entry(entry) for entry in entries]
 
-    def find(self, query: Query, limit: int = 50, cursor: str = "") -> Page:
+    def find(self, query: Query, limit: int = 50, cursor: str = "", finder: TaskFinder | None = None) -> Page:
         """Return up to `limit` tasks that match the query, in its order.
 
         `cursor` is the `next_cursor` of the previous page. No task is missed if others are added or deleted between
         pages. A page can have fewer tasks than `limit`, or none, and still be followed by others, because each call
         reads a limited number of tasks. Raises InvalidTask if the cursor is invalid. Long content, arguments and
-        environments are shortened; `truncated` of each task names these fields.
+        environments are shortened; `truncated` of each task names these fields. A `finder` can read other indexes.
         """
-        found = self._finder.find(query, limit, cursor)
+        found = (finder or self._finder).find(query, limit, cursor)
         tasks = decode_valid_tasks(self._listed(found.task_ids)) if found.task_ids else []
         return Page([task for task in tasks if matches_query(query, task)], found.next_cursor)
 

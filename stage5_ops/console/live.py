@@ -7,7 +7,7 @@ from flask import Response, request, stream_with_context
 
 from common.domain.errors import DtsError
 from stage4_api.api.problems import Problem
-from stage4_api.api.routes import encode_json
+from stage4_api.api.routes import Context, encode_json
 from stage5_ops.console.caching_service import Stale, reset_deadline, stale
 from stage5_ops.console.page_request import Console, PageRoute
 from stage5_ops.console.render_cache import SPACING
@@ -24,6 +24,9 @@ FIRST_REST, LONGEST_REST = 1.0, 10.0
 why a task waits. The time doubles as long as the mark stays the same."""
 SIGN_OF_LIFE = 2.0
 """After so many seconds without content, an empty line is sent."""
+RUNNER_EVERY = 2
+"""Seconds between two updates of a runner's page that is not that of a task. With the marks of other users, the moment
+of an update would tell a runner that a foreign task or an agent has changed."""
 LASTS = 60.0
 """How many seconds one request stays open."""
 
@@ -47,13 +50,15 @@ class _OpenPage:
         self._task_id = path.get("task_id", "")
         self._mark: Hashable = None
         self._stale: Stale | None = None
+        self._runner: Context | None = None
+        """The context of the user if it is a runner."""
 
     def content(self, since: float, newest: Any = None) -> bytes:
         """Return the page's content, which is not older than `since`. Raises what its handler raises."""
         # The token may have been removed since the last time.
         reset_deadline()
         visit = authorize_request(self._console, self._page)
-        visit.path = self._path
+        visit.path, self._runner = self._path, visit.context if visit.jobs else None
 
         def render() -> bytes:
             with self._console.context.working:
@@ -72,12 +77,13 @@ class _OpenPage:
         begun = sent = context.clock.monotonic()
         yield shown
         while not context.clock.wait(context.stopping, pause) and not context.leaving.is_set():
-            mark = self._console.follower.wait(self._task_id, self._mark, SIGN_OF_LIFE)
+            mark = self._wait()
             now, pause = context.clock.monotonic(), SHORTEST_REST
             if now - begun > LASTS:
                 return
             try:
-                newest = mark, self._newest_mark()[1]
+                own, old = self._newest_mark()
+                newest = own if self._runner else mark, old
                 changed = newest != (self._mark, self._stale)
                 if not changed and now - sent < rest:
                     yield b"\n"
@@ -91,9 +97,20 @@ class _OpenPage:
             yield content if content != shown else b"\n"
             shown = content
 
+    def _wait(self) -> Hashable:
+        """Wait for a change of the shared mark, and return it. A runner's page only waits a moment."""
+        if not self._runner:
+            return self._console.follower.wait(self._task_id, self._mark, SIGN_OF_LIFE)
+        self._runner.clock.wait(self._runner.stopping, LOOK)
+        return None
+
     def _newest_mark(self) -> tuple[Hashable, Stale | None]:
         reset_deadline()
-        return self._console.marks.read([self._task_id])[0], stale()
+        if not self._runner:
+            return self._console.marks.read([self._task_id])[0], stale()
+        if self._task_id:
+            return self._runner.service.progress([self._task_id])[0], stale()
+        return self._runner.clock.time() // RUNNER_EVERY, None
 
 
 def _since() -> float:

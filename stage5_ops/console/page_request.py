@@ -1,7 +1,7 @@
 """The objects that page handlers use: the console, and one visit to a page."""
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from flask import Response, request
@@ -104,7 +104,7 @@ class PageRequest:
             return [outage(self.unchecked)]
         if not self.may(Role.VIEWER):
             # Alarms tell of agents and of other tasks. A runner learns only that its page is not up to date.
-            return [outage("")] if self.role and stale() else ()
+            return [replace(outage(""), runbook="")] if self.role and stale() else ()
         try:
             return alarms(self.overview(), stale(), now)
         except DtsError:

@@ -26,7 +26,7 @@ class _RenderedPage:
 
 
 class RenderCache:
-    """Thread-safe. What live pages show may depend on the role and the language, but not on the user."""
+    """Thread-safe. Live pages may depend on the role, a runner's jobs and the language, but not on the user."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock, self._lock = clock, threading.Lock()

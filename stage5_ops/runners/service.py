@@ -1,20 +1,131 @@
-"""Internal. RunnerService: the operations as a runner sees them."""
+"""Internal. RunnerService: the operations as a runner sees them.
 
-from collections.abc import Callable, Sequence
+A foreign job, task or workflow gives the same result as one that does not exist, so handlers answer both alike.
+"""
+
+import hashlib
+import logging
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any
 
+from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow
+from common.domain.job_patterns import matches
+from common.domain.job_run import JobRun
+from common.domain.query import Query
+from common.domain.responses import LogPage, Page
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.service.documents import task_document
+from common.service.operations import Document
 from common.service.tasks import TaskService
-from stage4_api.api.problems import FORBIDDEN, Problem
+from common.store.reading import Progress
+from stage4_api.api.problems import FORBIDDEN, Problem, task_not_found
+from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.runners import views
+from stage5_ops.runners.operations import StoreRuns
+
+log = logging.getLogger("dts.runners")
 
 
 class RunnerService:
-    """Refuses every operation that it does not define."""
+    """The service for one request of the runner with this token name. Operations that it lacks raise Problem (403)."""
 
-    def __init__(self, service: TaskService, name: str, jobs: Sequence[str]) -> None:
-        self._service, self._name, self._jobs = service, name, list(jobs)
+    def __init__(self, service: TaskService, name: str, patterns: Sequence[str]) -> None:
+        self._service, self._name, self._patterns = service, name, list(patterns)
+        self._jobs, self._runs = StoreJobs.on(service), StoreRuns.on(service)
+        self._own: dict[tuple[str, str], bool] = {}
+        """The runs that were checked, so that a stream does not ask again for each part."""
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
         def refuse(*_: Any, **__: Any) -> Any:
             raise Problem(FORBIDDEN, "a runner can only run its jobs, and read and cancel their runs")
 
         return refuse
+
+    def jobs(
+        self, limit: int, cursor: str = "", search: str = "", failing: bool = False, patterns: object = None
+    ) -> Document:
+        page = self._jobs.jobs(limit, cursor, search, failing, self._patterns)
+        return page | {"jobs": [views.job_view(job) for job in page["jobs"]]}
+
+    def job(self, job_id: str, revision: int = 0) -> Document | None:
+        with self._without_reasons(job_id):
+            job = self._jobs.job(job_id, revision) if matches(self._patterns, job_id) else None
+        return job and views.job_view(job)
+
+    def job_runs(self, job_id: str, limit: int, cursor: str = "") -> Document | None:
+        return self._jobs.job_runs(job_id, limit, cursor) if matches(self._patterns, job_id) else None
+
+    def run_job(
+        self, job_id: str, params: Mapping[str, Any], by: str, request_id: str = "", run_id: str = ""
+    ) -> Document:
+        if not matches(self._patterns, job_id):
+            return {"answer": str(Answer.NOT_FOUND)}
+        # Each runner has its own request ids, so it can't take the one that somebody else will use for this job.
+        own_id = request_id and hashlib.sha256(f"runner\n{self._name}\n{request_id}".encode()).hexdigest()
+        with self._without_reasons(job_id):
+            return views.start_view(self._jobs.run_job(job_id, dict(params), by, own_id, run_id))
+
+    def find(self, query: Query, limit: int, cursor: str = "") -> Page:
+        page = self._runs.find_runs(query, self._patterns, limit, cursor)
+        return Page([self._view(task) for task in page.tasks], page.next_cursor)
+
+    def get(self, task_id: str) -> Task | None:
+        task = self._service.get(task_id) if self._owns("task", task_id) else None
+        return task and self._view(task)
+
+    def document(self, task_id: str) -> Document | None:
+        task = self.get(task_id)
+        return task_document(task) if task else None
+
+    def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
+        return [self._service.progress([one])[0] if self._owns("task", one) else None for one in task_ids]
+
+    def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
+        if not self._owns("task", task_id):
+            raise task_not_found(task_id)
+        return self._service.read_log(task_id, attempt, offset, limit)
+
+    def history(self, task_id: str) -> list[Document]:
+        return views.history_view(self._service.history(task_id)) if self._owns("task", task_id) else []
+
+    def explain(self, task_id: str) -> Document | None:
+        task = self.get(task_id)
+        decision = self._service.explain(task_id) if task else None
+        return views.decision_view(decision, task) if task and decision else None
+
+    def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
+        return [self._service.cancel([one], by)[0] if self._owns("task", one) else Answer.NOT_FOUND for one in task_ids]
+
+    def workflow(self, workflow_id: str) -> Document | None:
+        workflow = self._service.workflow(workflow_id) if self._owns("workflow", workflow_id) else None
+        return workflow and views.workflow_view(workflow)
+
+    def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
+        if not self._owns("workflow", workflow_id):
+            return Answer.NOT_FOUND
+        return self._service.cancel_workflow(workflow_id, by, spared)
+
+    @contextmanager
+    def _without_reasons(self, job_id: str) -> Iterator[None]:
+        """Log what is wrong with a job, and don't show it: it can name secrets, agents and parts of the definition."""
+        try:
+            yield
+        except (InvalidJob, InvalidTask, InvalidWorkflow) as error:
+            log.warning("the runner %s can't use the job %s: %s", self._name, job_id, error)
+            why = f"the job {job_id!r} can't be used now; ask an operator, who finds the reason in the log of the API"
+            raise type(error)(why) from None
+
+    def _view(self, task: Task) -> Task:
+        if not (task.job and matches(self._patterns, task.job.job_id)):
+            # A step of the runner's workflow that names a foreign job is shown as part of that workflow's run.
+            outer = (self._service.workflow(task.workflow) or {}).get("job")
+            task = replace(task, job=outer and JobRun.of(outer))
+        return views.task_view(task, own_workflow=bool(task.workflow) and self._owns("workflow", task.workflow))
+
+    def _owns(self, kind: str, run_id: str) -> bool:
+        if (kind, run_id) not in self._own:
+            self._own[kind, run_id] = any(matches(self._patterns, one) for one in self._runs.jobs_of_run(kind, run_id))
+        return self._own[kind, run_id]
