@@ -105,7 +105,7 @@ def test_scripts_in_output_are_not_run(page: Page, backend: ConsoleBackend) -> N
     hostile = "</pre><img src=x onerror='window.harmed=1'><script>window.harmed=1</script>"
     backend.submit("t", hostile, name=hostile)
     backend.ends(backend.run("t"), failure(Reason.EXIT_CODE, "exit code 1", exit_code=1), hostile + "\n")
-    for path in ("/", "/tasks", "/tasks/t"):
+    for path in ("/overview", "/tasks", "/tasks/t"):
         page.open(path)
         page.shows("main", "<script>window.harmed=1</script>")
         page.shows("#pulse", "live")
@@ -174,7 +174,7 @@ def test_pages_fit_on_a_phone(page: Page, backend: ConsoleBackend) -> None:
     phone = {"width": 375, "height": 740, "deviceScaleFactor": 1, "mobile": True}
     page.chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", phone)
     try:
-        for path in ("/", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system"):
+        for path in ("/", "/overview", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system"):
             page.open(path)
             assert page.run("return document.documentElement.scrollWidth") <= 375, path
     finally:
@@ -190,7 +190,7 @@ def test_a_keyboard_and_a_screen_reader_are_sufficient(page: Page, backend: Cons
     page.press(Keys.TAB)
     assert page.run("return document.querySelector('main').contains(document.activeElement)")
     assert page.run("return getComputedStyle(document.activeElement).outlineStyle") != "none"
-    for path in ("/", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters"):
+    for path in ("/", "/overview", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters"):
         page.open(path)
         tree = page.chrome.execute_cdp_cmd("Accessibility.getFullAXTree", {})["nodes"]
         seen = [(one["role"]["value"], one.get("name", {}).get("value", "")) for one in tree if "role" in one]

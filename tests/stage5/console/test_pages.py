@@ -7,7 +7,7 @@ import pytest
 from common.domain.result import Reason, Result, failure, success
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
-PAGES = ("/", "/tasks", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters", "/audit")
+PAGES = ("/", "/overview", "/tasks", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters", "/audit")
 
 
 @pytest.mark.parametrize("language", ["en", "zh-CN"])

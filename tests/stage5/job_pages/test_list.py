@@ -1,10 +1,13 @@
 """The console starts with the jobs and their last runs."""
 
+import html
 import re
 
 import pytest
 
+from common.domain.errors import BadSetting
 from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.tokens.operations import issue
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 from tests.stage5.job_pages.sample_jobs import PLAIN, REPORT, play, put
 
@@ -62,3 +65,33 @@ def test_a_viewer_lands_on_the_jobs_and_can_change_nothing(
     for path in ("/jobs/tidy/run", "/jobs/tidy/edit", "/jobs/tidy/delete", "/new-job"):
         assert viewer.post(path, revision="1").status == 403
     assert (StoreJobs.on(backend.service).job("tidy") or {})["runs"] == []
+
+
+def test_a_runner_starts_its_job_and_follows_only_links_that_it_may_open(
+    guarded: ConsoleApp, backend: ConsoleBackend
+) -> None:
+    put(backend, "report", REPORT | {"schedule": {"cron": "@daily", "params": {"day": "yesterday"}}}, source="ops")
+    put(backend, "foreign", PLAIN)
+    play(backend, "report", "-", day="today")
+    runner = guarded.browser()
+    token = issue(backend.service, "lena", "runner", None, "cli", jobs=["report*"])["token"]
+    start = runner.followed(runner.log_in(token)).text
+    form = runner.get("/jobs/report").text
+    (key,) = set(re.findall(r'name="form_key" value="([^"]+)"', form))
+    sent = {"revision": "1", "day-day": "today", "param-region": "eu", "param-rows": "1"}
+    run = runner.followed(runner.post("/jobs/report/run", key, None, **sent)).text
+    assert (listed(start), "api-1/lena" in run, "./report" in form + run) == (["report"], True, False)
+    links = set(re.findall(r'<a [^>]*href="(/[^"]*)"', start + form + run))
+    assert [link for link in links if runner.get(html.unescape(link)).status >= 400] == []
+
+
+def test_older_task_managers_leave_the_way_to_the_tasks(
+    browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def unknown(*_: object) -> None:
+        raise BadSetting("unknown method 'jobs'; the caller has another version of dts")
+
+    monkeypatch.setattr(backend.service, "jobs", unknown, raising=False)
+    backend.submit("t")
+    main = browser.get("/").text.partition("<main")[2]
+    assert ("too old for jobs" in main, 'href="/overview"' in main) == (True, True)
