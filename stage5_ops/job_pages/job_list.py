@@ -4,7 +4,7 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import BadSetting
+from common.domain.errors import Rejected
 from common.domain.text import trimmed
 from stage5_ops.console.page_request import PageRequest, redirect_to
 from stage5_ops.job_pages.editor import EXAMPLE
@@ -27,7 +27,7 @@ def list_jobs(visit: PageRequest) -> Response:
     failing = bool(request.args.get("failing"))
     try:
         found = jobs_of(visit).jobs(LISTED, cursor, search, failing)
-    except BadSetting:
+    except Rejected:
         # Task-managers of an earlier version don't know jobs.
         found = {"jobs": [], "total": None}
 

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from common.domain.errors import BadSetting
+from common.domain.errors import Rejected
 from stage5_ops.jobs.operations import StoreJobs
 from stage5_ops.tokens.operations import issue
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
@@ -89,7 +89,7 @@ def test_older_task_managers_leave_the_way_to_the_tasks(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def unknown(*_: object) -> None:
-        raise BadSetting("unknown method 'jobs'; the caller has another version of dts")
+        raise Rejected("unknown method 'jobs'; the caller has another version of dts")
 
     monkeypatch.setattr(backend.service, "jobs", unknown, raising=False)
     backend.submit("t")
