@@ -133,6 +133,8 @@ class StoreWorkflows(Operations):
         if stored is None:
             return ""
         workflow = stored.workflow
+        # The copy of a job's run is a plain workflow, so it does not have the job's secrets.
+        require_secrets(self._store, workflow.tasks.values(), InvalidWorkflow)
         first, _, number = workflow_id.rpartition("-")
         if not (number.isdecimal() and first and self._store.workflows([first])[0]):
             first, number = workflow_id, "1"

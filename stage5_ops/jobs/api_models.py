@@ -5,14 +5,23 @@ from typing import Annotated, Any, Literal
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.names import RequestId, TaskId
+from common.domain.schedules.schedule import ID
 from common.domain.status import Status
 from common.domain.workflows.workflow import WorkflowId
+from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 from stage4_api.api.workflow_models import EachAgent
 from stage5_ops.jobs.model import JobId
 
+IDS = {"jobId": (f"^{ID}$", "job")}
+LOCATION = {"Location": "its address"}
 _QUERY = ConfigDict(extra="forbid", frozen=True)
+
+
+def no_job(job_id: str) -> Problem:
+    """Return the problem for a job that does not exist."""
+    return Problem(NOT_FOUND, f"there is no job {job_id!r}")
 
 
 class JobListing(BaseModel):

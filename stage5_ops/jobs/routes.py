@@ -1,24 +1,19 @@
-"""Jobs in the REST API: write and read them, start runs, and list runs."""
+"""Jobs in the REST API: write and read them. The routes of their runs are in run_routes.py."""
 
-from common.domain.errors import InvalidTask, Unanswered, Unavailable
-from common.domain.schedules.schedule import ID, LARGEST
-from common.domain.status import Answer, Status
+from common.domain.schedules.schedule import LARGEST
+from common.domain.status import Answer
 from common.service.operations import Document, role_of
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
-from stage4_api.api.tasks import log_outcomes
 from stage5_ops.jobs import api_models as models
+from stage5_ops.jobs.api_models import IDS, LOCATION, no_job
 from stage5_ops.jobs.model import Job
 from stage5_ops.jobs.operations import PATH, StoreJobs
 from stage5_ops.jobs.parameters import Parameter
-from stage5_ops.jobs.starting import INVALID
-from stage5_ops.jobs.values import message_of, params_schema
-
-IDS = {"jobId": (f"^{ID}$", "job")}
-LOCATION = {"Location": "its address"}
+from stage5_ops.jobs.run_routes import RUN_ROUTES
+from stage5_ops.jobs.values import params_schema
 
 
 def list_jobs(context: Context, request: Request) -> Reply:
@@ -52,7 +47,7 @@ def put_job(context: Context, request: Request) -> Reply:
         raise Problem(problems.INVALID_JOB, detail)
     changed = retry_once(lambda: jobs.put_job(job_id, request.body, request.by, _seen(request), admin=request.admin))
     if changed.document is None:
-        raise _none(job_id)
+        raise no_job(job_id)
     if not changed.answer.done:
         raise _changed(changed.document)
     return Reply(changed.document, 201 if changed.created else 200, {"Location": PATH.format(jobId=job_id)})
@@ -65,67 +60,7 @@ def delete_job(context: Context, request: Request) -> Reply:
     if answer is Answer.OK:
         return Reply({"jobId": job_id})
     now = jobs.job(job_id) if answer is Answer.CONFLICT else None
-    raise _changed(now) if now else _none(job_id)
-
-
-def run_job(context: Context, request: Request) -> Reply:
-    """Start a run of a job. When this is answered, its task or workflow is stored. To repeat the request safely after
-    a lost answer, send a requestId: the same run is then returned, with 200.
-    """
-    job_id, request_id, run_id = request.path["jobId"], request.body.request_id or "", context.ids.new()
-    start = StoreJobs.on(context.service).run_job
-    try:
-        run = retry_once(lambda: start(job_id, request.body.params, request.by, request_id, run_id))
-        _check_started(run, job_id)
-        # An id that was made here was never answered before, so the run is new to the client.
-        new = run["answer"] == Answer.OK or not request_id
-        document = _started(context, run, new=new)
-    except Unanswered as error:
-        advice = ": start it again with the same requestId" if request_id else f", with the id {run_id}"
-        raise Problem(problems.UNANSWERED, f"{error}. The run may exist{advice}") from error
-    kind = "task" if "taskId" in run else "workflow"
-    log_outcomes(f"started as a run of {job_id}", request, [(Answer(run["answer"]), run[f"{kind}Id"])])
-    return Reply(document, 201 if new else 200, {"Location": f"/api/v1/{kind}s/{run[f'{kind}Id']}"})
-
-
-def list_job_runs(context: Context, request: Request) -> Reply:
-    """List the runs of a job, newest first. A workflow is one run."""
-    job_id = request.path["jobId"]
-    try:
-        page = StoreJobs.on(context.service).job_runs(job_id, request.query.limit, request.query.cursor)
-    except InvalidTask as error:
-        raise Problem(problems.BAD_QUERY, str(error), parameter="cursor") from error
-    if page is None:
-        raise _none(job_id)
-    return Reply({"runs": page["runs"], "nextCursor": page["cursor"] or None})
-
-
-def _check_started(run: Document, job_id: str) -> None:
-    """Raise Problem unless the run exists."""
-    if run["answer"] == INVALID:
-        raise Problem(problems.INVALID_PARAMS, message_of(run["problems"]), params=run["problems"])
-    if run["answer"] == Answer.NOT_FOUND:
-        raise _none(job_id)
-    if run["answer"] == Answer.CONFLICT:
-        detail = "this requestId has started a run with other parameters; use a new requestId for a new run"
-        raise Problem(problems.ID_TAKEN, detail)
-    if run["answer"] == Answer.FULL:
-        raise problems.REFUSED["submit", Answer.FULL].problem()
-
-
-def _started(context: Context, run: Document, *, new: bool) -> Document:
-    document = {name: run[name] for name in ("taskId", "workflowId", "warning", "each") if name in run}
-    if new:
-        return document | {"status": Status.PENDING}
-    try:
-        if "taskId" in run:
-            status = context.progress(run["taskId"]).status
-        else:
-            status = (context.service.workflow(run["workflowId"]) or {}).get("status", Status.PENDING)
-    except Unavailable as error:
-        # The run is stored, so the answer must not be "nothing was done".
-        raise Unanswered(str(error)) from error
-    return document | {"status": status, "existed": True}
+    raise _changed(now) if now else no_job(job_id)
 
 
 def _job(context: Context, request: Request) -> Document:
@@ -137,7 +72,7 @@ def _job(context: Context, request: Request) -> Document:
             f"the job {job_id!r} has no revision {revision}, or no longer keeps it; the newest is {now['revision']}"
         )
         raise Problem(NOT_FOUND, detail)
-    raise _none(job_id)
+    raise no_job(job_id)
 
 
 def _seen(request: Request) -> str:
@@ -147,10 +82,6 @@ def _seen(request: Request) -> str:
 def _changed(job: Document) -> Problem:
     detail = f"the job {job['jobId']!r} has revision {job['revision']} now; read it again before you change it"
     return Problem(problems.JOB_CHANGED, detail, revision=job["revision"])
-
-
-def _none(job_id: str) -> Problem:
-    return Problem(NOT_FOUND, f"there is no job {job_id!r}")
 
 
 ROUTES = [
@@ -212,28 +143,5 @@ ROUTES = [
         ids=IDS,
         tag="jobs",
     ),
-    route_for(
-        StoreJobs.run_job,
-        run_job,
-        {
-            201: ResponseSpec("The run is stored.", models.JobRunStarted, headers=LOCATION),
-            200: ResponseSpec("This requestId has started it before.", models.JobRunStarted, headers=LOCATION),
-        },
-        body=json_body(models.JobRunRequest, LARGEST, optional=True),
-        problems=(
-            *(problems.INVALID_PARAMS, problems.INVALID_BODY, problems.INVALID_TASK, problems.INVALID_WORKFLOW),
-            *(problems.INVALID_JOB, problems.ID_TAKEN, problems.QUEUE_FULL, NOT_FOUND),
-        ),
-        ids=IDS,
-        tag="jobs",
-    ),
-    route_for(
-        StoreJobs.job_runs,
-        list_job_runs,
-        {200: ResponseSpec("A page of runs.", models.JobRunPage)},
-        query=models.JobRunListing,
-        problems=(NOT_FOUND,),
-        ids=IDS,
-        tag="jobs",
-    ),
+    *RUN_ROUTES,
 ]

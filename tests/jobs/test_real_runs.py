@@ -1,10 +1,10 @@
 """Jobs on a real `dts server`, with an agent that joined it."""
 
-import json
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
+import urllib3
 
 from dts_client import Client, Status
 from dts_client.errors import NotAllowed
@@ -70,13 +70,15 @@ def test_an_operator_writes_jobs_but_none_with_secrets(site: Site) -> None:
             client.delete_job("secret")
 
 
-def test_the_doctor_knows_the_keys_of_jobs(site: Site) -> None:
-    _put(site, "flow", {"workflow": {"tasks": {"a": {"content": "true"}}}})
-    assert site.request("POST", "/api/v1/jobs/flow/runs").status == 201
+def test_a_workflow_is_awaited_and_doctor_and_backups_know_its_keys(site: Site) -> None:
+    _put(site, "flow", {"workflow": {"tasks": {"a": {"content": "true"}, "b": {"content": "true", "needs": ["a"]}}}})
+    headers = {"Authorization": f"Bearer {site.server.token}", "Prefer": "wait=60"}
+    ended = urllib3.request("POST", f"{site.url}/api/v1/jobs/flow/runs", headers=headers, timeout=90)
+    assert (ended.status, ended.json()["status"]) == (201, "SUCCESS")
     with site.store() as store:
         names = store.redis.keys("job*")
         selection = KeySelection(store.keys)
     assert len(names) > 3
     assert all(selection.is_ours(name) and selection.is_data(name) for name in names)
-    report = site.dts("doctor", "--json", "--data", site.server.data)
-    assert "job:" not in json.dumps(json.loads(report.stdout))
+    report = site.dts("doctor", "--redis-url", f"unix://{site.server.data}/store/valkey.sock")
+    assert (report.returncode, "job:" in report.stdout) == (0, False), report.stdout

@@ -1,6 +1,7 @@
 """A run is an ordinary task or workflow that records its job."""
 
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -8,13 +9,14 @@ import pytest
 from common.clock import SystemClock
 from common.domain.audit import AuditQuery
 from common.domain.result import Reason, failure
+from common.domain.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
 from dts_tools.lab.until import until
 from stage5_ops.jobs import api_models, starting
 from stage5_ops.jobs.model import Job
 from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.jobs.runs import build_run
+from stage5_ops.jobs.runs import Revision, RunRequest, build_run
 from tests.jobs.conftest import DAY, RELEASE, REPORT, put, start
 from tests.stage4.api.conftest import ApiBackend, ApiClient
 
@@ -196,6 +198,25 @@ def test_a_missing_secret_refuses_the_run_by_its_name(api: ApiClient) -> None:
     assert refused.status == 422
     assert "reports-db" in refused.json["detail"]
     assert not _runs(api)
+
+
+def test_the_copy_of_a_run_does_not_get_the_secrets_of_its_job(api: ApiClient, backend: ApiBackend) -> None:
+    job = Job.of({"workflow": {"tasks": {"a": {"content": "dump", "secrets": {"PGPASSWORD": "reports-db"}}}}})
+    put(api, "job", job.document())
+    run = build_run(Revision("job", 1, job), RunRequest("r", "ann", 0))
+    assert isinstance(run, Workflow)
+    assert backend.store.put_workflow("r", run, "ann").answer.done
+    refused = api("POST", "/api/v1/workflows/r/retry", {"all": True})
+    assert (refused.code, "reports-db" in refused.json["detail"]) == ("INVALID_WORKFLOW", True)
+
+
+def test_an_answer_can_wait_for_the_end_of_the_run(api: ApiClient, backend: ApiBackend) -> None:
+    put(api, "job", KINDS[0])
+    with ThreadPoolExecutor() as pool:
+        answer = pool.submit(api, "POST", RUNS, {}, {"Prefer": "wait=60"})
+        (run,) = until(lambda: _runs(api))
+        backend.ends(backend.run(run["taskId"]), FAILURE)
+        assert answer.result().json == {"taskId": run["taskId"], "status": "FAILED"}
 
 
 def test_pages_of_runs_miss_none_if_runs_come_and_go(api: ApiClient, backend: ApiBackend) -> None:

@@ -1,0 +1,139 @@
+"""The runs of jobs in the REST API: start one, wait for it, and list them. Internal."""
+
+from contextlib import suppress
+
+from common.domain.errors import DtsError, InvalidTask, Unanswered, Unavailable
+from common.domain.schedules.schedule import LARGEST
+from common.domain.status import Answer, Status
+from common.service.operations import Document
+from stage4_api.api import problems
+from stage4_api.api.operation_routes import route_for
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.requests import json_body
+from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.tasks import log_outcomes, preferred_wait
+from stage5_ops.jobs import api_models as models
+from stage5_ops.jobs.api_models import IDS, LOCATION, no_job
+from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.jobs.starting import INVALID
+from stage5_ops.jobs.values import message_of
+
+
+def run_job(context: Context, request: Request) -> Reply:
+    """Start a run of a job. When this is answered, its task or workflow is stored. To repeat the request safely after
+    a lost answer, send a requestId: the same run is then returned, with 200. With `Prefer: wait=N` the answer waits up
+    to N seconds until the run has ended.
+    """
+    job_id, request_id, run_id = request.path["jobId"], request.body.request_id or "", context.ids.new()
+    start = StoreJobs.on(context.service).run_job
+    try:
+        run = retry_once(lambda: start(job_id, request.body.params, request.by, request_id, run_id))
+        _check_started(run, job_id)
+        # An id that was made here was never answered before, so the run is new to the client.
+        new = run["answer"] == Answer.OK or not request_id
+        document = _started(context, run, new=new)
+    except Unanswered as error:
+        advice = ": start it again with the same requestId" if request_id else f", with the id {run_id}"
+        raise Problem(problems.UNANSWERED, f"{error}. The run may exist{advice}") from error
+    kind = "task" if "taskId" in run else "workflow"
+    log_outcomes(f"started as a run of {job_id}", request, [(Answer(run["answer"]), run[f"{kind}Id"])])
+    headers = {"Location": f"/api/v1/{kind}s/{run[f'{kind}Id']}"}
+    if seconds := preferred_wait(request):
+        document["status"] = _wait_for_end(context, document, seconds)
+        headers["Preference-Applied"] = f"wait={seconds}"
+    return Reply(document, 201 if new else 200, headers)
+
+
+def list_job_runs(context: Context, request: Request) -> Reply:
+    """List the runs of a job, newest first. A workflow is one run."""
+    job_id = request.path["jobId"]
+    try:
+        page = StoreJobs.on(context.service).job_runs(job_id, request.query.limit, request.query.cursor)
+    except InvalidTask as error:
+        raise Problem(problems.BAD_QUERY, str(error), parameter="cursor") from error
+    if page is None:
+        raise no_job(job_id)
+    return Reply({"runs": page["runs"], "nextCursor": page["cursor"] or None})
+
+
+def _check_started(run: Document, job_id: str) -> None:
+    """Raise Problem unless the run exists."""
+    if run["answer"] == INVALID:
+        raise Problem(problems.INVALID_PARAMS, message_of(run["problems"]), params=run["problems"])
+    if run["answer"] == Answer.NOT_FOUND:
+        raise no_job(job_id)
+    if run["answer"] == Answer.CONFLICT:
+        detail = "this requestId has started a run with other parameters; use a new requestId for a new run"
+        raise Problem(problems.ID_TAKEN, detail)
+    if run["answer"] == Answer.FULL:
+        raise problems.REFUSED["submit", Answer.FULL].problem()
+
+
+def _started(context: Context, run: Document, *, new: bool) -> Document:
+    document = {name: run[name] for name in ("taskId", "workflowId", "warning", "each") if name in run}
+    if new:
+        return document | {"status": Status.PENDING}
+    try:
+        return document | {"status": _state(context, run)[0], "existed": True}
+    except Unavailable as error:
+        # The run is stored, so the answer must not be "nothing was done".
+        raise Unanswered(str(error)) from error
+
+
+def _state(context: Context, run: Document) -> tuple[Status, str]:
+    """Return the status of a run and, unless it has ended, the id of a task that has not."""
+    if "taskId" in run:
+        return context.progress(run["taskId"]).status, run["taskId"]
+    workflow = context.service.workflow(run["workflowId"])
+    if workflow is None:
+        raise Problem(NOT_FOUND, f"there is no workflow {run['workflowId']!r}")
+    unfinished = (task["taskId"] for task in workflow["tasks"] if not Status(task["status"]).final)
+    return Status(workflow["status"]), next(unfinished, "")
+
+
+def _wait_for_end(context: Context, run: Document, seconds: int) -> Status:
+    """Return the status of the run when it has ended, or after so many seconds."""
+    status, deadline = Status(run["status"]), context.clock.monotonic() + seconds
+    # The run is stored, so an error only ends the wait.
+    with suppress(DtsError, Problem):
+        while True:
+            status, task_id = _state(context, run)
+            left = deadline - context.clock.monotonic()
+            if status.final or left <= 0 or context.stopping.is_set():
+                break
+            progress = context.progress(task_id)
+            with context.resting() as rests:
+                if not rests:
+                    break
+                if not progress.status.final:
+                    context.follower.wait(task_id, progress, left)
+    return status
+
+
+RUN_ROUTES = [
+    route_for(
+        StoreJobs.run_job,
+        run_job,
+        {
+            201: ResponseSpec("The run is stored.", models.JobRunStarted, headers=LOCATION),
+            200: ResponseSpec("This requestId has started it before.", models.JobRunStarted, headers=LOCATION),
+        },
+        body=json_body(models.JobRunRequest, LARGEST, optional=True),
+        headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for the run's end"},
+        problems=(
+            *(problems.INVALID_PARAMS, problems.INVALID_BODY, problems.INVALID_TASK, problems.INVALID_WORKFLOW),
+            *(problems.INVALID_JOB, problems.ID_TAKEN, problems.QUEUE_FULL, NOT_FOUND),
+        ),
+        ids=IDS,
+        tag="jobs",
+    ),
+    route_for(
+        StoreJobs.job_runs,
+        list_job_runs,
+        {200: ResponseSpec("A page of runs.", models.JobRunPage)},
+        query=models.JobRunListing,
+        problems=(NOT_FOUND,),
+        ids=IDS,
+        tag="jobs",
+    ),
+]
