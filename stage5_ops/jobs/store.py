@@ -12,6 +12,7 @@ from common.service.operations import Document
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from common.transports.redis.hashes import read_hashes
 from stage5_ops.jobs.errors import InvalidJob, NeedsAdmin
 from stage5_ops.jobs.keys import JobKeys
 from stage5_ops.jobs.model import Job
@@ -95,15 +96,11 @@ class JobStore:
 
     def get(self, job_id: str) -> StoredJob | None:
         """Return a job; None if it does not exist."""
-        with redis_errors():
-            return _stored(self._redis.hgetall(self._keys.job(job_id)))
+        return self.read([job_id])[0]
 
     def read(self, job_ids: Sequence[str]) -> list[StoredJob | None]:
         """Return jobs in the given order; None for those that don't exist."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for job_id in job_ids:
-                pipe.hgetall(self._keys.job(job_id))
-            return [_stored(fields) for fields in pipe.execute(raise_on_error=False)]
+        return [_stored(fields) for fields in read_hashes(self._redis, [self._keys.job(one) for one in job_ids])]
 
     def summaries(self, job_ids: Sequence[str]) -> list[StoredJob]:
         """Return those of the jobs that exist, without their definitions."""
