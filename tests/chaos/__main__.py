@@ -15,15 +15,20 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import click
+from redis import Redis
 
 from common.transports.redis.client import connect
+from dts_client import Client
 from dts_tools.cli.views.console import print_table
+from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import LabError
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import WaitTimeout
 from tests.chaos.faults import FaultInjector, FaultKind, FaultLoop, kinds
+from tests.chaos.jobs import JobLoad, make_key_file
 from tests.chaos.joined import JOINED, JoinedFaults, Setting
+from tests.chaos.leaks import file_contents, find_leaks, store_contents, topic_contents
 from tests.chaos.load import WAITING, Load, task_client
 from tests.chaos.verdict import Verdict, check_run, table_of
 from tests.chaos.witnesses import check_witnesses
@@ -90,6 +95,7 @@ def chaos(
     Tasks are submitted by the client library through the APIs. Some fail, take long or are cancelled. Each writes a
     journal. The faults kill, freeze or stop an agent, the leader, a manager, an API, Redis, ZooKeeper or Kafka.
     Joined agents are also cut off, revoked and declared lost, while a task with `onAgentLost: wait` runs on them.
+    In stage 5, a job with a secret is started and edited all the time; at the end, all data is searched for its value.
 
     \b
       python -m tests.chaos --minutes 10
@@ -171,6 +177,13 @@ class Run:
             joined.join(plan.joined)
             wanted = _selected_kinds([*kinds(cluster), *joined.kinds()], plan.only)
             storm, over = FaultLoop(joined, rng, plan.every), time.monotonic() + plan.seconds
+            jobs = (
+                JobLoad(cleanup.enter_context(_api_client(cluster)), queue_client.store, journal)
+                if self._number == "5"
+                else None
+            )
+            if jobs:
+                jobs.start()
             load.start()
             try:
                 storm.rage(
@@ -184,12 +197,17 @@ class Run:
                 _noted(storm, folder / "faults.jsonl")
                 faults.heal_all()
                 joined.heal_all()
+                if jobs:
+                    jobs.stop(FaultPeriods([(one.begun, one.healed) for one in storm.blows]))
                 log = load.stop()
             ended = GRACE + 4.0 + 2 * self._lease + 5.0
             verdict = check_run(
                 cluster, folder / "home", queue_client, journal, log, storm.blows,
                 gate=self._number != UNGATED, cancel_within=ended, max_lost=MAX_LOST,
+                other_tasks=jobs.run_ids if jobs else tuple,
             )  # fmt: skip
+            if jobs:
+                verdict = _with_jobs(verdict, jobs, cluster, redis, folder)
             harmed = list(check_witnesses(joined.witnesses, queue_client.store, journal))
             wrong += joined.ended_agents()
         return storm, replace(verdict, witnesses=len(joined.witnesses), harmed=harmed), wrong
@@ -199,7 +217,22 @@ class Run:
         settings = {**times, "DTS_SLOTS": 16, "DTS_MAX_LOST": MAX_LOST, "DTS_RPC_TIMEOUT": 2}
         settings["DTS_JOINED_LEASE"] = JOINED_LEASES * self._lease
         env = {name: str(value) for name, value in settings.items()}
+        if self._number == "5":
+            env["DTS_SECRET_KEYS"] = str(make_key_file(home.parent))
         return Cluster.owned(home, stage(self._number), self._profile, sizes=self._sizes, env=env)
+
+
+def _api_client(cluster: Cluster) -> Client:
+    apis = [f"http://127.0.0.1:{member.port}" for member in cluster.members() if member.role == "api"]
+    return Client(",".join(apis), cluster.environment["DTS_API_TOKEN"])
+
+
+def _with_jobs(verdict: Verdict, jobs: JobLoad, cluster: Cluster, redis: Redis, folder: Path) -> Verdict:
+    places = {"the store": store_contents(redis), "the files": file_contents(folder)}
+    if kafka := cluster.environment.get("DTS_KAFKA"):
+        places["Kafka"] = topic_contents(kafka)
+    problems = [*jobs.problems(), *find_leaks(places, jobs.value, jobs.marker)]
+    return replace(verdict, job_runs=len(jobs.run_ids()), job_problems=problems)
 
 
 def _selected_kinds(possible: list[FaultKind], only: tuple[str, ...]) -> list[FaultKind]:

@@ -1,7 +1,7 @@
 """The result of a chaos run: recovery times, lost tasks, and violations in the three records."""
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -18,6 +18,7 @@ from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.faults import InjectedFault
+from tests.chaos.jobs import HOLDS as JOBS_HOLD
 from tests.chaos.witnesses import HOLDS
 from tests.stage1.history_check import check_history
 from tests.stage1.journal import Journal
@@ -50,11 +51,14 @@ class Verdict:
     """How many `wait` tasks ran during a fault of their joined agent."""
     harmed: Sequence[str] = ()
     """What is wrong with those."""
+    job_runs: int = 0
+    job_problems: Sequence[str] = ()
 
     @property
     def violations(self) -> list[str]:
         """The violations with their evidence."""
-        return [*(str(violation) for outcome in self.outcomes for violation in outcome.violations), *self.harmed]
+        found = [str(violation) for outcome in self.outcomes for violation in outcome.violations]
+        return [*found, *self.harmed, *self.job_problems]
 
 
 def check_run(
@@ -68,8 +72,9 @@ def check_run(
     gate: bool,
     cancel_within: float,
     max_lost: int,
+    other_tasks: Callable[[], Sequence[str]] = tuple,
 ) -> Verdict:
-    """Wait until the system is at rest, then compare the records."""
+    """Wait until the system is at rest, then compare the records. `other_tasks` are not in the client's log."""
     over = max((fault.healed for fault in faults), default=time.time())
     at_rest = _is_idle(queue_client)
     world = ClusterWorld(cluster, home)
@@ -79,7 +84,7 @@ def check_run(
         world.close()
     quiet = FaultPeriods([(fault.begun, fault.healed) for fault in faults])
     terms = {"gate": gate, "cancel_within": cancel_within, "max_lost": max_lost, "quiet": quiet}
-    outcomes = check_history(queue_client, journal, log.stored, client_log=log, left=left, **terms)
+    outcomes = check_history(queue_client, journal, [*log.stored, *other_tasks()], client_log=log, left=left, **terms)
     spans = list(_spans(queue_client, log.stored))
     ended = [end for _, end in spans if end]
     return Verdict(
@@ -154,3 +159,5 @@ def table_of(verdict: Verdict) -> Iterator[tuple[str, ...]]:
         yield invariant.name, summary, invariant.holds
     if verdict.witnesses:
         yield "wait", f"{len(verdict.harmed)} of {verdict.witnesses}", HOLDS
+    if verdict.job_runs:
+        yield "jobs", f"{len(verdict.job_problems)} of {verdict.job_runs}", JOBS_HOLD
