@@ -128,7 +128,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         os: system,
         os.urandom: _entropy,
         fcntl: FakeFcntl(),
-        socket: SimpleNamespace(gethostname=lambda: process().name),
+        socket: SimpleNamespace(gethostname=lambda: process().name, AF_UNIX=socket.AF_UNIX),
         uuid: SimpleNamespace(uuid4=lambda: SimpleNamespace(hex=_entropy(16).hex())),
         random: SimpleNamespace(Random=lambda: Random(_random()), random=_random),
         random.random: _random,
