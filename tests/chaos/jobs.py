@@ -9,8 +9,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeVar
 
-from stage5_ops.secrets.key_file import add_keys, new_key
-
 from common.domain.errors import Unavailable
 from common.domain.status import Status
 from common.store.tasks import TaskStore
@@ -18,6 +16,7 @@ from dts_client import Client
 from dts_client.secrets import Secrets
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.schedule_times import check_schedule_times, read_schedules
+from stage5_ops.secrets.key_file import add_keys, new_key
 from tests.chaos.load import AGAIN, WAIT_TIMEOUT
 from tests.stage1.journal import Journal
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from kafka import TopicPartition
 from redis import Redis
 
+from common.transports.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
 from common.transports.kafka.client import KafkaConnections, end_offsets
 from dts_tools.lab.until import until
 
@@ -54,9 +55,9 @@ def file_contents(folder: Path) -> Contents:
 
 
 def topic_contents(servers: str) -> Contents:
-    """Yield all messages of all topics."""
+    """Yield all messages of the system's topics, with their dead letters. Other tests may share the server."""
     with closing(KafkaConnections(servers, "chaos")) as link, closing(link.consumer()) as consumer:
-        topics = [name for name in link.topics() if not name.startswith("__")]
+        topics = [name for name in link.topics() if name.startswith((DISPATCH, STATUS, LOGS, HEARTBEATS))]
         places = [TopicPartition(name, one) for name in topics for one in consumer.partitions_for_topic(name) or ()]
         consumer.assign(places)
         consumer.seek_to_beginning()

@@ -1,11 +1,13 @@
 """A short run of the chaos command on real servers, and tests of its parts."""
 
 import random
+from base64 import b64encode
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
+from redis import Redis
 
 from common.domain.errors import Unanswered, Unavailable
 from common.domain.status import Answer
@@ -15,6 +17,7 @@ from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.lab.until import until
 from tests.chaos.__main__ import chaos
 from tests.chaos.faults import FaultKind, FaultLoop, InjectedFault
+from tests.chaos.leaks import file_contents, find_leaks, store_contents
 from tests.chaos.load import Load
 from tests.chaos.verdict import _recoveries
 from tests.shared_stage import stage_on_shared_servers
@@ -38,6 +41,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     assert {line.split("\t")[0] for line in shown.stdout.splitlines()} >= set(HURT)
     assert "0 lost, 0 violations" in shown.stdout
     assert "not checked" not in shown.stdout
+    assert "jobs\t0 of " in shown.stdout
 
 
 @pytest.mark.long
@@ -119,3 +123,16 @@ def test_recovery_is_measured_by_a_task_that_was_submitted_after_the_fault() -> 
     fault = InjectedFault(FaultKind("redis", "kill"), "redis", 10, 12)
     assert list(_recoveries([(9, 30), (11, 12.5), (12.5, 15), (13, 14.5), (14, 0)], [fault])) == [2.5]
     assert list(_recoveries([(9, 30)], [fault])) == []
+
+
+def test_the_search_finds_a_secrets_value_and_says_if_it_saw_nothing(redis: Redis, tmp_path: Path) -> None:
+    value = "value-0123456789abcdef"
+    redis.xadd("audit", {"ids": f"marker {value}"})
+    redis.hset("task:a", "content", "marker")
+    (tmp_path / "spool").write_bytes(b64encode(f"x{value}\n".encode()))
+    places = {"the store": store_contents(redis), "the files": file_contents(tmp_path)}
+    assert list(find_leaks(places, value, "marker")) == [
+        "the secret's value is in the store: audit",
+        "the secret's value is in the files: spool",
+        "the search of the files proves nothing: it has not found the marker either",
+    ]
