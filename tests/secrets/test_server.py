@@ -1,0 +1,147 @@
+"""Secrets with a real `dts server`, and the commands that an admin types."""
+
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+
+import pytest
+
+from dts_tools.lab.until import until
+from stage5_ops.secrets.key_file import read_keys
+from stage5_ops.server.children import die_with
+from tests.joined.machines import SERVER, Network
+from tests.joined.servers import Site
+from tests.secrets.conftest import VALUE, key_file
+from tests.server.running import PROGRAM, ServerProcess
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with Site(tmp_path_factory.mktemp("site")) as started:
+        started.start().join("db1", "role=db")
+        yield started
+
+
+def dts(site: Site, line: str, given: str = "", code: int = 0) -> str:
+    done = site.server.run(*line.split(), given=given)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def arrives(site: Site, name: str, value: str) -> bool:
+    """Return whether a task gets exactly this value."""
+    with site.client() as client:
+        task = client.wait(client.submit('sha256sum < "$FILE"', secret_files={"FILE": name}), 60)
+    assert task.result
+    return sha256(value.encode()).hexdigest() in task.result.output
+
+
+def test_only_a_single_line_loses_its_newline_and_an_argument_is_no_value(site: Site) -> None:
+    assert "are not masked" in dts(site, "secret set pin --any-task", "1234\r\n")
+    assert arrives(site, "pin", "1234")
+    assert "pin (version 2) may be used by any task" in dts(site, "secret set pin", "first\nsecond ü\n")
+    assert arrives(site, "pin", "first\nsecond ü\n")
+    assert VALUE not in dts(site, f"secret set pin {VALUE}", code=2)
+    assert "pin\tremoved" in dts(site, "secret remove pin")
+
+
+def test_a_task_waits_for_an_agent_that_may_have_its_secret(site: Site) -> None:
+    dts(site, "secret set web --any-task --label role=web", VALUE)
+    dts(site, "submit --task-id waits --secret PASSWORD=web true")
+    with site.client() as client:
+        until(lambda: "the secret web is only for agents with role=web" in str(client.explain("waits")), within=30)
+        dts(site, "secret allow web --label role=db")
+        assert client.wait("waits", 60).status == "SUCCESS"
+
+
+def test_a_running_task_outlasts_the_server_and_its_secret(site: Site, tmp_path: Path) -> None:
+    with site.client() as client:
+        client.put_secret("once", VALUE, any_task=True)
+        script = f"touch {tmp_path}/runs; until [ -e {tmp_path}/stop ]; do sleep 0.1; done"
+        task_id = client.submit(script, secrets={"A": "once"}, on_agent_lost="wait")
+        until((tmp_path / "runs").exists, within=60)
+        client.remove_secret("once")
+        site.server.kill()
+        log = site.home / "db1" / "log"
+        until(lambda: "lease lost" in log.read_text(), within=60)
+        site.start()
+        # No other task starts until the agent has asked again for this one.
+        assert client.wait(client.submit("true"), 60).status == "SUCCESS"
+        (tmp_path / "stop").touch()
+        assert client.wait(task_id, 60).status == "SUCCESS"
+        assert len(list(client.audit(verb="secret.use", about=task_id))) == 1
+
+
+def test_a_key_comes_from_another_server_while_this_one_runs(site: Site, tmp_path: Path) -> None:
+    dts(site, "secret set kept --any-task", VALUE)
+    other = tmp_path / "other"
+    dts(site, f"server keys import --data {other}", dts(site, f"server keys export --data {site.server.data}"))
+    added = read_keys(key_file(other / "keys" / "secret-keys"))[-1]
+    dts(site, f"server keys import --data {site.server.data}", dts(site, f"server keys export --data {other}"))
+    assert f"with the key {added.id} now" in dts(site, "secret rotate-key")
+    assert arrives(site, "kept", VALUE)
+
+
+def test_a_restore_without_keys_names_the_secrets_and_they_can_be_set_again(site: Site, tmp_path: Path) -> None:
+    dts(site, "secret set lost --any-task", VALUE)
+    backup = f"backup {tmp_path}/backup --force --data {site.server.data}"
+    assert "again after a restore" not in dts(site, f"{backup} --with-keys")
+    assert not json.loads(dts(site, f"restore {tmp_path}/backup --data {tmp_path}/whole --json"))["secretsWithoutKey"]
+    assert "you have to set the values again after a restore" in dts(site, backup)
+    assert "lost" in dts(site, f"restore {tmp_path}/backup --data {tmp_path}/new").partition("need their key file")[2]
+    # Like a directory of 0.3.0, it has data and no key file.
+    with (
+        ServerProcess(tmp_path / "home", tmp_path / "new") as restored,
+        restored.start("--no-agent").client() as client,
+    ):
+        assert next(one for one in client.secrets() if one["name"] == "lost")["keyMissingOn"]
+        assert client.put_secret("lost", VALUE)["anyTask"]
+        assert not next(one for one in client.secrets() if one["name"] == "lost")["keyMissingOn"]
+
+
+def test_no_value_crosses_a_network_without_tls(tmp_path: Path) -> None:
+    with Network(8080) as network, Site(tmp_path) as site:
+        site.server.wrapper = network.on("server")
+        site.start("--listen", "0.0.0.0:8080", "--behind-proxy")
+        network.add("far")
+
+        def run(machine: str, url: str, *words: str) -> str:
+            command, env = [*network.on(machine), str(PROGRAM), *words], site.server.env | {"DTS_API_URL": url}
+            done = subprocess.run(command, env=env, input=VALUE, capture_output=True, text=True, check=False)
+            return done.stdout + done.stderr
+
+        near, plain = ("server", "http://127.0.0.1:8080"), ("far", f"http://{SERVER}:8080")
+        assert "the value was not sent" in run(*plain, "secret", "set", "db")
+        assert "may be used by any task" in run(*near, "secret", "set", "db", "--any-task")
+        # A proxy on the agent's machine, which forwards its requests over the network as they are.
+        with forwarding(network, tmp_path / "proxy"):
+            agent = site.agent("far")
+            agent.wrapper = network.on("far")
+            site.wait_for(
+                agent.join("http://127.0.0.1:8080", json.loads(run(*near, "agent", "token", "--json"))["token"])
+            )
+            assert "a connection on the way has no TLS" in run(*near, "submit", "--wait", "--secret", "A=db", "true")
+            assert "hello" in run(*near, "submit", "--wait", "echo hello")
+
+
+@contextmanager
+def forwarding(network: Network, home: Path) -> Iterator[None]:
+    home.mkdir()
+    folders = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    server = f"listen 127.0.0.1:8080; location / {{ proxy_pass http://{SERVER}:8080; }}"
+    main = "daemon off; master_process off; pid pid; events {}"
+    (home / "nginx.conf").write_text(f"{main} http {{ access_log off; {folders} server {{ {server} }} }}")
+    command = [*network.on("far"), "nginx", "-p", str(home), "-c", "nginx.conf", "-e", "errors"]
+    with subprocess.Popen(command, preexec_fn=partial(die_with, os.getpid())) as process:  # noqa: PLW1509
+        try:
+            until(lambda: network.listening("far"), within=30, what="nginx")
+            yield
+        finally:
+            process.kill()
