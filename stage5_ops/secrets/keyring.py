@@ -73,12 +73,16 @@ class Keyring(Service):
         """Return the ids of the keys of each running task-manager."""
         return self._secrets.managers() | {self.manager: frozenset(self.ids())}
 
+    def report(self) -> None:
+        """Let the other task-managers know its keys at once."""
+        self._secrets.report_keys(self.manager, self.ids(), REPORT_LASTS)
+
     def step(self) -> float:
         ids, (before, reads) = self.ids(), self._reported
         if ids == before and reads < REPORT_EVERY:
             self._reported = before, reads + 1
             return READ_EVERY
-        self._secrets.report_keys(self.manager, ids, REPORT_LASTS)
+        self.report()
         self._reported = ids, 1
         current = self._secrets.key_ids().current
         lacking = "" if current in ids else current

@@ -35,7 +35,8 @@ class StoreSecrets(Operations):
     def list_secrets(self) -> Document:
         """List the secrets, without their values: who may use each, its version, and its last use."""
         secrets = SecretStore(self._store)
-        used, managers = secrets.last_uses(), keyring_of(self._store).managers()
+        used = secrets.last_uses()
+        managers = keyring_of(self._store).managers() if self._store.secret_gate else secrets.managers()
         listed = [
             secret_document(one.name, one.record)
             | {"lastUsedAt": used.get(one.name)}

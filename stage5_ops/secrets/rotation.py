@@ -38,7 +38,10 @@ class Rotation:
             if key and not ids.next:
                 return self._encrypt_again(current, ids, holders)
             if not ids.next or not holders:
-                self._secrets.swap_key_ids(ids, KeyIds(ids.current, self._next_key(current).id))
+                chosen = self._next_key(current)
+                # First, or another task-manager would take the key for lost, and make one more.
+                self._keyring.report()
+                self._secrets.swap_key_ids(ids, KeyIds(ids.current, chosen.id))
             elif ids.next == ids.current:
                 return self._encrypt_again(current, ids, holders)
             elif lacking := sorted(managers.keys() - holders):

@@ -93,7 +93,6 @@ def test_a_rotation_waits_until_every_manager_has_the_key(backend: Manager, tmp_
     add_keys(tmp_path / "copy", lambda _: read_keys(backend.file))
     other = Manager(backend.redis, tmp_path / "copy", "m2")
     state = rotate(backend)
-    backend.keyring.step()
     assert (state["state"], state["have"], state["lack"]) == ("waiting", ["m1"], ["m2"])
     assert rotate(other) == state
     backend.put("meanwhile")

@@ -2,7 +2,9 @@
 
 import json
 import os
+import re
 import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -38,7 +40,7 @@ def dts(site: Site, line: str, given: str = "", code: int = 0) -> str:
 def arrives(site: Site, name: str, value: str) -> bool:
     """Return whether a task gets exactly this value."""
     with site.client() as client:
-        task = client.wait(client.submit('sha256sum < "$FILE"', secret_files={"FILE": name}), 60)
+        task = client.wait(client.submit('sha256sum < "$FILE"', secret_files={"FILE": name}).task_id, 60)
     assert task.result
     return sha256(value.encode()).hexdigest() in task.result.output
 
@@ -65,7 +67,7 @@ def test_a_running_task_outlasts_the_server_and_its_secret(site: Site, tmp_path:
     with site.client() as client:
         client.put_secret("once", VALUE, any_task=True)
         script = f"touch {tmp_path}/runs; until [ -e {tmp_path}/stop ]; do sleep 0.1; done"
-        task_id = client.submit(script, secrets={"A": "once"}, on_agent_lost="wait")
+        task_id = client.submit(script, secrets={"A": "once"}, on_agent_lost="wait").task_id
         until((tmp_path / "runs").exists, within=60)
         client.remove_secret("once")
         site.server.kill()
@@ -73,7 +75,7 @@ def test_a_running_task_outlasts_the_server_and_its_secret(site: Site, tmp_path:
         until(lambda: "lease lost" in log.read_text(), within=60)
         site.start()
         # No other task starts until the agent has asked again for this one.
-        assert client.wait(client.submit("true"), 60).status == "SUCCESS"
+        assert client.wait(client.submit("true").task_id, 60).status == "SUCCESS"
         (tmp_path / "stop").touch()
         assert client.wait(task_id, 60).status == "SUCCESS"
         assert len(list(client.audit(verb="secret.use", about=task_id))) == 1
@@ -125,10 +127,50 @@ def test_no_value_crosses_a_network_without_tls(tmp_path: Path) -> None:
             agent = site.agent("far")
             agent.wrapper = network.on("far")
             site.wait_for(
-                agent.join("http://127.0.0.1:8080", json.loads(run(*near, "agent", "token", "--json"))["token"])
+                agent.join("http://127.0.0.1:8080", re.findall(r"dts_join_[\w.-]+", run(*near, "agent", "token"))[0])
             )
             assert "a connection on the way has no TLS" in run(*near, "submit", "--wait", "--secret", "A=db", "true")
             assert "hello" in run(*near, "submit", "--wait", "echo hello")
+
+
+MANAGER = """
+from common.clock import SystemClock
+from common.domain.tracing import caller
+from common.rpc.server import RpcServer
+server = RpcServer("0.0.0.0:7000", "s", "test", {"exposed": lambda _: caller.get().exposed}, SystemClock())
+while True:
+    server.step()
+"""
+CALLER = f"""
+from common.domain.errors import Rejected
+from common.domain.tracing import Caller, called_by
+from common.rpc.client import RpcConnection
+from common.rpc.privacy import SECRET, is_on_this_machine
+line = RpcConnection("{SERVER}:7000", "s", "test", 30)
+print(is_on_this_machine(line.address), line.call("exposed", {{}}, 30))
+with called_by(Caller(exposed=True)):
+    print(line.call("exposed", {{}}, 30))
+try:
+    line.call("exposed", {{SECRET: {{"value": "x"}}}}, 30)
+except Rejected:
+    print("refused")
+"""
+
+
+def test_rpc_without_tls_is_only_private_within_a_machine() -> None:
+    with Network(7000) as network:
+        network.add("far")
+        command = [*network.on("server"), sys.executable, "-c", MANAGER]
+        with subprocess.Popen(command, preexec_fn=partial(die_with, os.getpid())) as manager:  # noqa: PLW1509
+            try:
+                until(lambda: network.listening("server"), within=60, what="the RPC server")
+                near, far = (
+                    subprocess.check_output([*network.on(one), sys.executable, "-c", CALLER], text=True).split()
+                    for one in ("server", "far")
+                )
+            finally:
+                manager.kill()
+    assert (near, far) == (["True", "False", "True"], ["False", "True", "True", "refused"])
 
 
 @contextmanager
