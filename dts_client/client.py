@@ -22,6 +22,7 @@ from dts_client.names import call_of
 from dts_client.notifications import Notifications
 from dts_client.query import Query
 from dts_client.schedules import Schedules
+from dts_client.secrets import Secrets
 from dts_client.status import Answer, Status, Submitted
 from dts_client.task import Task, document_of, task_of
 from dts_client.times import Duration, seconds
@@ -211,7 +212,7 @@ class Tasks(Api[T]):
                 return found
 
 
-class Client(Tasks[Task], Jobs, Apply, Schedules, Workflows, Notifications, Audit, Agents, Tokens):
+class Client(Tasks[Task], Jobs, Apply, Schedules, Workflows, Notifications, Audit, Agents, Secrets, Tokens):
     """A client of the API at `url`, or of several, like "http://a:8080,http://b:8080". Also a context manager.
 
     `ca` is a PEM file of the CAs to trust. The defaults are DTS_API_URL, DTS_API_TOKEN and DTS_API_CA, and then what

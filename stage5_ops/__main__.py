@@ -84,7 +84,10 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     def duties(term: Term) -> Sequence[Service]:
         live, pulse = joined.live(), joined.heartbeats(term)
         rebalance = leader.resting(
-            RebalanceScan(leader.store, term, agents=live.agents, taking_back=leader.take_back), 0.4
+            RebalanceScan(
+                leader.store, term, agents=live.agents, taking_back=leader.take_back, narrow=SecretLabels(leader.store)
+            ),
+            0.4,
         )
         return [
             *joined.scans(leader.store, term),

@@ -18,6 +18,7 @@ from dts_client import Client, Query, Rejected
 from dts_client.query import AuditQuery
 from tests.client.backend import ApiBackend
 from tests.house.pages import ROOT, between
+from tests.secrets.conftest import add_keyring, key_file
 
 LATER = datetime(2099, 1, 7, 7, tzinfo=ZoneInfo("Europe/Berlin"))
 EARLIER = datetime(2026, 11, 1, tzinfo=UTC)
@@ -81,6 +82,10 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "test_notification": lambda dts: dts.test_notification(HOOK, NO_TIME)["state"],
     "notification": lambda dts: dts.notification(dts.test_notification(HOOK, timeout=0)["notificationId"])["event"],
     "notifications": lambda dts: dts.notifications(),
+    "put_secret": lambda dts: dts.put_secret("db", "a-password", jobs=["j*"], labels={"role": "db"})["masked"],
+    "secrets": lambda dts: dts.put_secret("db", "a-password") and [one["name"] for one in dts.secrets()],
+    "remove_secret": lambda dts: dts.put_secret("db", "pin") and (dts.remove_secret("db"), dts.remove_secret("db")),
+    "rotate_secret_key": lambda dts: dts.rotate_secret_key()["state"],
     "create_join_token": lambda dts: dts.create_join_token({"role": "db"}, expires=timedelta(days=1))["labels"],
     "join_tokens": lambda dts: dts.create_join_token(uses=2) and [one["state"] for one in dts.join_tokens()],
     "revoke_join_token": lambda dts: dts.revoke_join_token(dts.create_join_token()["tokenId"]),
@@ -134,9 +139,13 @@ def test_every_method_is_compared() -> None:
 
 
 @pytest.mark.parametrize("name", CALLS)
-def test_a_call_has_the_same_effect_and_returns_the_same_unless_documented(name: str, backend: ApiBackend) -> None:
+def test_a_call_has_the_same_effect_and_returns_the_same_unless_documented(
+    name: str, backend: ApiBackend, tmp_path: Path
+) -> None:
     with ExitStack() as cleanup:
         other = prepared(ApiBackend(cleanup))
+        for number, one in enumerate((backend, other) if "secret" in name else ()):
+            add_keyring(one.store, key_file(tmp_path / f"keys-{number}"))
         with Client(prepared(backend).url) as light, FullClient(other.url) as full:
             same = CALLS[name](light) == CALLS[name](full)
         assert state_of(backend) == state_of(other)

@@ -22,6 +22,7 @@ from dts_client.http import Document, Http
 from dts_client.jobs import Jobs
 from dts_client.login import Login, with_saved_login
 from dts_client.notifications import Notifications
+from dts_client.secrets import Secrets
 from dts_client.status import Submitted
 from dts_client.task import document_of
 from dts_client.times import Duration, Time
@@ -39,7 +40,7 @@ _LIKE_A_TIME = re.compile(
 """Text that is meant as a time, valid or not, and not as a caller's name."""
 
 
-class Client(ApiTasks, Tasks[Task], Jobs, Apply, Agents, Tokens):
+class Client(ApiTasks, Tasks[Task], Jobs, Apply, Agents, Secrets, Tokens):
     """Like dts_client.Client, but tasks are those of common.domain.task, and are validated before they are sent.
 
     Each call of dts_client.Client has the same effect here. This class also implements common.service.tasks.Tasks, so

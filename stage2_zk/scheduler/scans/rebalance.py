@@ -12,6 +12,7 @@ from common.process.service import Service
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from common.strategies.pool import fits, requirements_of
+from stage2_zk.scheduler.placement import Narrow
 
 log = logging.getLogger("dts.scans")
 
@@ -37,8 +38,10 @@ class RebalanceScan(Service):
         *,
         agents: Callable[[], Sequence[Candidate]],
         taking_back: Callable[[str], None] = lambda _: None,
+        narrow: Narrow = lambda _: {},
     ) -> None:
-        """`taking_back` is called with each agent before its waiting tasks are taken back."""
+        """`taking_back` is called with each agent before its tasks are taken back. For `narrow` see Placement."""
+        self._narrow = narrow
         self._store, self._term, self._agents, self._taking_back = store, term, agents, taking_back
 
     def step(self) -> float:
@@ -47,6 +50,8 @@ class RebalanceScan(Service):
             live = {one.agent: one for one in self._agents()}
             full = {agent for agent in {task.agent for task in late} if agent in live and self._is_full(live[agent])}
             others = [one for one in live.values() if one.agent not in full and not one.shut]
+            narrowed = self._narrow(late)
+            late = [narrowed[task.task_id][0] if task.task_id in narrowed else task for task in late]
             self._take_back([task for task in late if task.agent in full and _fits_one(task, others)])
         return EVERY
 
