@@ -65,7 +65,7 @@ def _files(path: Path, above: frozenset[Path]) -> Iterator[Path]:
             if _SKIPPED.search(entry.name):
                 continue
             wanted = entry.suffix.lower() in SUFFIXES
-            if wanted or not entry.suffix:
+            if entry.suffix.lower() not in (".md", ".txt"):
                 # Raises for a broken link, which may have led to definitions.
                 entry.stat()
             if entry.is_dir() or (wanted and entry.is_file()):

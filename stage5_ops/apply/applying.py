@@ -22,6 +22,7 @@ from stage5_ops.apply.sources import Source
 BATCH = 200
 WAIT_SECONDS = 2 * LOCK_SECONDS
 """How long to wait for another apply; longer than the lock of a killed one lasts."""
+_NAMED = re.compile(rf"\b({'|'.join(KINDS)}) '([^']+)'")
 _AGAIN = "Run it again"
 
 
@@ -39,9 +40,6 @@ class Applying:
         request = self._request
         self._refuse_rival()
         wanted, errors = read_files(request.files)
-        if not wanted and not errors:
-            refusal = "--prune refuses that, because it would delete everything" if request.prune else "check the path"
-            errors = [FileError(None, None, f"there is no definition in any .yaml, .yml or .json file; {refusal}")]
         with self._locked(needed=not (request.dry_run or errors)):
             plan = self._checked_plan(wanted, errors)
             if plan.changes and request.plan_id not in ("", plan.digest()):
@@ -61,7 +59,15 @@ class Applying:
 
     def _checked_plan(self, wanted: Mapping[Key, Definition], errors: list[FileError]) -> Plan:
         """Return the plan. Raises Problem with all errors."""
-        plan = make_plan(self._request, wanted, self._stored(), complete=not errors)
+        # Files with errors may define these. Taking them for missing would cause errors that are none.
+        wrong = {error.file for error in errors}
+        texts = (file.text or "" for file in self._request.files if file.name in wrong)
+        doubtful = {
+            word for text in texts for word in re.findall(r"(?:[Ii]d\W+|^\s+(?=\S+:\s*$))([\w.-]+)", text, re.MULTILINE)
+        }
+        doubtful |= {one.id for one in wanted.values()}
+        doubtful -= {one.id for one in wanted.values() if one.model}
+        plan = make_plan(self._request, wanted, self._stored() if wanted else {}, doubtful)
         for start in range(0, len(plan.changes), BATCH):
             batch = plan.changes[start : start + BATCH]
             self._service.renew_apply(self._id)
@@ -71,17 +77,25 @@ class Applying:
                     deleting = f"{change.step['kind']} {change.step['id']} can't be deleted: {problem}"
                     one = change.definition
                     plan.errors.append(one.error(problem) if one else FileError(None, None, deleting))
-        # An invalid job would also be reported as missing, by all that name it.
-        invalid = [f"{one.kind.name} {one.id!r}" for one in wanted.values() if one.model is None]
-        for steps in plan.related_steps(BATCH):
-            self._service.renew_apply(self._id)
-            references = self._service.apply_references(steps)
-            plan.errors += [_placed(text, wanted) for text in references if not any(name in text for name in invalid)]
+        plan.errors += self._reference_errors(plan, wanted, doubtful)
         if found := sorted({*errors, *plan.errors}, key=lambda one: (one.file or "", one.line or 0, one.message)):
             places = (":".join(map(str, filter(None, (one.file, one.line)))) for one in found)
             lines = (f"{place}: {one.message}".removeprefix(": ") for place, one in zip(places, found, strict=True))
             raise Problem(INVALID_FILES, "\n".join(["nothing was changed:", *lines]), errors=list(map(asdict, found)))
         return plan
+
+    def _reference_errors(
+        self, plan: Plan, wanted: Mapping[Key, Definition], doubtful: set[str]
+    ) -> Iterator[FileError]:
+        for steps in plan.related_steps(BATCH):
+            self._service.renew_apply(self._id)
+            for problem in self._service.apply_references(steps):
+                named = _NAMED.findall(problem)
+                if not any(name in doubtful for _, name in named):
+                    prunable = any(f"{kind} {name}" in plan.leftovers for kind, name in named)
+                    yield _placed(
+                        problem + ", for example with --prune" * (prunable and problem.endswith("first")), wanted
+                    )
 
     def _stored(self) -> dict[Key, Stored]:
         found: dict[Key, Stored] = {}
@@ -150,7 +164,7 @@ def _source_of(lock: Document) -> Source:
 
 def _placed(problem: str, wanted: Mapping[Key, Definition]) -> FileError:
     """Return the error at the first object in the files that it names, like `schedule 'nightly': ...`."""
-    for named in re.finditer(rf"\b({'|'.join(KINDS)}) '([^']+)'(: )?", problem):
+    for named in _NAMED.finditer(problem):
         if definition := wanted.get((named[1], named[2])):
-            return definition.error(problem.removeprefix(named[0]))
+            return definition.error(problem.removeprefix(f"{named[0]}: "))
     return FileError(None, None, problem)

@@ -45,6 +45,6 @@ def _shown(path: Path, value: Any) -> Any:
     if isinstance(value, list):
         return [_shown(path, one) for one in value]
     if not isinstance(value, str):
-        return value
+        return int(value) if isinstance(value, float) and value.is_integer() else value
     hidden = hide_passwords(value)
     return HIDDEN if path[-2:-1] == ("env",) and hidden == value and is_password(path[-1], value) else hidden

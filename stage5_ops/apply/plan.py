@@ -3,7 +3,7 @@
 import hashlib
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from common.domain.errors import Rejected
@@ -74,9 +74,9 @@ class Plan:
 
 
 def make_plan(
-    request: ApplyRequest, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored], *, complete: bool
+    request: ApplyRequest, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored], doubtful: Collection[str]
 ) -> Plan:
-    """Return the plan. `complete`: whether all files could be read, so that a missing object is really gone."""
+    """Return the plan. `doubtful` are the ids that a file with errors may define."""
     plan, source = Plan(), Source.of(request)
     for key, definition in wanted.items():
         if definition.model is None:
@@ -88,7 +88,11 @@ def make_plan(
             _compare(plan, definition, old, source.mark(definition.file))
         except Rejected as error:
             plan.errors.append(definition.error(str(error)))
-    gone = [old for key, old in stored.items() if complete and key not in wanted and source.owns(old["source"])]
+    gone = [
+        old
+        for key, old in stored.items()
+        if key not in wanted and key[1] not in doubtful and source.owns(old["source"])
+    ]
     if request.prune:
         plan.changes += map(_deletion, gone)
     else:

@@ -21,6 +21,7 @@ from stage5_ops.apply.models import AppliedFile
 _IDS = " or ".join(f"`{kind.id_field}`" for kind in KINDS.values())
 _OF_ANSWERS = frozenset({"nextCursor", "total", "failing", "$schema"})
 """Keys beside a list of definitions that have no meaning here."""
+_NOTHING = "no .yaml, .yml or .json file has a definition; check the path. Even --prune refuses to delete everything"
 _WITH_LINE = re.compile(r"(.+?)(?: \(line (\d+)\)(?:; |$)|$)", re.DOTALL)
 
 
@@ -63,6 +64,8 @@ def read_files(files: Sequence[AppliedFile]) -> tuple[dict[Key, Definition], lis
             elif (first := found.setdefault((one.kind.name, one.id), one)) is not one:
                 place = f"{first.file.name}:{first.line}" if first.line else first.file.name
                 errors.append(one.error(f"it is also defined in {place}; rename or remove one", one.line))
+    if not found and not errors:
+        errors.append(FileError(None, None, _NOTHING))
     return found, errors
 
 
@@ -72,8 +75,10 @@ def _read(file: AppliedFile) -> Iterator[Definition | FileError]:
         documents = parse_typed_documents(text, "it", BadText)
     except BadText as error:
         message = str(error)
-        place = re.search(r"line (\d+)(?:, column \d+)?(: )?", message)
-        yield FileError(file.name, int(place[1]) if place else None, message)
+        place = re.search(r"line (\d+)", message)
+        yield FileError(
+            file.name, int(place[1]) if place else None, re.sub(r": line \d+(?=[:,])", "", message, count=1)
+        )
     except ValueError:
         yield FileError(file.name, None, "base64: it is not valid base64")
     else:

@@ -103,10 +103,13 @@ def test_all_checks_of_the_server_come_before_the_first_change(site: Site, clien
     (tmp_path / "b.yaml").write_text(job("b-secret", more="  secrets: {A: b-missing}\n"))
     (tmp_path / "c.yaml").write_text("scheduleId: b-daily\nevery: 1d\njob: b-nothing\n")
     (tmp_path / "d.yaml").write_text(job("b-typo", more="  retrys: 1\n"))
+    (tmp_path / "e.yaml").write_text(job("b-notify", more="  notify: secret:b-chat\n"))
 
     found = errors(client, tmp_path)
 
-    for error, place, word in zip(found, "abcd", ("--take-over", "b-missing", "b-nothing", "retries"), strict=True):
+    for error, place, word in zip(
+        found, "abcde", ("--take-over", "b-missing", "b-nothing", "retries", "b-chat"), strict=True
+    ):
         assert error.startswith(f"{place}.yaml:")
         assert word in error
         assert ":None:" not in error
@@ -114,6 +117,12 @@ def test_all_checks_of_the_server_come_before_the_first_change(site: Site, clien
     token = site.request("POST", "/api/v1/tokens", {"name": "b", "role": "operator"}).json()["token"]
     with Client(site.url, token, ca=site.ca or "") as operator:
         assert "only an admin" in errors(operator, tmp_path / "b.yaml")[0]
+
+
+def test_a_file_that_is_unreadable_causes_no_errors_in_others(client: Client, tmp_path: Path) -> None:
+    (tmp_path / "a.yaml").write_text("scheduleId: u-daily\nevery: 1d\njob: u\n")
+    (tmp_path / "b.yaml").write_text("jobId: u\ntask: [\n")
+    assert [error[:7] for error in errors(client, tmp_path, prune=True)] == ["b.yaml:"]
 
 
 def test_prune_stays_inside_its_source_and_refuses_an_empty_folder(client: Client, tmp_path: Path) -> None:
