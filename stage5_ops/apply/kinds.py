@@ -17,6 +17,7 @@ from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.status import Answer
 from common.service.operations import Document
 from common.service.schedules import check_schedule
+from common.service.secrets import require_receivers
 from common.store.tasks import TaskStore
 from stage5_ops.jobs import model
 from stage5_ops.jobs.errors import NeedsAdmin
@@ -161,6 +162,8 @@ class Jobs(Kind):
                 )
         if job:
             check_secrets(caller.store, job.tasks.values(), step["id"])
+            notify = [part.notify for part in (*job.tasks.values(), job.workflow, job.schedule) if part]
+            require_receivers(caller.store, notify, Rejected, step["id"])
             check_job(caller.store, step["id"], job)
 
     def write(self, caller: Caller, step: Step) -> Answer:
