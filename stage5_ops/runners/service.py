@@ -17,6 +17,7 @@ from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import Answer
 from common.domain.task import Task
+from common.domain.workflows.expansion import name_of
 from common.service.documents import task_document
 from common.service.operations import Document
 from common.service.tasks import TaskService
@@ -122,7 +123,8 @@ class RunnerService:
         if not (task.job and matches(self._patterns, task.job.job_id)):
             # A step of the runner's workflow that names a foreign job is shown as part of that workflow's run.
             outer = (self._service.workflow(task.workflow) or {}).get("job")
-            task = replace(task, job=outer and JobRun.of(outer))
+            named = task.spec.model_copy(update={"name": name_of(task.task_id, task.workflow)})
+            task = replace(task, job=outer and JobRun.of(outer), spec=named)
         return views.task_view(task, own_workflow=bool(task.workflow) and self._owns("workflow", task.workflow))
 
     def _owns(self, kind: str, run_id: str) -> bool:

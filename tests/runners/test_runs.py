@@ -1,0 +1,115 @@
+"""What a runner can do with its jobs, and what it sees of their runs."""
+
+import json
+from itertools import islice
+
+import pytest
+
+from common.domain.errors import InvalidTask
+from common.domain.status import Status
+from stage5_ops.jobs.starting import JobStarter
+from tests.runners.world import MARK, Visitor, World
+
+RUNS = "/api/v1/jobs/report/runs"
+
+
+def listed(runner: Visitor, query: str) -> list[str]:
+    """Return the ids of the tasks on all pages."""
+    found, cursor = list[str](), ""
+    while cursor is not None:
+        page = runner.call(f"/api/v1/tasks?{query}" + (f"&cursor={cursor}" if cursor else "")).json
+        assert page["tasks"] or not page["nextCursor"]
+        found, cursor = [*found, *(task["taskId"] for task in page["tasks"])], page["nextCursor"]
+    return found
+
+
+def test_a_runner_starts_reads_and_cancels_a_run(world: World, runner: Visitor) -> None:
+    task_id = runner.call(RUNS, "POST", {"params": {"who": "me"}}).json["taskId"]
+    world.prints(world.run(task_id), "working")
+    task = runner.call(f"/api/v1/tasks/{task_id}?logs=100").json
+    assert task["job"] == {"jobId": "report", "revision": 1, "params": {"who": "me"}, "startedBy": "api-1/runner"}
+    assert (task["status"], task["logs"]["text"], task["content"], task["env"]) == ("RUNNING", "working", "", {})
+    assert runner.call(f"/api/v1/tasks/{task_id}", "DELETE").status == 202
+
+
+@pytest.mark.parametrize("field", ["env", "content", "user", "labels", "taskId", "runId", "revision"])
+def test_a_run_takes_no_other_field(world: World, runner: Visitor, field: str) -> None:
+    before = world.store.counts()
+    assert runner.call(RUNS, "POST", {"params": {}, field: "1"}).status == 422
+    assert world.store.counts() == before
+
+
+def test_each_runner_has_its_own_request_ids(world: World, runner: Visitor) -> None:
+    visitors = [runner, runner, Visitor(world, "colleague"), Visitor(world, "operator")]
+    answers = [one.call(RUNS, "POST", {"requestId": "monday"}) for one in visitors]
+    assert [one.status for one in answers] == [201, 200, 201, 201]
+    assert len({one.json["taskId"] for one in answers}) == 3
+
+
+def test_lists_have_all_own_runs_and_count_no_others(
+    world: World, runner: Visitor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # With so short a search, one through all tasks would return empty pages.
+    monkeypatch.setattr("common.store.search.MAX_SCANNED", 3)
+    workflow = world.own["workflow"][0]
+    own = sorted([*world.own["task"], f"{workflow}.b"])
+    newest = listed(runner, "limit=1")
+    assert sorted(newest) == own
+    assert listed(runner, "limit=2&order=oldest") == newest[::-1]
+    assert listed(runner, "job=report-all") == [f"{workflow}.b", f"{workflow}.a"]
+    assert listed(runner, "job=zebra-job") == []
+    jobs = runner.call("/api/v1/jobs").json
+    assert ([one["jobId"] for one in jobs["jobs"]], jobs["total"]) == (["report", "report-all", "report-nested"], 3)
+
+
+def test_the_runs_of_a_deleted_job_stay_in_the_list(world: World, runner: Visitor) -> None:
+    world.jobs.delete_job("report", "admin")
+    assert listed(runner, "status=SUCCESS") == [world.own["task"][0]]
+
+
+def test_why_a_job_cant_start_goes_to_the_log(
+    runner: Visitor, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    def refuse(*_: object) -> None:
+        raise InvalidTask("there is no secret zebra-secret")
+
+    monkeypatch.setattr(JobStarter, "start", refuse)
+    form = {"revision": "1"}
+    for seen in (runner.call(RUNS, "POST", {}), runner.page("/jobs/report/run", "POST", form)):
+        assert (seen.status, "ask an operator" in seen.text, MARK in seen.text) == (422, True, False)
+    assert "zebra-secret" in caplog.text
+
+
+def test_queries_that_name_foreign_objects_find_nothing(world: World, runner: Visitor) -> None:
+    task, workflow = world.foreign["task"][0], world.foreign["workflow"][0]
+    pages = [f"/jobs/report?task={task}", f"/jobs/report-all?workflow={workflow}", "/jobs?name=report", "/?search=output"]
+    calls = ["jobs?search=output", "jobs?failing=true", "tasks?name=report", "tasks?tag=job=report", "tasks?job=*"]
+    answers = [*map(runner.page, pages), *(runner.call(f"/api/v1/{one}") for one in calls)]
+    assert [one.status for one in answers if one.status not in (200, 403, 404)] == []
+    assert MARK not in "".join(one.text for one in answers).replace(task, "").replace(workflow, "")
+
+
+def test_a_damaged_foreign_task_is_not_found(world: World, runner: Visitor) -> None:
+    world.redis.set(world.keys.task("damaged"), "text")
+    assert [runner.call(f"/api/v1/tasks/damaged{part}").status for part in ("", "/log", "/history")] == [404] * 3
+
+
+def test_the_console_of_a_runner_has_only_jobs_and_no_alarms(world: World, runner: Visitor) -> None:
+    world.service.around = {"unplaceable": {"count": 7}}
+    assert 'class="alarm"><strong>Tasks that' in Visitor(world, "viewer").page("/").text
+    page = runner.page("/").text
+    assert "Tasks that" not in page
+    assert page.partition('<nav id="menu"')[2].partition("</nav>")[0].count("<a ") == 1
+
+
+@pytest.mark.long
+def test_an_open_page_follows_a_run_without_the_shared_marks(
+    world: World, runner: Visitor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr("stage5_ops.console.page_versions.PageVersions.read")
+    waiting = world.own["task"][3]
+    with runner.client.get(f"/tasks/{waiting}", headers={"X-Live": "1", "X-Live-Since": "0"}) as response:
+        lines = response.iter_encoded()
+        assert "headline text s-PENDING" in json.loads(next(lines))
+        world.run(waiting)
+        assert any(f"headline text s-{Status.RUNNING}".encode() in line for line in islice(lines, 50))
