@@ -13,6 +13,7 @@ ROUTES = frozenset(
         "GET /api/v1/tasks",
         "GET /api/v1/tasks/{taskId}",
         "DELETE /api/v1/tasks/{taskId}",
+        "POST /api/v1/tasks:cancel",
         "GET /api/v1/tasks/{taskId}/log",
         "GET /api/v1/tasks/{taskId}/log/raw",
         "GET /api/v1/tasks/{taskId}/log/stream",

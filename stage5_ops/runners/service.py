@@ -98,7 +98,9 @@ class RunnerService:
         return views.decision_view(decision, task) if task and decision else None
 
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
-        return [self._service.cancel([one], by)[0] if self._owns("task", one) else Answer.NOT_FOUND for one in task_ids]
+        own = [one for one in task_ids if self._owns("task", one)]
+        answers = iter(self._service.cancel(own, by) if own else ())
+        return [next(answers) if self._owns("task", one) else Answer.NOT_FOUND for one in task_ids]
 
     def workflow(self, workflow_id: str) -> Document | None:
         workflow = self._service.workflow(workflow_id) if self._owns("workflow", workflow_id) else None

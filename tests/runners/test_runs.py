@@ -82,11 +82,25 @@ def test_why_a_job_cant_start_goes_to_the_log(
 
 def test_queries_that_name_foreign_objects_find_nothing(world: World, runner: Visitor) -> None:
     task, workflow = world.foreign["task"][0], world.foreign["workflow"][0]
-    pages = [f"/jobs/report?task={task}", f"/jobs/report-all?workflow={workflow}", "/jobs?name=report", "/?search=output"]
-    calls = ["jobs?search=output", "jobs?failing=true", "tasks?name=report", "tasks?tag=job=report", "tasks?job=*"]
+    pages = [
+        f"/jobs/report?task={task}",
+        f"/jobs/report-all?workflow={workflow}",
+        "/jobs?name=report",
+        "/?search=output",
+    ]
+    calls = ["jobs?search=output", "jobs?failing=true", "tasks?name=report", "tasks?tag=job:report", "tasks?job=*"]
     answers = [*map(runner.page, pages), *(runner.call(f"/api/v1/{one}") for one in calls)]
     assert [one.status for one in answers if one.status not in (200, 403, 404)] == []
     assert MARK not in "".join(one.text for one in answers).replace(task, "").replace(workflow, "")
+
+
+def test_cancelling_many_tasks_leaves_foreign_ones_alone(world: World, runner: Visitor) -> None:
+    own, foreign = world.own["task"][3], world.foreign["task"][3]
+    answer = runner.call("/api/v1/tasks:cancel", "POST", {"taskIds": [foreign, own, "none"]})
+    assert [one["status"] for one in answer.json["results"]] == [404, 200, 404]
+    answer = runner.call("/api/v1/tasks:cancel", "POST", {"filter": {"status": ["PENDING", "RUNNING"]}})
+    assert (world.own["task"][2] in answer.text, MARK in answer.text) == (True, False)
+    assert world.service.progress([foreign])[0].status is Status.PENDING  # type: ignore[union-attr]
 
 
 def test_a_damaged_foreign_task_is_not_found(world: World, runner: Visitor) -> None:

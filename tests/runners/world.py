@@ -26,6 +26,7 @@ from stage5_ops.console.blueprint import add_to
 from stage5_ops.jobs.model import Job
 from stage5_ops.jobs.operations import StoreJobs
 from stage5_ops.metrics.api import routes as metric_routes
+from tests.secrets.conftest import add_keyring
 from tests.stage5.console.conftest import ORIGIN, ConsoleBackend
 
 MARK = "zebra"
@@ -63,6 +64,7 @@ class World(ConsoleBackend):
     def __init__(self, redis: Redis, folder: Path) -> None:
         super().__init__(redis)
         self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+        add_keyring(self.store, None)
         self.jobs, self.secrets = StoreJobs.on(self.service), {}
         for name, (role, jobs) in CALLERS.items():
             self.secrets[name], token = new_token(name, role, jobs=jobs)
