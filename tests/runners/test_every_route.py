@@ -121,6 +121,7 @@ def test_a_foreign_object_looks_like_none_and_is_not_changed(world: World, runne
     assert world.dump() == before
 
 
+@pytest.mark.long
 def test_a_runner_reads_all_its_own_objects_and_finds_no_dead_link(world: World, runner: Visitor) -> None:
     listed, links, forms = roles(), set(), set()
     for endpoint in endpoints(world):

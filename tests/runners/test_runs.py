@@ -32,10 +32,10 @@ def test_a_runner_starts_reads_and_cancels_a_run(world: World, runner: Visitor) 
     assert runner.call(f"/api/v1/tasks/{task_id}", "DELETE").status == 202
 
 
-@pytest.mark.parametrize("field", ["env", "content", "user", "labels", "taskId", "runId", "revision"])
-def test_a_run_takes_no_other_field(world: World, runner: Visitor, field: str) -> None:
+def test_a_run_takes_no_other_field(world: World, runner: Visitor) -> None:
     before = world.store.counts()
-    assert runner.call(RUNS, "POST", {"params": {}, field: "1"}).status == 422
+    for field in ("env", "content", "user", "labels", "taskId", "runId", "revision"):
+        assert runner.call(RUNS, "POST", {"params": {}, field: "1"}).status == 422, field
     assert world.store.counts() == before
 
 
