@@ -36,6 +36,7 @@ echo "marker $PASSWORD"; cat "$KEY" >&2; echo; printf %s "$PASSWORD" | base64
 touch {0}/$TASK_ID; until [ -e {0}/stop ]; do sleep 0.1; done
 echo "$PASSWORD"; exit 3
 """
+VERBOSE = {"DTS_LOG_LEVEL": "DEBUG", "OTEL_BSP_SCHEDULE_DELAY": "100"}
 PAGES = ("/", "/secrets", "/secrets?edit=db", "/tasks", "/tasks/direct", "/tasks/joined", "/audit", "/agents")
 ANSWERS = ("/secrets", "/tasks", "/audit", "/agents")
 OF_A_TASK = ("", "/log", "/log/raw", "/history", "/attempts", "/explain")
@@ -47,6 +48,10 @@ def files_in(folder: Path) -> bytes:
         with suppress(OSError):
             found += path.read_bytes() if path.is_file() else b""
     return found
+
+
+def spools(folder: Path) -> bytes:
+    return b"".join(map(files_in, folder.rglob("spool")))
 
 
 def arguments() -> bytes:
@@ -92,10 +97,10 @@ def test_the_value_reaches_tasks_on_both_kinds_of_agent_and_nothing_else(
     binary_of("real")
     value, home, signals = f"pw-{secrets.token_hex(12)}", tmp_path / "home", tmp_path / "signals"
     signals.mkdir()
-    env = {"DTS_SECRET_KEYS": str(key_file(tmp_path / "keys")), "DTS_LOG_LEVEL": "DEBUG"}
+    env = {"DTS_SECRET_KEYS": str(key_file(tmp_path / "keys")), **VERBOSE}
     with (
         on_shared_servers(server_address, home, "5", RoleCounts(1, 1, 1, 1), env) as cluster,
-        JoinedAgent("far", tmp_path / "far", {"DTS_LOG_LEVEL": "DEBUG"}) as joined,
+        JoinedAgent("far", tmp_path / "far", VERBOSE) as joined,
         Client(url := cluster.environment["DTS_API_URL"], token := cluster.environment["DTS_API_TOKEN"]) as client,
         connect(cluster.redis_url) as redis,
     ):
@@ -107,8 +112,12 @@ def test_the_value_reaches_tasks_on_both_kinds_of_agent_and_nothing_else(
             client.submit_all([{"taskId": task_id, "content": SCRIPT.format(signals), **uses}])
         until(lambda: len(list(signals.iterdir())) == 2, within=90, what="the start of both tasks")
         places = {"arguments": arguments()}
-        spools = [path for folder in (home, joined.data) for path in folder.rglob("*spool*")]
+        # A result stays in the spool only while it can't be reported.
+        cluster.fault("freeze", "api-1")
         (signals / "stop").touch()
+        until(lambda: b"exit code 3" in spools(joined.data), within=60, what="the joined agent's result")
+        places["spool"] = spools(tmp_path)
+        cluster.fault("thaw", "api-1")
         for task_id in ("direct", "joined"):
             output = client.wait(task_id, 60).result.output
             assert output.count(sha256(value.encode()).hexdigest()) == 2
@@ -130,7 +139,6 @@ def test_the_value_reaches_tasks_on_both_kinds_of_agent_and_nothing_else(
 
     # Each search reads the right thing: it finds other texts of these tasks.
     found_instead = {"arguments": b"marker", "traces": b"joined", "logs": b"DEBUG"}
-    assert spools
     for place, content in places.items():
         assert found_instead.get(place, b"marker ***") in content, place
         for form in (value.encode(), b64encode(value.encode()), value.encode().hex().encode()):
