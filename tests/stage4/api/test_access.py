@@ -40,7 +40,7 @@ def test_each_role_has_its_permissions(guarded: tuple[ApiClient, dict[str, str]]
     backend.agent()
     acts = [("GET", TASKS, None), ("POST", TASKS, {"content": "x"}), ("POST", "/api/v1/agents/agent-1/drain", None)]
     may = {role: [asked(api, secrets[role], *act).status < 400 for act in acts] for role in Role}
-    assert may.pop(Role.RUNNER) == [False, False, False]
+    assert may.pop(Role.RUNNER) == [True, False, False]
     assert may == {"viewer": [True, False, False], "operator": [True, True, False], "admin": [True, True, True]}
     refused = asked(api, secrets["viewer"], "POST", TASKS, {"content": "x"})
     assert (refused.status, refused.code) == (403, "FORBIDDEN")
