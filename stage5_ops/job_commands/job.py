@@ -109,7 +109,7 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
 
 @job.command(short_help="List the runs or the revisions of a job.")
 @job_argument
-@click.option("--revisions", is_flag=True, help="List who changed the job and when, instead of its runs.")
+@click.option("--revisions", is_flag=True, help="List who changed the job and when; not for runners.")
 @click.option("-l", "--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, help="At most so many.")
 @json_option
 @api_option

@@ -5,6 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from common.domain.result import Result
 from common.service.client import Client
 from dts_tools.cli.connection import Backend, Connection
 from tests.cli.conftest import Dts, SteppedClock
@@ -55,6 +56,14 @@ def dts(backend: ApiBackend, client: Client) -> Dts:
     )
 
 
+class PromotingAgent(FakeAgent):
+    """Also does the scheduler's part: after each end, it releases or skips the tasks that waited for it."""
+
+    def _ends(self, result: Result, log: str = "") -> None:
+        super()._ends(result, log)
+        self._store.promote("test")
+
+
 @pytest.fixture
 def agent(backend: ApiBackend) -> FakeAgent:
-    return FakeAgent(backend.store, backend.redis)
+    return PromotingAgent(backend.store, backend.redis)

@@ -64,7 +64,7 @@ def test_waiting_is_the_same_for_tasks_and_workflows(client: Client, agent: Fake
     assert client.wait_for_run(run, timedelta()).status is Status.PENDING
     while agent.takes():
         agent.succeeds()
-    ended = client.wait_for_run(run)
+    ended = client.wait_for_run(run, 30)
     assert (ended.status, ended.job_id) == (Status.SUCCESS, job)
     assert ended.finished_at
     assert client.wait_for_run(run.run_id) == ended
