@@ -6,6 +6,7 @@ x-web: &web
   onEach: true
   labels: {role: web}
   env: {DOWNLOADS: 'https://downloads.example.com/shop', APP: /srv/shop}
+  limits: {release: 1}
   timeout: 10m
 workflow:
   tasks:
@@ -24,7 +25,6 @@ workflow:
     switch:
       <<: *web
       needs: [unpack]
-      limits: {release: 1}
       content: |
         #!/bin/sh -eu
         ln -sfn "$PARAM_VERSION" "$APP/next"

@@ -142,7 +142,7 @@ def history(ctx: click.Context, job_id: str, revisions: bool, limit: int, as_jso
     elif revisions:
         console.print_table(views.REVISION_COLUMNS, (views.revision_row(one, now) for one in shown))
     elif shown or not console.on_terminal():
-        console.print_table(views.RUN_COLUMNS, (views.run_row(one, now) for one in shown), elastic=["parameters"])
+        views.print_runs(shown, now)
     else:
         console.print_note(f"No runs. `dts run {job_id}` starts one.")
     if len(found) > limit and console.on_terminal():

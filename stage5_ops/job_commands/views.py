@@ -2,17 +2,21 @@
 
 import json
 import shlex
+import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from dts_client.jobs import Run
-from dts_tools.cli.views.console import Cell, status_cell
+from dts_tools.cli.views.console import Cell, on_terminal, print_table, status_cell
 from dts_tools.cli.views.times import ago, format_duration, seconds_between
 from stage5_ops.jobs.parameters import Parameter, as_text
 
 Row = Sequence[Cell | str]
 JOB_COLUMNS = ("job", "last run", "when", "next", "revision", "source", "description")
 RUN_COLUMNS = ("run", "status", "created", "took", "by", "revision", "parameters")
+NARROW_RUN_COLUMNS = ("run", "status", "created", "parameters")
+WIDE = 110
+"""A narrower terminal has no room for the parameters beside all other columns."""
 REVISION_COLUMNS = ("revision", "when", "by")
 
 
@@ -63,7 +67,14 @@ def takes(parameter: Parameter) -> str:
     return f"one of {', '.join(parameter.choices)}" if parameter.choices else parameter.takes
 
 
-def run_row(run: Run, now: float) -> Row:
+def print_runs(runs: Sequence[Run], now: float) -> None:
+    """Print runs as a table."""
+    columns = NARROW_RUN_COLUMNS if on_terminal() and shutil.get_terminal_size().columns < WIDE else RUN_COLUMNS
+    rows = (dict(zip(RUN_COLUMNS, _run_row(run, now), strict=True)) for run in runs)
+    print_table(columns, ([row[name] for name in columns] for row in rows), elastic=["parameters"])
+
+
+def _run_row(run: Run, now: float) -> Row:
     """Return a run as a row under RUN_COLUMNS."""
     seconds = seconds_between(run.started_at, run.finished_at)
     values = " ".join(f"{name}={shlex.quote(as_text(value))}" for name, value in run.params.items())

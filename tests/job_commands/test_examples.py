@@ -113,7 +113,7 @@ def test_a_runner_gets_the_report_and_sees_no_other_job(examples: Examples, monk
     monkeypatch.setitem(examples.site.server.env, "DTS_API_TOKEN", examples.type(TOKEN[0]).stdout.strip())
     assert examples.run("sales-report") == "product,orders,amount\ntea,2,12\ncake,1,3\n"
     assert [job["jobId"] for job in json.loads(examples.type("dts job list --json").stdout)["jobs"]] == ["sales-report"]
-    assert "\tmaria\t" in examples.type("dts job history sales-report").stdout
+    assert "maria\t1\t" in examples.type("dts job history sales-report").stdout
     shown = examples.type("dts job show sales-report").stdout
     assert ("param\tday" in shown, "psql" in shown) == (True, False)
     foreign = examples.type("dts run db-dump")
