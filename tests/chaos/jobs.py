@@ -13,7 +13,6 @@ from common.domain.errors import Unavailable
 from common.domain.status import Status
 from common.store.tasks import TaskStore
 from dts_client import Client
-from dts_client.secrets import Secrets
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.schedule_times import check_schedule_times, read_schedules
 from stage5_ops.secrets.key_file import add_keys, new_key
@@ -46,7 +45,7 @@ class JobLoad:
         self.wrong: list[str] = []
 
     def start(self) -> None:
-        _answered(lambda: Secrets.put_secret(self._client, SECRET, self.value, jobs=[JOB]))
+        _answered(lambda: self._client.put_secret(SECRET, self.value, jobs=[JOB]))
         self._edit(0)
         step = {"job": JOB, "params": {"marker": self.marker}}
         workflow = {"tasks": {"first": step, "second": step | {"needs": ["first"]}}}

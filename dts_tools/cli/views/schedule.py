@@ -53,6 +53,8 @@ def schedule_details(schedule: Mapping[str, Any]) -> Iterator[tuple[str, Cell | 
         yield "trouble", Cell(str(schedule["trouble"]), "bold red")
     yield "when", f"{when_of(schedule)}: {schedule['words']}"
     yield "command", command_of(schedule)
+    if schedule.get("ownedByJob"):
+        yield "defined in", f"the field `schedule` of the job {schedule['scheduleId']}"
     if schedule["paused"]:
         yield "paused", "until it is resumed" if schedule["paused"] is True else f"until {schedule['paused']}"
     for number, one in enumerate(schedule["next"]):
