@@ -68,7 +68,7 @@ def _after_start(visit: PageRequest, job: Document, form: RunForm, started: Docu
     answer = Answer(started["answer"])
     if answer.done:
         place = f"/tasks/{started['taskId']}" if started.get("taskId") else f"/workflows/{started['workflowId']}"
-        return visit.then(place, FlashMessage("run.OK" if answer is Answer.OK else "jobs.same"))
+        return visit.then(place) if answer is Answer.OK else visit.then(place, FlashMessage("jobs.same"))
     if answer is Answer.NOT_FOUND:
         raise unknown(job["jobId"])
     if answer is Answer.FULL:
