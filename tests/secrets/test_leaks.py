@@ -54,8 +54,17 @@ def spools(folder: Path) -> bytes:
     return b"".join(map(files_in, folder.rglob("spool")))
 
 
-def arguments() -> bytes:
-    return json.dumps([one.info["cmdline"] for one in psutil.process_iter(["cmdline"])]).encode()
+def arguments(cluster: Cluster, joined: JoinedAgent) -> bytes:
+    """Return the command lines of all processes of the system and its tasks."""
+    members, found = [psutil.Process(one.pid) for one in cluster.members() if one.pid], []
+    for process in (
+        *joined.processes(),
+        *members,
+        *(child for one in members for child in one.children(recursive=True)),
+    ):
+        with suppress(psutil.NoSuchProcess):
+            found.append(process.cmdline())
+    return json.dumps(found).encode()
 
 
 def topics(cluster: Cluster) -> Iterator[bytes]:
@@ -109,9 +118,9 @@ def test_the_value_reaches_tasks_on_both_kinds_of_agent_and_nothing_else(
         client.put_secret("db", value, any_task=True)
         for task_id, agent in (("direct", "agent-1"), ("joined", "far")):
             uses = {"secrets": {"PASSWORD": "db"}, "secretFiles": {"KEY": "db"}, "labels": {"dts.agent": agent}}
-            client.submit_all([{"taskId": task_id, "content": SCRIPT.format(signals), **uses}])
+            client.submit_all([{"taskId": task_id, "content": SCRIPT.format(signals), "args": ["marker"], **uses}])
         until(lambda: len(list(signals.iterdir())) == 2, within=90, what="the start of both tasks")
-        places = {"arguments": arguments()}
+        places = {"arguments": arguments(cluster, joined)}
         # A result stays in the spool only while it can't be reported.
         cluster.fault("freeze", "api-1")
         (signals / "stop").touch()
@@ -140,6 +149,6 @@ def test_the_value_reaches_tasks_on_both_kinds_of_agent_and_nothing_else(
     # Each search reads the right thing: it finds other texts of these tasks.
     found_instead = {"arguments": b"marker", "traces": b"joined", "logs": b"DEBUG"}
     for place, content in places.items():
-        assert found_instead.get(place, b"marker ***") in content, place
+        assert content.count(found_instead.get(place, b"marker ***")), place
         for form in (value.encode(), b64encode(value.encode()), value.encode().hex().encode()):
-            assert form not in content, place
+            assert content.find(form) < 0, place
