@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from datetime import date
 from typing import Any
 
-from dts_client import workflows
 from dts_client.api import path_of
 from dts_client.errors import DtsError, Unanswered, Unavailable
 from dts_client.fields import job_document, params_document
@@ -15,6 +14,8 @@ from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.resources import item_path, read_all, read_item
 from dts_client.status import Status
 from dts_client.times import Duration, seconds
+from dts_client.workflows import LOOK_EVERY
+from dts_client.workflows import PATH as WORKFLOWS
 
 PATH = "/api/v1/jobs"
 PAGE = 100
@@ -99,7 +100,7 @@ class Jobs:
             answered = clock.monotonic()
             if run.status.final or answered >= end:
                 return run
-            clock.wait(threading.Event(), min(workflows.LOOK_EVERY, end - answered))
+            clock.wait(threading.Event(), min(LOOK_EVERY, end - answered))
 
     def job_runs(self, job_id: str) -> Iterator[Run]:
         """Yield the runs of a job, newest first. Further pages are read when needed."""
@@ -144,7 +145,7 @@ class Jobs:
     def _read_run(self, run_id: str, wait: float = 0.0, *, is_workflow: bool) -> Run:
         """Read a run. For a task, the API waits up to `wait` seconds for its end."""
         if is_workflow:
-            found = self._http.ask("GET", item_path(workflows.PATH, run_id))
+            found = self._http.ask("GET", item_path(WORKFLOWS, run_id))
         else:
             found = self._http.ask("GET", path_of(run_id), headers={"Prefer": f"wait={int(wait)}"} if wait >= 1 else {})
         if not found.get("job"):
