@@ -31,9 +31,12 @@ OTHERS = (
     ("clean-uploads", "Remove temporary files older than a week", "0 4 * * *", "+++++-++++"),
     ("import-prices", "Fetch the suppliers' price lists", "15 * * * *", "+++++++---"),
     ("rebuild-search", "Index all products again", "", "++++>"),
-    ("renew-certificates", "Renew TLS certificates that expire within 30 days", "0 6 * * 1", "++++++"),
+    ("renew-tls", "Renew TLS certificates that expire within 30 days", "0 6 * * 1", "++++++"),
     ("restore-staging", "Copy last night's backup to staging, without personal data", "", ""),
     ("send-invoices", "Send this month's invoices to customers", "0 8 1 * *", "+++"),
+    ("sync-warehouse", "Copy new orders to the data warehouse", "*/30 * * * *", "++++++++++"),
+    ("test-restore", "Restore the newest backup, and count its rows", "0 5 * * 0", "++++++++"),
+    ("update-geoip", "Download the GeoIP database", "0 7 * * 3", "++-+++++++"),
 )
 """Id, description, cron expression, and the runs: + succeeded, - failed, > is running."""
 
