@@ -6,10 +6,12 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from common.domain.passwords import is_password
 from common.domain.schedules.crontab import parse_crontab
 from common.domain.schedules.crontab_passwords import Passwords
+from dts_tools.cli.commands.schedule_import import import_crontab
 from tests.joined.servers import Site
 from tests.server.running import PROGRAM
 
@@ -41,6 +43,21 @@ def test_a_command_does_the_same_with_a_secret_in_place_of_its_password(word: st
     assert printed == f"a b {shlex.split(word)[0]}\n"
 
 
+@pytest.mark.parametrize("terminal", [True, False])
+def test_a_dry_run_hides_passwords_from_a_terminal_but_not_from_a_program(
+    terminal: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    crontab = tmp_path / "crontab"
+    crontab.write_text("PGPASSWORD=hunter2\n@daily dump\n")
+    monkeypatch.setattr("dts_tools.cli.views.console.on_terminal", lambda: terminal)
+
+    shown = CliRunner().invoke(import_crontab, [str(crontab), "--user", "--dry-run"])
+
+    assert "PGPASSWORD" in shown.stdout
+    assert ("hunter2" in shown.stdout) is not terminal
+    assert "hunter2" not in shown.stderr
+
+
 @pytest.mark.long
 def test_the_printed_commands_turn_passwords_into_secrets(tmp_path: Path) -> None:
     crontab = tmp_path / "my crontab"
@@ -49,9 +66,8 @@ def test_the_printed_commands_turn_passwords_into_secrets(tmp_path: Path) -> Non
     )
     with Site(tmp_path) as site:
         site.start()
-        for options in (["--dry-run"], ["--dry-run", "--json"], []):
-            imported = site.dts("schedule", "import", crontab, "--user", "--source", "db1", *options)
-            assert "hunter2" not in imported.stdout + imported.stderr
+        imported = site.dts("schedule", "import", crontab, "--user", "--source", "db1")
+        assert "hunter2" not in imported.stdout + imported.stderr
         commands = [
             shlex.split(line, comments=True) for line in imported.stderr.splitlines() if line.startswith("  dts ")
         ]

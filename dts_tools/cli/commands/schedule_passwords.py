@@ -1,11 +1,7 @@
 """What `dts schedule import` does about the passwords in a crontab. It never prints one on a screen. Internal."""
 
-import os
 import shlex
-import stat
-import sys
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -34,18 +30,15 @@ def with_secrets(
 
 
 def printable(plan: "ImportPlan", passwords: "Passwords", chosen: Sequence[str]) -> "ImportPlan":
-    """Return the plan for --dry-run. Only a file gets the passwords; a terminal or a pipe gets names of secrets."""
-    from dts_tools.cli.views.console import print_note
+    """Return the plan for --dry-run. A terminal gets names of secrets; other programs need the schedules whole."""
+    from dts_tools.cli.views.console import on_terminal, print_note
 
     variables = {one.variable for one in passwords.found} - set(chosen)
     if not variables:
         return plan
-    with suppress(OSError, ValueError):
-        out = os.fstat(sys.stdout.fileno())
-        # With 2>&1 the file is a log.
-        if stat.S_ISREG(out.st_mode) and not os.path.samestat(out, os.fstat(sys.stderr.fileno())):
-            print_note("warning: the file that was written has passwords; don't commit it.")
-            return plan
+    if not on_terminal():
+        print_note("warning: this output has passwords; don't commit it.")
+        return plan
     print_note("The passwords are not printed: the schedules are shown with secrets in their place.")
     steps = [replace(step, schedule=passwords.as_secrets(step.schedule, variables)) for step in plan.steps]
     return replace(plan, steps=steps)
