@@ -154,6 +154,16 @@ class Settings(BaseModel):
     archive_s3_region: str = Field("us-east-1", description="the region of the bucket")
     archive_s3_access_key: str = Field("", description="the id of the access key for the bucket")
     archive_s3_secret_key: str = Field("", repr=False, description="the secret of that access key")
+    artifacts_size: ByteSize = Field(
+        ByteSize(2**30), ge=1, description="how many bytes of $TASK_ARTIFACTS the server keeps for one attempt"
+    )
+    artifacts_files: int = Field(1000, ge=1, le=5000, description="how many files it keeps for one attempt")
+    artifacts_wait: float = Field(
+        240.0, ge=1, le=3600, description="files count as lost if their agent has sent nothing for so long"
+    )
+    artifacts_spool: ByteSize = Field(
+        ByteSize(10 * 2**30), ge=1, description="how many bytes of files may wait on an agent's disk for their upload"
+    )
     pending_bound: int = Field(1_000_000, ge=1, description="how many tasks may wait; above that, new ones are refused")
     max_lost: int = Field(3, ge=1, description="a task fails after this many agents were lost while running it")
     executors: dict[str, str] = Field(

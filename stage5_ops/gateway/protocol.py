@@ -322,6 +322,7 @@ class End(Chunk):
     output_bytes: Count = 0
     returned_json: str = Field(default="", max_length=LARGEST_VALUE)
     retryable: bool = True
+    has_artifacts: bool = False
     background_ended: Count = 0
     proof: Proof | None = None
     seconds: Seconds = 0.0
