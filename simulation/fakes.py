@@ -115,6 +115,13 @@ def own_plugins() -> tuple[str, ...]:
     return tuple(package for package in plugin_packages() if package.startswith("stage5_ops."))
 
 
+_FAMILIES = {family.name: family for family in socket.AddressFamily}
+
+
+def _no_socket(*_: object) -> None:
+    raise OSError("a simulated machine has no real sockets")
+
+
 def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
     """Return the replacement for each object. `exchange` returns the RpcRouter of the current run."""
     system, plugins = FakeOs(_entropy), own_plugins()
@@ -128,7 +135,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         os: system,
         os.urandom: _entropy,
         fcntl: FakeFcntl(),
-        socket: SimpleNamespace(gethostname=lambda: process().name, AF_UNIX=socket.AF_UNIX),
+        socket: SimpleNamespace(gethostname=lambda: process().name, socket=_no_socket, **_FAMILIES),
         uuid: SimpleNamespace(uuid4=lambda: SimpleNamespace(hex=_entropy(16).hex())),
         random: SimpleNamespace(Random=lambda: Random(_random()), random=_random),
         random.random: _random,
