@@ -50,8 +50,13 @@ class AuditLog(TaskWriter):
         return found, last[1:]
 
     def trim_audit(self) -> int:
-        """Delete a part of the entries that are too old or too many. Returns how many."""
+        """Delete a part of the entries that are too old or too many. Returns how many.
+
+        With an archive it deletes nothing: the archiver does, once it has them.
+        """
         with redis_errors():
+            if self._redis.exists(self.keys.archive_id):
+                return 0
             seconds, _ = self._redis.time()
             before = int((seconds - self._limits.audit_retention) * 1000)
             gone = self._redis.xtrim(self.keys.audit, minid=str(max(0, before)), approximate=True)

@@ -417,7 +417,8 @@ def _task(fields: Hash) -> Task | None:
     if isinstance(fields, Exception):
         with redis_errors():
             raise fields
-    return decode_task(fields) if fields else None
+    # A stub is what remains of a task that is only in the archive.
+    return decode_task(fields) if fields and "stub" not in fields else None
 
 
 def _pairs(reply: Iterable[Sequence[Any]]) -> list[tuple[str, float]]:

@@ -108,7 +108,7 @@ class WorkflowOperations(TaskWriter):
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for one in workflow_ids:
                 pipe.hgetall(self.keys.workflow(one))
-            return [StoredWorkflow(fields) if fields else None for fields in pipe.execute()]
+            return [StoredWorkflow(one) if one and "stub" not in one else None for one in pipe.execute()]
 
     def workflow_ids(self, limit: int, before: str = "") -> list[str]:
         """Return the ids of the newest workflows, or of those that are older than `before`."""
@@ -177,7 +177,7 @@ class WorkflowOperations(TaskWriter):
         """Like `retry`, but in one step, however many tasks there are. If one has to wait, all are STALE_STATE."""
         keys = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
-        return decode_answers(self._scripts.call("retry", by, keys, [*task_ids, "together"]))
+        return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, [*task_ids, "together"]))
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:
         """Remember whether somebody cancelled the workflow: cancelling it again ends more of its tasks."""

@@ -44,7 +44,7 @@ class ArchiveKeys:
 
     def __init__(self, keys: Keys) -> None:
         self._keys, self._prefix = keys, f"{keys.namespace}archive:"
-        self.id = f"{self._prefix}id"
+        self.id = keys.archive_id
         self.queue = f"{self._prefix}queue"
         self.failed = f"{self._prefix}failed"
         self.output = f"{self._prefix}output"
