@@ -39,8 +39,8 @@ def why_refused(names: Iterable[str], found: Mapping[str, Secret], job: str) -> 
     """Return why this job, or with '' a task that is not a run of a job, can't use these secrets; '' if it can."""
     for name in names:
         if name not in found:
-            english = "there is no secret {0}; an admin can create it: dts secret set {0}"
-            return phrase("secret.missing", english, name)
+            english = "there is no secret {0}; an admin can create it: dts secret set {0} {1}"
+            return phrase("secret.missing", english, name, f"--job {job}" if job else "--any-task")
         record = found[name].record
         if record.any_task or (job and matches(record.jobs, job)):
             continue

@@ -66,7 +66,7 @@ def test_a_refused_task_does_not_stop_the_others_in_its_call(backend: Manager) -
     backend.store.submit([Submission.of(task_id="bad", **TASK)], "intake", IdGenerator(SystemClock()))
     attempts = [backend.assign("bad"), backend.assign(backend.submit("plain"))]
     assert [answer for answer, _ in backend.service.start(attempts, "db1", BOOT)] == [Answer.TERMINAL, Answer.OK]
-    assert "there is no secret db" in backend.error("bad")
+    assert "there is no secret db; an admin can create it: dts secret set db --any-task" in backend.error("bad")
 
 
 def test_a_request_that_others_can_read_gets_no_value(backend: Manager) -> None:
