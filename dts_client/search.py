@@ -5,8 +5,6 @@ from typing import Generic, TypeVar
 
 T = TypeVar("T")
 
-PATH = "/api/v1/tasks:search"
-
 
 @dataclass(frozen=True, slots=True)
 class Match(Generic[T]):

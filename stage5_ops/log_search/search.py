@@ -110,7 +110,7 @@ class OutputSearch:
         return [
             Match(task, found)
             for (key, found), task in zip(hits, tasks, strict=True)
-            if task and self._is_current(task, key.created_ms)
+            if isinstance(task, Task) and self._is_current(task, key.created_ms)
         ], cursor
 
     def _is_current(self, task: Task, created_ms: int) -> bool:
