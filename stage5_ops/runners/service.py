@@ -23,7 +23,10 @@ from common.service.operations import Document
 from common.service.tasks import TaskService
 from common.store.reading import Progress
 from stage4_api.api.problems import FORBIDDEN, Problem, task_not_found
+from stage5_ops.job_pages.operations import StoreJobYear
 from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.log_search.operations import StoreSearch
+from stage5_ops.log_search.results import MatchPage
 from stage5_ops.runners import views
 from stage5_ops.runners.operations import StoreRuns
 
@@ -59,6 +62,13 @@ class RunnerService:
     def job_runs(self, job_id: str, limit: int, cursor: str = "") -> Document | None:
         return self._jobs.job_runs(job_id, limit, cursor) if matches(self._patterns, job_id) else None
 
+    def job_year(self, job_id: str) -> Document | None:
+        with self._without_reasons(job_id):
+            return StoreJobYear.on(self._service).job_year(job_id) if matches(self._patterns, job_id) else None
+
+    def usual_seconds(self, job_id: str, before: str) -> float | None:
+        return StoreJobYear.on(self._service).usual_seconds(job_id, before) if matches(self._patterns, job_id) else None
+
     def run_job(
         self, job_id: str, params: Mapping[str, Any], by: str, request_id: str = "", run_id: str = ""
     ) -> Document:
@@ -72,6 +82,10 @@ class RunnerService:
     def find(self, query: Query, limit: int, cursor: str = "") -> Page:
         page = self._runs.find_runs(query, self._patterns, limit, cursor)
         return Page([self._view(task) for task in page.tasks], page.next_cursor)
+
+    def search_output(self, text: str, query: Query, limit: int, cursor: str = "", patterns: object = None) -> MatchPage:
+        page = StoreSearch.on(self._service).search_output(text, query, limit, cursor, self._patterns)
+        return replace(page, matches=[replace(one, task=self._view(one.task)) for one in page.matches])
 
     def get(self, task_id: str) -> Task | None:
         task = self._service.get(task_id) if self._owns("task", task_id) else None
