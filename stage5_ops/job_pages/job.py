@@ -143,7 +143,7 @@ def _asked_day() -> date | None:
 
 def _runs_of_day(visit: PageRequest, job: Document | None, day: date, cursor: str) -> Document:
     """Return a page of the runs that were created on a day of the job's time zone."""
-    zone = load_zone((job or {}).get("timezone") or "UTC").info
+    zone = load_zone(((job or {}).get("schedule") or {}).get("timezone") or "UTC").info
     begins, cursor = start_of(day, zone), cursor or cursor_before(start_of(day + timedelta(1), zone))
     page = jobs_of(visit).job_runs(id_of(visit), LISTED, cursor) or {}
     runs = [one for one in page.get("runs", []) if (parse_timestamp(one["createdAt"]) or 0) >= begins]

@@ -10,6 +10,7 @@ from common.service.operations import Document, Operations, reads
 from stage5_ops.archive.handle import archive_of
 from stage5_ops.job_pages.usual import COMPARED, duration_of, times_usual, usual_duration
 from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.jobs.store import JobStore
 
 
 class StoreJobYear(Operations):
@@ -25,7 +26,8 @@ class StoreJobYear(Operations):
         page = jobs.job_runs(job_id, 2 * COMPARED)
         if page is None:
             return None
-        zone = (jobs.job(job_id) or {}).get("timezone") or "UTC"
+        (stored,) = JobStore(self._store).summaries([job_id]) or [None]
+        zone = (stored and stored.summary.get("timezone")) or "UTC"
         info = load_zone(zone).info
         today = datetime.fromtimestamp(self._store.now(), info).date()
         first = date(today.year - (today.month < 12), today.month % 12 + 1, 1)
@@ -86,7 +88,11 @@ def _last_run(runs: list[Document]) -> Document | None:
         if (seconds := duration_of(run)) is not None:
             usual = usual_duration(runs[place + 1 :])
             ids = {name: run[name] for name in ("taskId", "workflowId") if name in run}
-            return ids | {"seconds": round(seconds, 3), "usualSeconds": usual, "timesUsual": times_usual(seconds, usual)}
+            return ids | {
+                "seconds": round(seconds, 3),
+                "usualSeconds": usual,
+                "timesUsual": times_usual(seconds, usual),
+            }
     return None
 
 

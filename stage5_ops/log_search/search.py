@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
+from typing import TYPE_CHECKING
 
 from common.clock import Clock
 from common.domain.errors import InvalidTask
@@ -20,6 +21,9 @@ from stage5_ops.archive.sql.excerpts import excerpt_of
 from stage5_ops.archive.sql.search_text import matching_line
 from stage5_ops.log_search.results import Match, MatchPage
 from stage5_ops.runners.operations import StoreRuns
+
+if TYPE_CHECKING:
+    from stage5_ops.archive.sql.text_search import TextSearch
 
 SECONDS = 1.0
 """For how long one request searches. Pages of the console wait 1.5 s for their calls."""
@@ -64,7 +68,11 @@ class OutputSearch:
         if not self._archive or self._live.statuses:
             parts[LIVE] = self._in_redis
         if self._archive and (not query.statuses or any(one.final for one in query.statuses)):
-            parts[ARCHIVE] = self._in_archive
+            # Only task-managers load SQLAlchemy.
+            from stage5_ops.archive.sql.text_search import TextSearch  # noqa: PLC0415
+
+            search = TextSearch(self._archive.tables, self._text, query, self._patterns)
+            parts[ARCHIVE] = partial(self._in_archive, search)
         return dict(reversed(parts.items())) if query.oldest_first else parts
 
     def _in_redis(self, limit: int, cursor: str) -> tuple[list[Match], str]:
@@ -99,13 +107,8 @@ class OutputSearch:
         with redis_errors():
             return as_bytes(str(self._store.redis.getrange(key, offset, offset + length - 1)))
 
-    def _in_archive(self, limit: int, cursor: str) -> tuple[list[Match], str]:
-        # Only task-managers load SQLAlchemy.
-        from stage5_ops.archive.sql.text_search import TextSearch
-
-        assert self._archive
-        search = TextSearch(self._archive.tables, self._text, self._query, self._patterns)
-        hits, cursor = search.page(limit, cursor, self._left)
+    def _in_archive(self, search: "TextSearch", limit: int, cursor: str) -> tuple[list[Match], str]:
+        hits, cursor = search.step(limit, cursor)
         tasks = self._store.each([key.task_id for key, _ in hits])
         return [
             Match(task, found)

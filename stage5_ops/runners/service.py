@@ -83,7 +83,9 @@ class RunnerService:
         page = self._runs.find_runs(query, self._patterns, limit, cursor)
         return Page([self._view(task) for task in page.tasks], page.next_cursor)
 
-    def search_output(self, text: str, query: Query, limit: int, cursor: str = "", patterns: object = None) -> MatchPage:
+    def search_output(
+        self, text: str, query: Query, limit: int, cursor: str = "", patterns: object = None
+    ) -> MatchPage:
         page = StoreSearch.on(self._service).search_output(text, query, limit, cursor, self._patterns)
         return replace(page, matches=[replace(one, task=self._view(one.task)) for one in page.matches])
 
