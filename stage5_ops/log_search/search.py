@@ -69,7 +69,7 @@ class OutputSearch:
             parts[LIVE] = self._in_redis
         if self._archive and (not query.statuses or any(one.final for one in query.statuses)):
             # Only task-managers load SQLAlchemy.
-            from stage5_ops.archive.sql.text_search import TextSearch  # noqa: PLC0415
+            from stage5_ops.archive.sql.text_search import TextSearch
 
             search = TextSearch(self._archive.tables, self._text, query, self._patterns)
             parts[ARCHIVE] = partial(self._in_archive, search)

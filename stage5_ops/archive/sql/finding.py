@@ -9,7 +9,7 @@ So each statement here names the rows that it may read in a subquery with a LIMI
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, Protocol
 
 import sqlalchemy as sa
 
@@ -34,21 +34,34 @@ Place = tuple[int, str]
 Select = sa.Select[*tuple[Any, ...]]
 
 
-def find(connection: sa.Connection, query: Query, limit: int, cursor: str) -> ListPage:
+class Narrowing(Protocol):
+    """A filter in addition to those of a query, with an index of its own."""
+
+    windows: Sequence[int]
+    """In place of WINDOWS."""
+
+    def condition(self, rows: sa.FromClause) -> Condition:
+        """Return what a row with the columns of `tasks` must meet."""
+
+    def few(self, connection: sa.Connection) -> list[int] | None:
+        """Return at most FEW ids of rows that include all that meet it, or None."""
+
+
+def find(connection: sa.Connection, query: Query, limit: int, cursor: str, also: Narrowing | None = None) -> ListPage:
     """See ArchiveDatabase.find."""
     after = filters.position_of(cursor) if cursor else None
     exact = filters.with_job_ids(connection, query)
-    return _Finder(connection, exact, max(limit, 1)).page(after) if exact else ListPage([], "")
+    return _Finder(connection, exact, max(limit, 1), also).page(after) if exact else ListPage([], "")
 
 
 class _Finder:
-    def __init__(self, connection: sa.Connection, query: Query, limit: int) -> None:
+    def __init__(self, connection: sa.Connection, query: Query, limit: int, also: Narrowing | None) -> None:
         self._connection, self._query, self._limit = connection, query, limit
-        self._ranges = _ranges(query)
+        self._ranges, self._also = _ranges(query), also
 
     def page(self, after: Place | None) -> ListPage:
         found: list[ListEntry] = []
-        for step, size in enumerate((FIRST_WINDOW + self._limit, *WINDOWS)):
+        for step, size in enumerate((FIRST_WINDOW + self._limit, *(self._also.windows if self._also else WINDOWS))):
             if step == 1 and (few := self._few_candidates()) is not None:
                 found += self._matching(few, after, None)
                 after = None
@@ -82,12 +95,15 @@ class _Finder:
             limited = ids.limit(FEW).subquery()
             if (self._connection.scalar(sa.select(sa.func.count()).select_from(limited)) or 0) < FEW:
                 return sa.select(tasks).where(tasks.c.id.in_(sa.select(limited))).limit(FEW)
-        return None
+        few = self._also.few(self._connection) if self._also else None
+        return None if few is None else sa.select(tasks).where(tasks.c.id.in_(few)).limit(FEW)
 
     def _matching(self, candidates: Select, after: Place | None, end: Place | None) -> list[ListEntry]:
         rows = candidates.subquery()
         select = sa.select(*(column.label(None) for column in self._place(rows)), rows.c.created_ms, rows.c.status)
         select = select.where(*filters.conditions(self._query, rows))
+        if self._also:
+            select = select.where(self._also.condition(rows))
         if after:
             select = select.where(self._is_after(rows, after))
         if end:

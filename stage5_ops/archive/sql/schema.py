@@ -82,6 +82,18 @@ outputs = Table(
     Column("data", LargeBinary, nullable=False),
 )
 
+output_texts = Table(
+    "output_texts",
+    metadata,
+    Column("id", ROW_ID, primary_key=True, autoincrement=False),
+    Column("task", ROW_ID, sa.ForeignKey("tasks.id", ondelete="CASCADE"), nullable=False),
+    Column("attempt", Integer, nullable=False),
+    _text("words"),
+    Column("excerpt", LargeBinary, nullable=False),
+    Index("output_texts_key", "task", "attempt", unique=True),
+)
+"""What searches in output read; see text_index.py."""
+
 task_counts = Table(
     "task_counts",
     metadata,

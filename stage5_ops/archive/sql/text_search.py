@@ -26,7 +26,7 @@ CHECKED = 400
 class TextSearch:
     """One request's search. With `patterns`, only in the tasks of these jobs. Not thread-safe; raises Unavailable."""
 
-    windows = (4000,)
+    windows: Sequence[int] = (4000,)
     """Short, so that the caller can look at the time between two steps."""
 
     def __init__(self, database: ArchiveDatabase, text: str, query: Query, patterns: Sequence[str] | None) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 import sqlalchemy as sa
 
 from common.domain.output import as_bytes
-from stage5_ops.archive.sql import counts, lookups, rows, schema
+from stage5_ops.archive.sql import counts, lookups, rows, schema, text_index
 from stage5_ops.archive.sql.records import ArchivedArtifact, ArchivedTask, ArchivedWorkflow, TaskKey
 from stage5_ops.archive.sql.statements import delete_in, insert, upsert
 
@@ -67,6 +67,10 @@ def _store_tasks(connection: sa.Connection, tasks: Sequence[ArchivedTask], known
         for one in task.outputs
     ]
     upsert(connection, schema.outputs, outputs)
+    texts = [
+        (at, one.attempt, one.excerpt) for at, task in by_id.items() for one in task.outputs if one.excerpt is not None
+    ]
+    text_index.store(connection, texts)
     upsert(connection, schema.jobs, [{"job": job} for job in {row["job"] for row in values} if job])
     changes = Counter(day for task in tasks for day in counts.days_of(task))
     changes.subtract(day for row in replaced for day in counts.days_of(row))

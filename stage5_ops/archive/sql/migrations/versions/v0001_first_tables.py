@@ -5,6 +5,8 @@ from typing import Any
 import sqlalchemy as sa
 from alembic import op
 
+from stage5_ops.archive.sql.migrations import first_search_tables
+
 revision = "0001"
 down_revision = None
 
@@ -19,6 +21,7 @@ def upgrade() -> None:
     _tasks()
     _runs()
     _audit()
+    first_search_tables.create()
     _table("deleted_tasks", ["task_id", "created_ms"], _columns(TEXT, "task_id") + _columns(NUMBER, "created_ms"))
 
 
