@@ -26,8 +26,8 @@ class StoreJobYear(Operations):
         page = jobs.job_runs(job_id, 2 * COMPARED)
         if page is None:
             return None
-        (stored,) = JobStore(self._store).summaries([job_id]) or [None]
-        zone = (stored and stored.summary.get("timezone")) or "UTC"
+        stored = JobStore(self._store).summaries([job_id])
+        zone = (stored[0].summary.get("timezone") if stored else None) or "UTC"
         info = load_zone(zone).info
         today = datetime.fromtimestamp(self._store.now(), info).date()
         first = date(today.year - (today.month < 12), today.month % 12 + 1, 1)

@@ -20,12 +20,15 @@ log = logging.getLogger("dts.archive")
 INDEX = "output_texts_index"
 ROWS_AT_ONCE = 1000
 _SQLITE = (
-    f"CREATE VIRTUAL TABLE {INDEX} USING fts5(words, content=output_texts, content_rowid=id,"
-    " tokenize='trigram case_sensitive 1', detail=none, columnsize=0)",
-    "CREATE TRIGGER output_texts_insert AFTER INSERT ON output_texts BEGIN"
-    " INSERT INTO output_texts_index (rowid, words) VALUES (new.id, new.words); END",
-    "CREATE TRIGGER output_texts_delete AFTER DELETE ON output_texts BEGIN INSERT INTO output_texts_index"
-    " (output_texts_index, rowid, words) VALUES ('delete', old.id, old.words); END",
+    """CREATE VIRTUAL TABLE output_texts_index USING fts5(
+        words, content=output_texts, content_rowid=id, tokenize='trigram case_sensitive 1', detail=none, columnsize=0
+    )""",
+    """CREATE TRIGGER output_texts_insert AFTER INSERT ON output_texts BEGIN
+        INSERT INTO output_texts_index (rowid, words) VALUES (new.id, new.words);
+    END""",
+    """CREATE TRIGGER output_texts_delete AFTER DELETE ON output_texts BEGIN
+        INSERT INTO output_texts_index (output_texts_index, rowid, words) VALUES ('delete', old.id, old.words);
+    END""",
 )
 
 
@@ -59,7 +62,7 @@ def exists(connection: sa.Connection) -> bool:
 
 
 def store(connection: sa.Connection, excerpts: Sequence[tuple[int, int, str]]) -> None:
-    """Store the excerpt of each row of `tasks` and attempt, in place of an earlier one. The caller is the only writer."""
+    """Store the excerpt of each row of `tasks` and attempt, in place of an earlier one. Needs the write lock."""
     if not excerpts:
         return
     column = output_texts.c
