@@ -12,7 +12,6 @@ from common.store.search import COUNTED
 from stage5_ops.archive.sql import audit, counts, filters, finding, lookups, migrations, schema, writing
 from stage5_ops.archive.sql.connections import Connections
 from stage5_ops.archive.sql.records import (
-    ArchivedArtifact,
     ArchivedRun,
     ArchivedTask,
     ArchivedWorkflow,
@@ -148,16 +147,6 @@ class ArchiveDatabase:
         """Like `job_runs`, for a schedule."""
         with self.reading() as connection:
             return lookups.runs(connection, schema.runs.c.schedule == schedule_id, limit, before)
-
-    def store_artifacts(self, key: TaskKey, attempt: int, files: Sequence[ArchivedArtifact]) -> None:
-        """Add files to an attempt's list, or replace those with the same path."""
-        with self.writing() as connection:
-            writing.store_artifacts(connection, key, attempt, files)
-
-    def artifacts(self, key: TaskKey, attempt: int | None = None) -> dict[int, list[ArchivedArtifact]]:
-        """Return the files of one attempt or of all, by path."""
-        with self.reading() as connection:
-            return lookups.artifacts(connection, key, attempt)
 
     def store_audit(self, records: Sequence[AuditRecord]) -> None:
         with self.writing() as connection:

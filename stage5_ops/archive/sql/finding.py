@@ -14,7 +14,7 @@ from typing import Any, Protocol
 import sqlalchemy as sa
 
 from common.domain.query import Query
-from stage5_ops.archive.sql import filters
+from stage5_ops.archive.sql import filters, name_index
 from stage5_ops.archive.sql.filters import Condition
 from stage5_ops.archive.sql.records import ListEntry, ListPage
 from stage5_ops.archive.sql.rows import tag_text
@@ -91,7 +91,7 @@ class _Finder:
 
     def _few_candidates(self) -> Select | None:
         """Return at most FEW tasks that include all matches, if an index can name them."""
-        for ids in _candidates(self._query):
+        for ids in _candidates(self._query, self._connection.dialect.name):
             limited = ids.limit(FEW).subquery()
             if (self._connection.scalar(sa.select(sa.func.count()).select_from(limited)) or 0) < FEW:
                 return sa.select(tasks).where(tasks.c.id.in_(sa.select(limited))).limit(FEW)
@@ -141,11 +141,13 @@ def _ranges(query: Query) -> list[list[Condition]]:
     return statuses
 
 
-def _candidates(query: Query) -> Iterator[Select]:
+def _candidates(query: Query, dialect: str) -> Iterator[Select]:
     """Yield, for each filter with an index, the ids of the tasks that it allows."""
     ids = sa.select(tasks.c.id)
     for name, value in query.tags.items():
         yield sa.select(task_tags.c.task).where(task_tags.c.tag == tag_text(name, value))
+    if (containing := name_index.candidates(dialect, query.search)) is not None:
+        yield containing
     if query.name:
         yield ids.where(filters.begins_with(tasks.c.name, query.name))
     for column, values in ((tasks.c.job, query.jobs), (tasks.c.agent, query.agents), (tasks.c.type, query.types)):

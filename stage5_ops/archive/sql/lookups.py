@@ -1,4 +1,4 @@
-"""Internal. Reads tasks, workflows, runs and artifacts by their ids, in the caller's transaction."""
+"""Internal. Reads tasks, workflows and runs by their ids, in the caller's transaction."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -6,11 +6,9 @@ from typing import Any
 
 import sqlalchemy as sa
 
-from common.domain.output import as_text
 from stage5_ops.archive.sql import schema
 from stage5_ops.archive.sql.columns import safe_text
 from stage5_ops.archive.sql.records import (
-    ArchivedArtifact,
     ArchivedOutput,
     ArchivedRun,
     ArchivedTask,
@@ -101,16 +99,3 @@ def runs(
         select = select.where(sa.tuple_(run.created_ms, run.run) < tuple(before))
     rows = connection.execute(select.order_by(run.created_ms.desc(), run.run.desc()).limit(limit))
     return [ArchivedRun(*row) for row in rows]
-
-
-def artifacts(connection: sa.Connection, key: TaskKey, attempt: int | None) -> dict[int, list[ArchivedArtifact]]:
-    """See ArchiveDatabase.artifacts."""
-    file = schema.artifacts.c
-    select = sa.select(schema.artifacts).where(file.task_id == key.task_id, file.created_ms == key.created_ms)
-    found: dict[int, list[ArchivedArtifact]] = {}
-    if attempt is not None:
-        select = select.where(file.attempt == sa.literal(max(-1, min(attempt, 2**31 - 1))))
-    for row in connection.execute(select.order_by(file.attempt, file.path)):
-        artifact = ArchivedArtifact(as_text(row.path), row.size, row.key, row.digest, row.problem)
-        found.setdefault(row.attempt, []).append(artifact)
-    return found

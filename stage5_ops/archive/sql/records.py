@@ -104,19 +104,6 @@ class ArchivedRun(NamedTuple):
     finished_ms: int | None
 
 
-@dataclass(frozen=True, slots=True)
-class ArchivedArtifact:
-    """A file of an attempt."""
-
-    path: str
-    size: int
-    key: str = ""
-    """Its object, or '' if it was not kept."""
-    digest: str = ""
-    problem: str = ""
-    """Why it was not kept."""
-
-
 class AuditRecord(NamedTuple):
     """An entry of the audit log's stream."""
 

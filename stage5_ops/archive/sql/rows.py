@@ -11,6 +11,7 @@ from typing import Any
 from common.domain.errors import CorruptTask
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
+from stage5_ops.archive.objects.names import task_prefix
 from stage5_ops.archive.sql.records import ArchivedTask, ArchivedWorkflow
 
 Row = dict[str, Any]
@@ -51,6 +52,7 @@ def task_row(task: ArchivedTask) -> Row:
         "agent": agent,
         "job": job or None,
         "workflow": workflow or None,
+        "prefix": task_prefix(*task.key) if _has_objects(task) else None,
     }
 
 
@@ -96,6 +98,10 @@ def workflow_run(workflow: ArchivedWorkflow, members: Sequence[ArchivedTask]) ->
 def is_run(workflow_id: str, job: str | None) -> bool:
     """Return whether a workflow is a run of a job or schedule."""
     return bool(job or _schedule_of(workflow_id))
+
+
+def _has_objects(task: ArchivedTask) -> bool:
+    return any(one.key for one in task.outputs) or any(name.startswith("artifacts") for name in task.fields)
 
 
 def _schedule_of(run_id: str) -> str | None:

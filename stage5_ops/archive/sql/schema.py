@@ -48,6 +48,7 @@ tasks = Table(
     _text("agent"),
     _text("job", nullable=True),
     _text("workflow", nullable=True),
+    _text("prefix", nullable=True),  # Of its objects, if it has any.
     _number("protected_ms", nullable=True),  # When it was last read for a retry.
     Index("tasks_key", "task_id", "created_ms", unique=True),
     Index("tasks_by_creation", "created_ms", "task_id"),
@@ -58,7 +59,9 @@ tasks = Table(
     Index("tasks_by_type", "type"),
     Index("tasks_by_name", "name"),
     _partial("tasks_by_workflow", "workflow", "created_ms"),
+    _partial("tasks_by_prefix", "prefix"),
 )
+"""The migration also indexes the trigrams of `folded`, as `task_names`; see name_index.py."""
 
 task_bodies = Table("task_bodies", metadata, _task(), Column("body", LargeBinary, nullable=False))
 """The hash and the history. They are apart from `tasks`, so that filters read few pages."""
@@ -132,20 +135,6 @@ runs = Table(
 
 jobs = Table("jobs", metadata, _text("job", primary_key=True))
 """The values of `tasks.job`."""
-
-artifacts = Table(
-    "artifacts",
-    metadata,
-    _text("task_id", primary_key=True),
-    _number("created_ms", primary_key=True),
-    Column("attempt", Integer, primary_key=True, autoincrement=False),
-    Column("path", LargeBinary, primary_key=True),
-    _number("size"),
-    _text("key"),
-    _text("digest"),
-    _text("problem"),
-)
-"""Files can arrive before their task is archived, so they don't refer to its row."""
 
 audit = Table(
     "audit",

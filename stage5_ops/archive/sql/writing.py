@@ -6,9 +6,8 @@ from typing import Any
 
 import sqlalchemy as sa
 
-from common.domain.output import as_bytes
 from stage5_ops.archive.sql import counts, lookups, rows, schema, text_index
-from stage5_ops.archive.sql.records import ArchivedArtifact, ArchivedTask, ArchivedWorkflow, TaskKey
+from stage5_ops.archive.sql.records import ArchivedTask, ArchivedWorkflow, TaskKey
 from stage5_ops.archive.sql.statements import delete_in, insert, upsert
 
 
@@ -21,17 +20,6 @@ def store(connection: sa.Connection, tasks: Sequence[ArchivedTask], workflows: S
     if changed:
         _store_tasks(connection, changed, known)
     _store_runs(connection, changed, {TaskKey(one.workflow_id, one.created_ms) for one in workflows})
-
-
-def store_artifacts(connection: sa.Connection, key: TaskKey, attempt: int, files: Sequence[ArchivedArtifact]) -> None:
-    """See ArchiveDatabase.store_artifacts."""
-    owner = {"task_id": key.task_id, "created_ms": key.created_ms, "attempt": attempt}
-    values = [
-        owner
-        | {"path": as_bytes(one.path), "size": one.size, "key": one.key, "digest": one.digest, "problem": one.problem}
-        for one in files
-    ]
-    upsert(connection, schema.artifacts, values)
 
 
 def _store_workflows(connection: sa.Connection, workflows: Sequence[ArchivedWorkflow]) -> None:
@@ -55,7 +43,9 @@ def _store_tasks(connection: sa.Connection, tasks: Sequence[ArchivedTask], known
     by_id = {known[task.key].id if task.key in known else (last := last + 1): task for task in tasks}
     replaced = [known[task.key] for task in tasks if task.key in known]
     values = [rows.task_row(task) | {"id": row_id} for row_id, task in by_id.items()]
-    upsert(connection, schema.tasks, values)
+    # The objects of earlier attempts are kept.
+    prefixes = {row.id: row.prefix for row in replaced}
+    upsert(connection, schema.tasks, [row | {"prefix": row["prefix"] or prefixes.get(row["id"])} for row in values])
     bodies = [{"task": at, "body": rows.pack([dict(task.fields), list(task.history)])} for at, task in by_id.items()]
     upsert(connection, schema.task_bodies, bodies)
     delete_in(connection, schema.task_tags.c.task, [row.id for row in replaced])

@@ -19,6 +19,7 @@ def upgrade() -> None:
     """Create all tables in an empty database."""
     _table("properties", ["name"], _columns(TEXT, "name", "value"))
     _tasks()
+    _name_index()
     _runs()
     _audit()
     first_search_tables.create()
@@ -30,7 +31,8 @@ def _tasks() -> None:
         _columns(ROW_ID, "id") + _columns(TEXT, "task_id") + _columns(NUMBER, "created_ms", "ended_ms", "revision")
     )
     columns += _columns(TEXT, "status", "type", "name", "folded", "agent")
-    columns += _columns(TEXT, "job", "workflow", nullable=True) + _columns(NUMBER, "protected_ms", nullable=True)
+    columns += _columns(TEXT, "job", "workflow", "prefix", nullable=True)
+    columns += _columns(NUMBER, "protected_ms", nullable=True)
     _table("tasks", ["id"], columns)
     op.create_index("tasks_key", "tasks", ["task_id", "created_ms"], unique=True)
     op.create_index("tasks_by_creation", "tasks", ["created_ms", "task_id"])
@@ -41,15 +43,37 @@ def _tasks() -> None:
     op.create_index("tasks_by_type", "tasks", ["type"])
     op.create_index("tasks_by_name", "tasks", ["name"])
     _partial_index("tasks_by_workflow", "tasks", ["workflow", "created_ms"])
+    _partial_index("tasks_by_prefix", "tasks", ["prefix"])
     _table("task_bodies", ["task"], _task() + _columns(BYTES, "body"))
     _table("task_tags", ["task", "tag"], _task() + _columns(TEXT, "tag"), rowid=False)
     op.create_index("task_tags_by_tag", "task_tags", ["tag", "task"])
     columns = _task() + _columns(sa.Integer(), "attempt") + _columns(NUMBER, "size") + _columns(TEXT, "key")
     _table("outputs", ["task", "attempt"], columns + _columns(BYTES, "data"))
     _table("task_counts", ["status", "day"], _columns(TEXT, "status") + _columns(NUMBER, "day", "tasks"))
-    columns = _columns(TEXT, "task_id") + _columns(NUMBER, "created_ms") + _columns(sa.Integer(), "attempt")
-    columns += _columns(BYTES, "path") + _columns(NUMBER, "size") + _columns(TEXT, "key", "digest", "problem")
-    _table("artifacts", ["task_id", "created_ms", "attempt", "path"], columns)
+
+
+def _name_index() -> None:
+    """Index the trigrams of `tasks.folded`."""
+    if op.get_bind().dialect.name == "sqlite":
+        op.execute(
+            "CREATE VIRTUAL TABLE task_names USING fts5(folded, content=tasks, content_rowid=id, "
+            "tokenize='trigram case_sensitive 1', detail=none, columnsize=0)"
+        )
+        add = "INSERT INTO task_names (rowid, folded) VALUES (new.id, new.folded);"
+        remove = "INSERT INTO task_names (task_names, rowid, folded) VALUES ('delete', old.id, old.folded);"
+        op.execute(f"CREATE TRIGGER task_names_insert AFTER INSERT ON tasks BEGIN {add} END")
+        op.execute(f"CREATE TRIGGER task_names_delete AFTER DELETE ON tasks BEGIN {remove} END")
+        changed = "AFTER UPDATE OF folded ON tasks WHEN old.folded != new.folded"
+        op.execute(f"CREATE TRIGGER task_names_update {changed} BEGIN {remove} {add} END")
+        return
+    # Unlike pg_trgm, this needs no extension and finds Chinese in any locale. The cost makes the planner use the index.
+    op.execute(
+        "CREATE FUNCTION dts_name_trigrams(text) RETURNS text[] LANGUAGE sql IMMUTABLE STRICT COST 100000 "
+        "AS 'SELECT ARRAY(SELECT substr($1, n, 3) FROM generate_series(1, length($1) - 2) n)'"
+    )
+    op.execute("CREATE INDEX task_names ON tasks USING gin (dts_name_trigrams(folded))")
+    # ANALYZE would call the function for each row of its sample.
+    op.execute("ALTER INDEX task_names ALTER COLUMN 1 SET STATISTICS 0")
 
 
 def _runs() -> None:
