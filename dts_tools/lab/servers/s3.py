@@ -18,7 +18,8 @@ from dts_tools.lab.home import ClusterMember
 from dts_tools.lab.ports import LOOPBACK, listening_ports
 from dts_tools.lab.servers.server import ServerConfig
 
-VERSION = "4.18"
+VERSION = "4.09"
+"""4.18 holds back all writes for 15 s after each start."""
 BUCKET = ACCESS_KEY = "dts"
 SECRET_KEY = "DTS_ARCHIVE_S3_SECRET_KEY"  # noqa: S105  a variable's name
 CREATED = "bucket-created"
