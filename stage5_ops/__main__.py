@@ -38,6 +38,7 @@ from stage4_api.gate_check import GateCheck
 from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
+from stage5_ops.archive.reading.store import manager_store
 from stage5_ops.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.gateway.scheduling.roster import Roster
 from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
@@ -103,7 +104,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
     """Create one boot of a task-manager. For `client` see above."""
     resources, name = Resources(settings, client, settings.manager), settings.manager
     metrics, first = process_metrics(resources, "manager")
-    store = resources.store(witness=JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics))))
+    store = manager_store(resources, JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics))))
     letters = partial(open_dead_letters, resources.redis(), resources.keys, settings.kafka, kafka_access(settings))
     joined = Roster(store.redis, resources.keys).heartbeats
     cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)

@@ -42,7 +42,7 @@ class AuditLog(TaskWriter):
             for entry_id, fields in rows:
                 last = f"({entry_id}"
                 if _matches(query, fields):
-                    found.append(_document(entry_id, fields))
+                    found.append(entry_document(entry_id, fields))
                 if len(found) == limit:
                     return found, str(entry_id)
             if len(rows) < BATCH_SIZE:
@@ -77,7 +77,8 @@ def _fields(entry: AuditEntry) -> dict[Any, Any]:
     return {**usual, **{name: value for name, value in rest.items() if value}, **count}
 
 
-def _document(entry_id: str, fields: Mapping[str, str]) -> Document:
+def entry_document(entry_id: str, fields: Mapping[str, str]) -> Document:
+    """Return an entry of the stream as a JSON object."""
     via, _, user = fields.get("by", "").partition("/")
     return {
         "entryId": entry_id,

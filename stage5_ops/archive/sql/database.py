@@ -9,7 +9,7 @@ import sqlalchemy as sa
 from common.domain.audit import AuditQuery
 from common.domain.query import Query
 from common.store.search import COUNTED
-from stage5_ops.archive.sql import audit, counts, filters, finding, lookups, migrations, schema, writing
+from stage5_ops.archive.sql import audit, counts, filters, finding, job_tasks, lookups, migrations, schema, writing
 from stage5_ops.archive.sql.connections import Connections
 from stage5_ops.archive.sql.records import (
     ArchivedRun,
@@ -85,16 +85,17 @@ class ArchiveDatabase:
             for first in range(0, len(ids), lookups.MAX_VALUES):
                 connection.execute(update.where(schema.tasks.c.id.in_(ids[first : first + lookups.MAX_VALUES])))
 
-    def newest(self, task_ids: Sequence[str]) -> dict[str, ArchivedTask]:
+    def newest(self, task_ids: Sequence[str], *, with_outputs: bool = True) -> dict[str, ArchivedTask]:
         """Return the task that was created last, for each id that has one."""
         with self.reading() as connection:
-            found = lookups.load_tasks(connection, lookups.newest_rows(connection, task_ids))
+            found = lookups.load_tasks(connection, lookups.newest_rows(connection, task_ids), with_outputs=with_outputs)
         return {task.task_id: task for task in found}
 
-    def tasks(self, keys: Sequence[TaskKey]) -> dict[TaskKey, ArchivedTask]:
+    def tasks(self, keys: Sequence[TaskKey], *, with_outputs: bool = True) -> dict[TaskKey, ArchivedTask]:
         """Return those of the tasks that exist."""
         with self.reading() as connection:
-            found = lookups.load_tasks(connection, list(lookups.task_rows(connection, keys).values()))
+            rows = list(lookups.task_rows(connection, keys).values())
+            found = lookups.load_tasks(connection, rows, with_outputs=with_outputs)
         return {task.key: task for task in found}
 
     def revisions(self, keys: Sequence[TaskKey]) -> dict[TaskKey, int]:
@@ -107,13 +108,27 @@ class ArchiveDatabase:
         with self.reading() as connection:
             return finding.find(connection, query, limit, cursor)
 
-    def count(self, query: Query) -> tuple[int, bool]:
-        """Return how many tasks match, and whether all were counted. With only statuses and times, they always are."""
+    def find_in_runs(self, job_ids: Sequence[str], query: Query, limit: int, cursor: str = "") -> ListPage:
+        """Like `find`, among the tasks in the runs of these jobs. They are always sorted by their creation."""
+        with self.reading() as connection:
+            return job_tasks.find(connection, job_ids, query, limit, cursor)
+
+    def count(self, query: Query, without: Sequence[TaskKey] = ()) -> tuple[int, bool]:
+        """Return how many tasks match, and whether all were counted. With only statuses and times, they always are.
+
+        The tasks in `without` are not counted.
+        """
         with self.reading() as connection:
             if not filters.has_field_filters(query):
-                return counts.count(connection, query), True
+                first, last = filters.bounds(query)
+                others = sum(
+                    first <= (row.ended_ms if query.statuses else row.created_ms) <= last
+                    for row in lookups.task_rows(connection, without).values()
+                    if not query.statuses or row.status in query.statuses
+                )
+                return counts.count(connection, query) - others, True
             page = finding.find(connection, query, COUNTED, "")
-        return len(page.entries), not page.next_cursor
+        return len({entry.key for entry in page.entries} - set(without)), not page.next_cursor
 
     def totals(self) -> dict[str, int]:
         """Return how many tasks have each status."""
@@ -125,6 +140,12 @@ class ArchiveDatabase:
         with self.reading() as connection:
             rows = lookups.workflow_rows(connection, workflow_ids)
         return {key.task_id: lookups.load_workflow(rows[key]) for key in sorted(rows)}
+
+    def workflows_by_key(self, keys: Sequence[TaskKey]) -> dict[TaskKey, ArchivedWorkflow]:
+        """Return those of the workflows that exist."""
+        with self.reading() as connection:
+            rows = lookups.workflow_rows(connection, [key.task_id for key in keys])
+        return {key: lookups.load_workflow(rows[key]) for key in keys if key in rows}
 
     def workflow_tasks(self, workflow: ArchivedWorkflow) -> list[ArchivedTask]:
         """Return the archived tasks of a workflow, by id."""
@@ -142,6 +163,16 @@ class ArchiveDatabase:
         """Return a job's newest runs, or those that are older than `before`: a run's `created_ms` and `run`."""
         with self.reading() as connection:
             return lookups.runs(connection, schema.runs.c.job == job_id, limit, before)
+
+    def runs_of_jobs(
+        self, job_ids: Sequence[str], limit: int, before: tuple[int, str] | None = None
+    ) -> dict[str, list[ArchivedRun]]:
+        """Like `job_runs`, for many jobs. Workflows of which only some tasks are archived are left out."""
+        run = schema.runs.c
+        with self.reading() as connection:
+            return {
+                job: lookups.runs(connection, (run.job == job) & (run.status != ""), limit, before) for job in job_ids
+            }
 
     def schedule_runs(self, schedule_id: str, limit: int, before: tuple[int, str] | None = None) -> list[ArchivedRun]:
         """Like `job_runs`, for a schedule."""
