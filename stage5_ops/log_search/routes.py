@@ -37,7 +37,7 @@ class OutputMatches(ApiModel):
 
 
 def search_output(context: Context, request: Request) -> Reply:
-    """List the tasks that have a text in the first 1 KiB or the last 3 KiB of an attempt's output. With an archive,
+    """List the tasks that have a text in the first 512 bytes or last 2 KiB of an attempt's output. With an archive,
     running tasks come first, and ended ones are found once they are archived. One request searches for about a second.
     """
     asked: OutputListing = request.query

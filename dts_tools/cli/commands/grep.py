@@ -40,7 +40,7 @@ def list_matches(place: Connection, text: str, query: Query, options: Document) 
     elif page["nextCursor"]:
         print_note(f"There may be more: --cursor {page['nextCursor']}")
     elif not matches and on_terminal():
-        print_note("No task has this text. Only the first 1 KiB and the last 3 KiB of each log are searched.")
+        print_note("No task has this text. Only the first 512 bytes and the last 2 KiB of each log are searched.")
 
 
 def _search(place: Connection, text: str, query: Query, limit: int, cursor: str) -> Document:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-HEAD, TAIL = 1024, 3072
+HEAD, TAIL = 512, 2048
 """How many bytes of the beginning and of the end of each attempt's output are searched. Most errors come last."""
 
 _SEQUENCE = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|[\]PX^_][^\x07\x1b\n]*(?:\x07|\x1b\\)|[ -/]*[0-Z\\`-~])")

@@ -19,7 +19,7 @@ from stage5_ops.archive.sql.search_text import MatchingLine, index_words, matchi
 
 INDEX_SECONDS = 0.6
 """How long the index may take. After that, tasks are read in their order."""
-CHECKED = 400
+CHECKED = 1000
 """How many proposed tasks one step checks, once the first proposals were not enough."""
 
 
