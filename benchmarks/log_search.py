@@ -40,7 +40,7 @@ SEARCHES = {
 
 
 def _task(number: int) -> ArchivedTask:
-    rng, created, text = random.Random(number), BEGIN + number * STEP_MS, ""  # noqa: S311
+    rng, created, text = random.Random(number), BEGIN + number * STEP_MS, ""
     while len(text) < HEAD + TAIL:
         at = f"2026-01-{number % 28 + 1:02} 03:{rng.randrange(60):02}:{rng.randrange(60):02}"
         text += f"{at} INFO {rng.choice(STEPS)} {rng.randrange(500)}: {rng.randrange(100_000)} rows, no errors\n"

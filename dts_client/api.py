@@ -86,8 +86,8 @@ class Api(Generic[T]):
     def grep(self, text: str, query: Query | None = None) -> Iterator[Match[T]]:
         """Yield the tasks that match `query` and have this text in their output, newest first, each with the line.
 
-        The text is not a pattern, and its case is ignored. The first 512 bytes and the last 2 KiB of each attempt's output
-        are searched. Raises InvalidTask if the text is empty, too long or has several lines.
+        The text is not a pattern, and its case is ignored. The first 512 bytes and the last 2 KiB of each attempt's
+        output are searched. Raises InvalidTask if the text is empty, too long or has several lines.
         """
         cursor = ""
         while True:

@@ -42,6 +42,7 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "wait": lambda dts: dts.wait("t1", NO_TIME).status,
     "result_of": lambda dts: dts.result_of("done", timedelta(seconds=5)),
     "follow": lambda dts: list(dts.follow("done")),
+    "grep": lambda dts: [(one.task.task_id, one.line) for one in dts.grep("PUT", Query(since=EARLIER))],
     "log": lambda dts: dts.log("done"),
     "history": lambda dts: [entry["verb"] for entry in dts.history("done")],
     "explain": lambda dts: sorted(dts.explain("t1")),

@@ -21,7 +21,7 @@ LOGS = {
     "refused": b"starting\n\x1b[31mConnection \x1b[1mREFUSED\x1b[0m by db-1\r\nbye\n",
     "apart": b"connection made\nnothing refused\n",
     "chinese": "错误：数据库连接失败\n".encode(),
-    "signs": b"100% done, a_b, it's \"quoted\" C:\\temp *\n",
+    "signs": b'100% done, a_b, it\'s "quoted" C:\\temp *\n',
     "no-signs": b"100 done, axb, its quoted\n",
     "binary": b"before\0after \xff\xfe end\n",
     "german": "Die STRAßE ist ÜBERFÜLLT\n".encode(),
@@ -53,7 +53,9 @@ def excerpt(log: bytes, encoding: str = "") -> str:
 
 def task(task_id: str, number: int, *logs: bytes, revision: int = 1, **fields: str) -> ArchivedTask:
     outputs = [ArchivedOutput(attempt, len(log), excerpt=excerpt(log)) for attempt, log in enumerate(logs, 1)]
-    return ArchivedTask(task_id, 1000 * number, 1000 * number + 1, revision, {"status": "SUCCESS"} | fields, (), outputs)
+    return ArchivedTask(
+        task_id, 1000 * number, 1000 * number + 1, revision, {"status": "SUCCESS"} | fields, (), outputs
+    )
 
 
 def search(

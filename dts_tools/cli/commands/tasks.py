@@ -130,8 +130,8 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
     In a pipe the columns are: id, status, name, type, attempt, agent, created, run time in seconds.
 
-    --grep searches the first 512 bytes and the last 2 KiB of each attempt's output, and adds the matching line as the last
-    column. A search that takes more than a second prints what it has found, and a cursor to continue it.
+    --grep searches the first 512 bytes and the last 2 KiB of each attempt's output, and adds the matching line as the
+    last column. A search that takes more than a second prints what it has found, and a cursor to continue it.
 
     \b
     Examples:
