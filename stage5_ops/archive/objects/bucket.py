@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 from typing import Self
 from urllib.parse import urlsplit
 
@@ -63,6 +64,10 @@ class Bucket:
 
 def _is_endpoint(url: str) -> bool:
     try:
-        return bool(_ENDPOINT.fullmatch(url)) and urlsplit(url).port != 0
+        parts = urlsplit(url)
+        # obstore crashes on a host that ends with a number and is not an address.
+        if re.search(r"(^|\.)(\d+|0x\w*)\.?$", parts.hostname or ""):
+            ip_address(parts.hostname or "")
+        return bool(_ENDPOINT.fullmatch(url)) and parts.port != 0
     except ValueError:
         return False

@@ -85,7 +85,7 @@ class FolderStore:
                     path.parent.rmdir()
 
     def delete_prefix(self, prefix: str) -> None:
-        checked_name(prefix[:-1])
+        checked_name(checked_prefix(prefix)[:-1])
         self.delete(found.name for found in self.list(prefix))
 
     def list(self, prefix: str = "") -> Iterator[ObjectInfo]:

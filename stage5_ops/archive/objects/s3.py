@@ -2,25 +2,25 @@
 
 import os
 import re
+import tempfile
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import timedelta
 from itertools import chain, islice
-from typing import TYPE_CHECKING
+from typing import IO
 
 import obstore.store
 from obstore.exceptions import BaseError
 
+from common.domain.errors import Unavailable
 from stage5_ops.archive.objects.bucket import Bucket
+from stage5_ops.archive.objects.errors import MissingObject
 from stage5_ops.archive.objects.names import checked_name, checked_prefix, is_name
 from stage5_ops.archive.objects.probe import probe
 from stage5_ops.archive.objects.s3_errors import translate
 from stage5_ops.archive.objects.store import CHUNK, ObjectInfo
-
-if TYPE_CHECKING:
-    from obstore import GetOptions
 
 TIMEOUT = 15.0
 """The time limit of one request, in seconds. No request carries more than PART bytes."""
@@ -28,8 +28,8 @@ PART = 5 * CHUNK
 """The smallest part of an upload that S3 accepts."""
 WRITERS = 16
 """How many objects `put_many` sends at once."""
-DELETIONS = 1000
-"""How many objects S3 deletes in one request."""
+PAGE = 1000
+"""How many objects S3 lists or deletes in one request."""
 _ENVIRONMENT = threading.Lock()
 
 
@@ -65,10 +65,7 @@ class S3Store:
             )
 
     def put(self, name: str, data: bytes) -> None:
-        with self._errors():
-            self._client.put(
-                checked_name(name), data, use_multipart=len(data) > PART, chunk_size=PART, max_concurrency=2
-            )
+        self._put(checked_name(name), data, len(data))
 
     def put_many(self, objects: Mapping[str, bytes]) -> None:
         # After the first error, `map` cancels those that have not started, so each doesn't wait for its time limit.
@@ -78,20 +75,20 @@ class S3Store:
 
     def put_stream(self, name: str, chunks: Iterable[bytes]) -> int:
         checked_name(name)
-        rest, head = iter(chunks), bytearray()
-        while len(head) <= PART and (chunk := next(rest, None)) is not None:
-            head += chunk
-        if len(head) <= PART:
-            self.put(name, bytes(head))
-            return len(head)
-        source = _Source(chain([bytes(head)], rest))
-        try:
-            with self._errors():
-                self._client.put(name, source.chunks(), use_multipart=True, chunk_size=PART, max_concurrency=2)
-        finally:
-            if source.error:
-                raise source.error
-        return source.size
+        # obstore would ask for the chunks inside its event loop, where reading them from S3 crashes it.
+        with tempfile.SpooledTemporaryFile(PART) as spool:
+            for chunk in chunks:
+                try:
+                    spool.write(chunk)
+                    spool.flush()
+                except OSError as error:
+                    raise Unavailable(
+                        f"can't buffer an upload to S3 in {tempfile.gettempdir()}: {error.strerror}; set TMPDIR"
+                    ) from error
+            size = spool.tell()
+            spool.seek(0)
+            self._put(name, spool, size)
+        return size
 
     def get(self, name: str, start: int = 0, end: int | None = None) -> bytes:
         return b"".join(self._parts(checked_name(name), start, end))
@@ -102,25 +99,35 @@ class S3Store:
         return (part[start : start + CHUNK] for part in started for start in range(0, len(part), CHUNK))
 
     def size(self, name: str) -> int:
-        with self._errors(name):
-            return self._client.head(checked_name(name))["size"]
+        try:
+            with self._errors(name):
+                return self._client.head(checked_name(name))["size"]
+        except MissingObject:
+            # An answer to HEAD has no body, so only a GET tells whether the whole bucket is missing.
+            self.get(name, 0, 1)
+            raise
 
     def delete(self, names: Iterable[str]) -> None:
         left = iter([checked_name(name) for name in names])
-        while batch := [*islice(left, DELETIONS)]:
+        while batch := [*islice(left, PAGE)]:
             with self._errors():
                 self._client.delete(batch)
 
     def delete_prefix(self, prefix: str) -> None:
-        checked_name(prefix[:-1])
+        checked_name(checked_prefix(prefix)[:-1])
         self.delete(found.name for found in self.list(prefix))
 
     def list(self, prefix: str = "") -> Iterator[ObjectInfo]:
-        with self._errors():
-            for page in self._client.list(checked_prefix(prefix) or None, chunk_size=1000):
-                for found in page:
-                    if is_name(found["path"]):
-                        yield ObjectInfo(found["path"], found["size"], found["last_modified"].timestamp())
+        checked_prefix(prefix)
+        last, count = None, PAGE
+        # SeaweedFS can end a list after its first page. So after a full one, ask again for what follows.
+        while count >= PAGE:
+            count = 0
+            with self._errors():
+                for found in chain.from_iterable(self._client.list(prefix or None, offset=last, chunk_size=PAGE)):
+                    last, count = found["path"], count + 1
+                    if is_name(last):
+                        yield ObjectInfo(last, found["size"], found["last_modified"].timestamp())
 
     def check(self) -> None:
         probe(self)
@@ -128,28 +135,32 @@ class S3Store:
     def close(self) -> None:
         """Obstore closes its connections when this object is deleted."""
 
+    def _put(self, name: str, data: bytes | IO[bytes], size: int) -> None:
+        with self._errors():
+            self._client.put(name, data, use_multipart=size > PART, chunk_size=PART, max_concurrency=2)
+
     def _parts(self, name: str, start: int, end: int | None) -> Iterator[bytes]:
         """Yield a range, with a request for each PART. So a slow reader or a large object needs no longer limit."""
         if end is not None and end <= start:
             self.size(name)
             return
-        options: GetOptions = {}
+        versions = set()
         while end is None or start < end:
-            options["range"] = (start, start + PART if end is None else min(start + PART, end))
+            stop = start + PART if end is None else min(start + PART, end)
             with self._errors(name):
                 try:
-                    answer = self._client.get(name, options=options)
+                    answer = self._client.get(name, options={"range": (start, stop)})
                 except BaseError as error:
                     # S3 refuses a range that starts at or after the end, also in an empty object.
-                    if "status code: 416" in str(error):
+                    if "status code: 416" in str(error) and not versions:
                         return
                     raise
-                size, version = answer.meta["size"], answer.meta["e_tag"]
-                part = bytes(answer.bytes())
+                meta, part = answer.meta, bytes(answer.bytes())
+            versions.add(meta["e_tag"])
+            if len(versions) > 1:
+                raise Unavailable(f"{name} in {self.place} was replaced while it was read; try again")
             yield part
-            # If the object is replaced meanwhile, fail instead of mixing two versions.
-            options["if_match"] = version
-            start, end = start + PART, size if end is None else min(end, size)
+            start, end = stop, meta["size"] if end is None else min(end, meta["size"])
 
     @contextmanager
     def _errors(self, name: str = "") -> Iterator[None]:
@@ -157,24 +168,6 @@ class S3Store:
             yield
         except (BaseError, OSError) as error:
             raise translate(error, self._bucket, name, self._timeout) from None
-
-
-class _Source:
-    """Counts the chunks of an upload, and keeps their error, which obstore would turn into one of its own."""
-
-    def __init__(self, chunks: Iterator[bytes]) -> None:
-        self._chunks = chunks
-        self.size = 0
-        self.error: Exception | None = None
-
-    def chunks(self) -> Iterator[bytes]:
-        try:
-            for chunk in self._chunks:
-                self.size += len(chunk)
-                yield chunk
-        except Exception as error:
-            self.error = error
-            raise
 
 
 @contextmanager

@@ -16,7 +16,6 @@ _ADVICE = {
     "^301|AuthorizationHeaderMalformed": "expects another region; check DTS_ARCHIVE_S3_REGION and _ENDPOINT",
     "^40[13]": "refuses the access key ({answer}); check DTS_ARCHIVE_S3_ACCESS_KEY and DTS_ARCHIVE_S3_SECRET_KEY, and "
     "that the key may read, write, list and delete in {bucket.url}",
-    "^412": "has replaced an object while it was read; try again",
     "^429|SlowDown": "is overloaded ({answer}); try again later",
     "^5": "answered {answer}; it may be full or starting, see its log",
     "": "answered {answer}; check that DTS_ARCHIVE_S3_ENDPOINT is the address of an S3 API",
