@@ -144,7 +144,7 @@ class S3Store:
         if end is not None and end <= start:
             self.size(name)
             return
-        versions = set()
+        versions: set[object] = set()
         while end is None or start < end:
             stop = start + PART if end is None else min(start + PART, end)
             with self._errors(name):
@@ -156,7 +156,8 @@ class S3Store:
                         return
                     raise
                 meta, part = answer.meta, bytes(answer.bytes())
-            versions.add(meta["e_tag"])
+            # SeaweedFS gives all objects with the same number of parts the same ETag.
+            versions.add((meta["e_tag"], meta["size"], meta["last_modified"]))
             if len(versions) > 1:
                 raise Unavailable(f"{name} in {self.place} was replaced while it was read; try again")
             yield part

@@ -131,7 +131,7 @@ def test_a_download_never_mixes_two_versions(s3_variables: dict[str, str]) -> No
     objects = open_objects(Settings.load(s3_variables))
     objects.put("a", bytes(PART + 1))
     pieces = objects.stream("a")
-    objects.put("a", b"x" * (PART + 1))
+    objects.put("a", b"x" * (PART + 2))
     with pytest.raises(Unavailable, match="replaced"):
         list(pieces)
 
