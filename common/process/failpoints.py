@@ -37,6 +37,7 @@ POINTS = {
     "updates-acknowledged": "a task-manager has acknowledged them",
     "notification-sent": "a receiver has answered a notification, and that is not stored",
     "apply-step-done": "a task-manager has made one of the changes of `dts apply`",
+    "artifact-piece-written": "a piece of a task's files is in the object store, and Redis does not know it",
     "archive-read": "a task-manager has read ended tasks from Redis to archive them",
     "archive-output-written": "their output is in the object store",
     "archive-rows-written": "their rows are in the database",

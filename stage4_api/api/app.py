@@ -182,7 +182,8 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
             answer = route.handler(access.context_for(token, app.context), request)
         return answer if isinstance(answer, Response) else make_response(answer)
 
-    rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path)
+    # Only a parameter named `path` can have slashes.
+    rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path.replace("{path}", "<path:path>"))
     app.add_url_rule(rule, endpoint, view, methods=[route.method], provide_automatic_options=False)
 
 

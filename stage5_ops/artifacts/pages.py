@@ -41,4 +41,5 @@ def download(visit: PageRequest) -> Response:
     return attachment(visit.context, task_id, visit.path["path"], parse_query(RawLog, request.args).attempt)
 
 
+TEMPLATE_GLOBALS = {"files_of_task": files_of_task, "files_of_workflow": files_of_workflow}
 PAGES = [PageRoute("GET", "/tasks/<task_id>/artifacts/<path:path>", role_of(StoreArtifacts.artifact), download)]

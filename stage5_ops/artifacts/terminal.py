@@ -100,7 +100,13 @@ def _print(listed: Document) -> None:
             print_line(one_line(path))
     elif listed["files"]:
         size = _size if on_terminal() else str
-        print_table(("file", "size", "state"), ([one["path"], size(one["size"]), one["state"]] for one in listed["files"]))
+        print_table(
+            ("file", "size", "state"), ([one["path"], size(one["size"]), one["state"]] for one in listed["files"])
+        )
+    _print_notes(listed)
+
+
+def _print_notes(listed: Document) -> None:
     for one in listed["skipped"]:
         print_note(f"{one['path']} was not kept: {one['detail']}.")
     if listed["moreSkipped"]:

@@ -424,8 +424,3 @@ OUTPUT = Call("output", OutputRequest, OutputAnswer, MAX_BODY)
 REPORT = Call("report", ReportRequest, ReportAnswer, MAX_BODY)
 NEEDS = Call("needs", NeedsRequest, NeedsAnswer)
 NEEDED_OUTPUT = Call("needs/output", NeededOutputRequest, NeededOutputAnswer)
-
-CALLS: dict[str, Call[Any, Any]] = {
-    call.path: call for call in (LEASE, RENEW, RELEASE, POLL, START, OUTPUT, REPORT, NEEDS, NEEDED_OUTPUT)
-}
-"""The requests that need a credential, by path."""

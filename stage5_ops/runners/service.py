@@ -23,6 +23,7 @@ from common.service.operations import Document
 from common.service.tasks import TaskService
 from common.store.reading import Progress
 from stage4_api.api.problems import FORBIDDEN, Problem, task_not_found
+from stage5_ops.artifacts.operations import StoreArtifacts
 from stage5_ops.job_pages.operations import StoreJobYear
 from stage5_ops.jobs.operations import StoreJobs
 from stage5_ops.log_search.operations import StoreSearch
@@ -39,6 +40,7 @@ class RunnerService:
     def __init__(self, service: TaskService, name: str, patterns: Sequence[str]) -> None:
         self._service, self._name, self._patterns = service, name, list(patterns)
         self._jobs, self._runs = StoreJobs.on(service), StoreRuns.on(service)
+        self._files = StoreArtifacts.on(service)
         self._own: dict[tuple[str, str], bool] = {}
         """The runs that were checked, so that a stream does not ask again for each part."""
 
@@ -104,6 +106,18 @@ class RunnerService:
         if not self._owns("task", task_id):
             raise task_not_found(task_id)
         return self._service.read_log(task_id, attempt, offset, limit)
+
+    def artifacts(self, task_id: str, attempt: int = 0) -> Document | None:
+        return self._files.artifacts(task_id, attempt) if self._owns("task", task_id) else None
+
+    def artifacts_of(self, task_ids: Sequence[str]) -> list[Document]:
+        return [one for one in self._files.artifacts_of(task_ids) if self._owns("task", one["taskId"])]
+
+    def artifact(self, task_id: str, path: str, attempt: int = 0) -> Document | None:
+        return self._files.artifact(task_id, path, attempt) if self._owns("task", task_id) else None
+
+    def artifact_data(self, task_id: str, attempt: int, offset: int, end: int) -> bytes:
+        return self._files.artifact_data(task_id, attempt, offset, end) if self._owns("task", task_id) else b""
 
     def history(self, task_id: str) -> list[Document]:
         return views.history_view(self._service.history(task_id)) if self._owns("task", task_id) else []

@@ -62,7 +62,7 @@ class Collector:
     @contextmanager
     def _opened(self, parent: int | None, name: str) -> Iterator[tuple[int, os.stat_result]]:
         # Checked before too, because opening a device can have effects.
-        self._check(os.stat(name, dir_fd=parent, follow_symlinks=False))  # noqa: PTH116
+        self._check(os.stat(name, dir_fd=parent, follow_symlinks=False))
         handle = os.open(name, _FLAGS, dir_fd=parent)
         try:
             seen = os.fstat(handle)
@@ -85,7 +85,7 @@ class Collector:
 
     def _add_folder(self, handle: int, path: str) -> None:
         before = None
-        for escaped, name in sorted((escape_name(name), name) for name in os.listdir(handle)):  # noqa: PTH208
+        for escaped, name in sorted((escape_name(name), name) for name in os.listdir(handle)):
             inner = f"{path}/{escaped}" if path else escaped
             if escaped == before:
                 self._skip(inner, Skip.NAME)

@@ -17,7 +17,7 @@ from stage5_ops.gateway.protocol import A, Call, Q, Refused
 FOLDER, MISSING = "artifacts", "artifactsMissing"
 FIRST_PAUSE, LONGEST_PAUSE = 0.05, 1.0
 RECONNECT = 30.0
-"""After an outage of the server, an upload looks abandoned until its agent is back. It gets so many seconds for that."""
+"""After an outage of the server, an upload looks abandoned until its agent is back. Seconds to wait for that."""
 
 
 class _CancelledError(Exception):

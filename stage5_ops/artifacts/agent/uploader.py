@@ -37,7 +37,9 @@ class Uploader(Service):
 
     name = "artifacts"
 
-    def __init__(self, spool: ArtifactSpool, server: Server, clock: Clock, drain: float, hurry: threading.Event) -> None:
+    def __init__(
+        self, spool: ArtifactSpool, server: Server, clock: Clock, drain: float, hurry: threading.Event
+    ) -> None:
         self._spool, self._server, self._clock, self._drain, self._hurry = spool, server, clock, drain, hurry
         self._begun: dict[Path, _Upload] = {}
         self._next_adoption = float("-inf")

@@ -61,7 +61,7 @@ class ArtifactStore:
     def __init__(self, store: TaskStore) -> None:
         self._store, self._archive = store, archive_of(store)
         self._scripts = Scripts(store.redis, store.keys, "stage5_ops.artifacts.scripts")
-        settings = SETTINGS.get(store) or Settings()
+        settings = SETTINGS.get(store) or Settings.model_construct()
         size, files = (int(settings.artifacts_size), settings.artifacts_files) if self._archive else (0, 0)
         self.limits, self.wait = Limits(size=size, files=files), settings.artifacts_wait
         self._cached_list = lru_cache(32)(self._read_list)

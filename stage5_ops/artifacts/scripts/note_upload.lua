@@ -3,10 +3,10 @@
 -- `artifactsAt` is the latest `at` of an unfinished upload. It keeps the task in Redis for a while.
 -- KEYS    8 the task's hash
 -- ARGV    3 task id  4 its createdAt  5 attempt  6 size, or '' if the agent was only heard of  7 stored bytes
--- Returns the field; '' if the task has left Redis
+-- Returns the field; '' if Redis has neither the task nor its stub
 local task, name = KEYS[8], 'artifacts:' .. ARGV[5]
-local created, stub, status, text = unpack(fields(task, 'createdAt', 'stub', 'status', name), 1, 4)
-if created ~= ARGV[4] or stub then
+local created, status, text = unpack(fields(task, 'createdAt', 'status', name), 1, 3)
+if created ~= ARGV[4] then
   return ''
 end
 
@@ -41,6 +41,6 @@ if complete(upload) then
   end
 end
 if final[status] and (ARGV[6] ~= '' or not text) then
-  REVISE
+  queue_for_archive(ARGV[3], task)
 end
 return new
