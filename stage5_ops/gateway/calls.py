@@ -5,8 +5,6 @@ from typing import Any
 from stage5_ops.artifacts.protocol import ARTIFACT_CALLS
 from stage5_ops.gateway.protocol import LEASE, NEEDED_OUTPUT, NEEDS, OUTPUT, POLL, RELEASE, RENEW, REPORT, START, Call
 
-CALLS: dict[str, Call[Any, Any]] = {
-    call.path: call
-    for call in (LEASE, RENEW, RELEASE, POLL, START, OUTPUT, REPORT, NEEDS, NEEDED_OUTPUT, *ARTIFACT_CALLS)
-}
+_OWN: list[Call[Any, Any]] = [LEASE, RENEW, RELEASE, POLL, START, OUTPUT, REPORT, NEEDS, NEEDED_OUTPUT]
+CALLS = {call.path: call for call in (*_OWN, *ARTIFACT_CALLS)}
 """By path."""
