@@ -39,6 +39,8 @@ from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
 from stage5_ops.archive.reading.store import manager_store
+from stage5_ops.artifacts.agent.server import ManagerServer
+from stage5_ops.artifacts.agent.wiring import support_artifacts
 from stage5_ops.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.gateway.scheduling.roster import Roster
 from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
@@ -64,13 +66,17 @@ def compose_agent(
     managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
     users, assigned = task_users(settings, always=False), AssignedAttempts(resources.member, resources.boot)
     agent_process = AgentProcess(resources, signals, fence_link, users=users)
+    transfers = ManagerServer(
+        resources.opened(ManagerClient(settings, resources.registry, resources.clock)), settings.agent
+    )
+    uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
     support_secrets(agent_process, users)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
     gate = RemoteService(managers)
     wait = support_wait(agent_process, gate.start, gate.confirm)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)
     metered, on_deadline = partial(MeteredReport, seen=seen), seen.recording(wait.on_deadline)
-    first = [*first, *wait.services]
+    first = [*first, uploader, *wait.services]
     return bus_agent(agent_process, assigned, wait.start, metered=metered, on_deadline=on_deadline, first=first)
 
 
