@@ -5,6 +5,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from common.rpc.privacy import is_loopback, is_private
+from stage4_api.api.https import TlsConnection
 
 
 def is_confidential(environ: Mapping[str, Any]) -> bool:
@@ -16,7 +17,7 @@ def is_confidential(environ: Mapping[str, Any]) -> bool:
     if any(one.strip().lower() != "https" for one in environ.get("HTTP_X_FORWARDED_PROTO", "https").split(",")):
         return False
     if sock := environ.get("gunicorn.socket"):
-        return is_private(sock)
+        return isinstance(sock, TlsConnection) or is_private(sock)
     return environ["wsgi.url_scheme"] == "https" or _is_local(environ.get("REMOTE_ADDR", ""))
 
 

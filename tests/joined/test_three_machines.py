@@ -39,10 +39,12 @@ class Company:
     def __init__(self, site: Site, network: Network, url: str, trust: dict[str, str]) -> None:
         self.site, self.network, self.url, self._trust = site, network, url, trust
 
-    def dts(self, *words: str | Path) -> str:
+    def dts(self, *words: str | Path, typed: str = "") -> str:
         server, command = self.site.server, [*self.network.on("server"), PROGRAM, *words]
         env = server.env | self._trust | {"DTS_API_URL": self.url}
-        done = subprocess.run(command, env=env, cwd=server.home, capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            command, input=typed, env=env, cwd=server.home, capture_output=True, text=True, check=False
+        )
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
@@ -95,6 +97,7 @@ def test_machines_join_run_a_crontab_outlast_the_server_and_are_revoked(company:
     public = [address for address in company.network.listening("server") if not address.startswith("127.")]
     assert public == [f"0.0.0.0:{company.url.partition(f'{SERVER}:')[2] or 443}"]
     run_a_system_crontab(company, db1, home)
+    use_a_secret(company)
     restart_the_server_during_a_task(company, home)
     revoke_a_busy_agent(company, web1, home)
     company.dts("doctor", "--history", "--redis-url", f"unix://{company.site.server.data}/store/valkey.sock")
@@ -106,6 +109,12 @@ def run_a_system_crontab(company: Company, db1: JoinedAgent, home: Path) -> None
     for schedule, printed in (("as-root", "root\n"), ("as-daemon", "daemon\nclosed\n")):
         task = company.task(company.dts("schedule", "run", schedule).split()[0])
         assert (task["agent"], task["log"], task["onAgentLost"]) == ("db1", printed, "wait")
+
+
+def use_a_secret(company: Company) -> None:
+    company.dts("secret", "set", "key", "--any-task", typed="twelve bytes")
+    company.dts("submit", "--task-id", "keyed", "--label", "role=web", "--secret", "KEY=key", "echo ${#KEY} $KEY")
+    assert company.task("keyed")["log"] == "12 ***\n"
 
 
 def restart_the_server_during_a_task(company: Company, home: Path) -> None:
