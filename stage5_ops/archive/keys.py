@@ -16,9 +16,8 @@ KEYS = {
     "archive:kept": ("zset", "ids of archived tasks whose hash is still in Redis, by when their retention began (ms)"),
     "archive:stubs": ("zset", "`task:<id>` or `workflow:<id>` of each stub, by when it became one (ms)"),
     "archive:counts": ("hash", "status -> how many tasks are only in the archive"),
-    "archive:deleting": ("hash", "the tasks that are being deleted from the archive, and no longer counted"),
     "archive:state": ("hash", "how far the indexes and the audit log are archived, totals, and the last error"),
-    "archive:lock:<duty>": ("string", "the task-manager that does this part of the archiving now; expires"),
+    "archive:lock": ("string", "the task-manager that archives now; expires"),
     "task:<id>:late": ("list", "output that arrived after its attempt's log had left Redis, until it is archived"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""
@@ -35,7 +34,9 @@ STUB = "stub"
 """The hash of this task or workflow has only a few fields; all else is in the archive."""
 NEEDED_BY = "neededBy"
 """Only in the archive's copy of a hash: the members of `task:<id>:needed`, separated by blanks."""
-MARKS = (REVISION, ARCHIVED, OUTPUT_LEFT, RESULT_LEFT, STUB)
+DELETED = "deleted"
+"""A retry has found that the archive no longer has the task of this stub."""
+MARKS = (REVISION, ARCHIVED, OUTPUT_LEFT, RESULT_LEFT, STUB, DELETED)
 """The fields that the archive's copy of a hash lacks."""
 
 
@@ -51,11 +52,9 @@ class ArchiveKeys:
         self.kept = f"{self._prefix}kept"
         self.stubs = f"{self._prefix}stubs"
         self.counts = f"{self._prefix}counts"
-        self.deleting = f"{self._prefix}deleting"
+        self.lock = f"{self._prefix}lock"
         self.state = f"{self._prefix}state"
-
-    def lock(self, duty: str) -> str:
-        return f"{self._prefix}lock:{duty}"
+        self.fixed = [keys.namespace + name for name in KEYS if "<" not in name]
 
     def late(self, task_id: str) -> str:
         return f"{self._keys.task(task_id)}:late"
