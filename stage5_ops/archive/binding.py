@@ -23,6 +23,10 @@ STUBS_AT_ONCE = 500
 _ADVICE = "or do without it: `dts archive off`. `dts docs archive` explains it"
 
 
+class OtherArchive(BadSetting):
+    """The settings name another archive than the store's."""
+
+
 def bound_id(redis: Redis, keys: Keys) -> str:
     """Return the id of the store's archive, or ''. Raises Unavailable."""
     with redis_errors():
@@ -101,6 +105,7 @@ def _managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
 def _require_same(wanted: str, found: str) -> None:
     if wanted != found:
         what = f"another one ({found})" if found else "an empty database"
-        raise BadSetting(
-            f"DTS_ARCHIVE_URL: this system's archive has the id {wanted}, but this is {what}. Use the right one, {_ADVICE}"
+        raise OtherArchive(
+            f"DTS_ARCHIVE_URL: this system's archive has the id {wanted}, but this is {what}. "
+            f"Use the right one, {_ADVICE}"
         )

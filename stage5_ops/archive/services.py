@@ -2,11 +2,14 @@
 
 from collections.abc import Sequence
 
+from common.domain.versions import ARCHIVE, STAGE_5_FEATURES
+from common.process.member import RegisteredProcess
 from common.process.resources import Resources
 from common.process.service import Service
 from common.store.tasks import TaskStore
 from stage5_ops.archive.binding import check_binding
 from stage5_ops.archive.handle import archive_of
+from stage5_ops.archive.moving.archiver import Archiver
 
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
@@ -16,7 +19,18 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     if archive is None:
         return []
     # Imported here, because it needs SQLAlchemy.
-    from stage5_ops.archive.moving.archiver import Archiver
     from stage5_ops.archive.moving.mover import Mover, Timing
 
     return [Archiver(Mover(store, archive, resources.member, Timing.of(resources.settings)), resources.clock)]
+
+
+def announce_features(manager: RegisteredProcess, services: Sequence[Service]) -> RegisteredProcess:
+    """Let a task-manager announce the features of stage 5, and ARCHIVE only if it has an archive.
+
+    It stops if that turns out to be another than the store's, because it was away at the start.
+    """
+    for service in services:
+        if isinstance(service, Archiver):
+            service.refused = manager.lost.set
+            return manager.announcing(STAGE_5_FEATURES)
+    return manager.announcing(STAGE_5_FEATURES - {ARCHIVE})

@@ -4,14 +4,17 @@ import logging
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from common.clock import Clock
-from common.domain.errors import BadSetting, DtsError, Unavailable
+from common.domain.errors import DtsError
 from common.process.service import Service
 from common.transports.redis.client import redis_errors
-from stage5_ops.archive.binding import keep_others_out
+from stage5_ops.archive.binding import OtherArchive, keep_others_out
 from stage5_ops.archive.moving.link import BATCH
-from stage5_ops.archive.moving.mover import Mover
+
+if TYPE_CHECKING:
+    from stage5_ops.archive.moving.mover import Mover
 
 log = logging.getLogger("dts.archiver")
 
@@ -39,7 +42,7 @@ class Archiver(Service):
 
     name = "archiver"
 
-    def __init__(self, mover: Mover, clock: Clock) -> None:
+    def __init__(self, mover: "Mover", clock: Clock) -> None:
         self._mover, self._clock = mover, clock
         self.refused: Callable[[], object] = lambda: None
         """Called if the archive turns out not to be the store's, so that the process can stop."""
@@ -102,11 +105,10 @@ class Archiver(Service):
         except Exception as error:
             duty.error, duty.failures = str(error), duty.failures + 1
             duty.due = self._clock.monotonic() + min(LONGEST_PAUSE, 0.1 * 2 ** min(duty.failures, 10))
-            if isinstance(error, BadSetting):
+            if isinstance(error, OtherArchive):
                 self._attached = False
-                self._attach.due = min(self._attach.due, duty.due)
                 self.refused()
-            elif not isinstance(error, Unavailable):
+            elif not isinstance(error, DtsError):
                 raise
             return
         duty.due, duty.failures = self._clock.monotonic() + pause, 0

@@ -39,7 +39,9 @@ class Recount:
     def _next_keys(self) -> list[TaskKey]:
         store = self._link.store
         with redis_errors():
-            found: Sequence[Any] = store.redis.zrange(store.keys.all, self._rank, self._rank + PAGE - 1, withscores=True)
+            found: Sequence[Any] = store.redis.zrange(
+                store.keys.all, self._rank, self._rank + PAGE - 1, withscores=True
+            )
         return [TaskKey(task_id, int(created)) for task_id, created in found]
 
 
@@ -52,5 +54,5 @@ def deleting(link: Link) -> Iterator[Counter[str]]:
     link.call("counts", "deleting", token, "end", *_flat(deleted))
 
 
-def _flat(counts: Mapping[str, int]) -> list[str | int]:
-    return [value for status, count in counts.items() for value in (status, count)]  # type: ignore[misc]
+def _flat(counts: Mapping[str, int]) -> list[str]:
+    return [text for status, count in counts.items() for text in (status, str(count))]

@@ -58,7 +58,9 @@ class Snapshot:
         return ArchivedTask(*self.key, ended, self.revision, fields, history, outputs)
 
 
-def pack_logs(link: Link, task: Snapshot, stored: ArchivedTask | None) -> Iterator[tuple[ArchivedOutput, dict[str, bytes]]]:
+def pack_logs(
+    link: Link, task: Snapshot, stored: ArchivedTask | None
+) -> Iterator[tuple[ArchivedOutput, dict[str, bytes]]]:
     """Yield each log that may have changed, with the objects to store for it. One log is in memory at a time."""
     if not (task.logs or task.late):
         return

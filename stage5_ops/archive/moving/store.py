@@ -32,7 +32,9 @@ class RestoringStore(StoreWithArchive):
             if any(answer in (Answer.OK, Answer.REQUESTED) for answer in answers):
                 return answers
             raise
-        ended = {one: Answer.SAME if status == Status.CANCELLED else Answer.TERMINAL for one, status in statuses.items()}
+        ended = {
+            one: Answer.SAME if status == Status.CANCELLED else Answer.TERMINAL for one, status in statuses.items()
+        }
         return [ended.get(task_id, answer) for task_id, answer in zip(task_ids, answers, strict=True)]
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:

@@ -49,9 +49,7 @@ class QueueWriter:
         failpoint("archive-read")
         problems = {task_id: problem for task_id, _, problem, *_ in answers if problem}
         problems |= self._store_or_divide([Snapshot.parse(one) for one in answers if not one[2]], workflows)
-        marks = [
-            text for task_id, revision, *_ in answers for text in (task_id, revision, problems.get(task_id, ""))
-        ]
+        marks = [text for task_id, revision, *_ in answers for text in (task_id, revision, problems.get(task_id, ""))]
         marked = self._link.call("mark", FAILED_AGAIN_MS, *marks)
         failpoint("archive-marked")
         for task_id in problems.keys() - self._reported:

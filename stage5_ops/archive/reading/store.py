@@ -11,7 +11,7 @@ from common.store.keys import Keys
 from common.store.limits import limits_of
 from common.store.tasks import TaskStore
 from common.store.writing import ScriptObserver
-from stage5_ops.archive.handle import StoreWithArchive
+from stage5_ops.archive.moving.store import RestoringStore
 from stage5_ops.archive.opening import open_archive
 from stage5_ops.archive.reading.audit import AuditReads
 from stage5_ops.archive.reading.counts import TaskCounts
@@ -23,7 +23,7 @@ class ReadingStore(TaskCounts, LogReads, WorkflowReads, AuditReads):
     """Reads Redis first, then the archive. Thread-safe; raises Unavailable if it needs the archive and has none."""
 
 
-class ArchivedStore(ReadingStore, StoreWithArchive):
+class ArchivedStore(ReadingStore, RestoringStore):
     """The store of a process that has the archive. Thread-safe."""
 
 

@@ -8,6 +8,8 @@ if not bound() or on_hold() then
 end
 local SHORT_RESULT = 200
 local before, done = now - ARGV[4], 0
+local ids = due_in('output', before, ARGV[5])
+local full = #ids == tonumber(ARGV[5])
 
 -- Returns the ids that the workflow's unended tasks need, as a set.
 local needed_in = {}
@@ -37,7 +39,8 @@ local function drop(id, task)
     -- `mark` adds it again.
     return redis.call('ZREM', archive .. 'output', id)
   elseif linked and awaited(task) or workflow and needed_by_workflow(workflow)[id] then
-    return redis.call('ZADD', archive .. 'output', before + look_again(before), id)
+    redis.call('ZADD', archive .. 'output', postponed(before, full), id)
+    return full
   elseif confirmed(id, task, revision, created) then
     drop_logs(task)
     if #(result or '') > SHORT_RESULT then
@@ -48,7 +51,7 @@ local function drop(id, task)
   end
 end
 
-for _, id in ipairs(due_in('output', before, ARGV[5])) do
+for _, id in ipairs(ids) do
   done = done + (drop(id, space .. 'task:' .. id) and 1 or 0)
 end
 return { done, unchecked, {} }

@@ -8,6 +8,8 @@ if not bound() or on_hold() then
 end
 local UPLOAD_WITHIN = 3600000
 local before, done, workflows = now - ARGV[4], 0, {}
+local due = due_in('kept', before, ARGV[5])
+local full = #due == tonumber(ARGV[5])
 
 -- What repeated requests, `needs`, retries and late output look at.
 local IN_STUB = {}
@@ -63,14 +65,14 @@ local function leaving(ids)
   return found
 end
 
--- `workflow` is that of the tasks, if they have one.
+-- `workflow` is that of the tasks, if they have one. Returns whether they count as done.
 local function evict(ids, workflow)
   local tasks, sure = leaving(ids), true
   if not tasks then
     for _, id in ipairs(ids) do
-      redis.call('ZADD', archive .. 'kept', 'XX', 'GT', before + look_again(before), id)
+      redis.call('ZADD', archive .. 'kept', 'XX', 'GT', postponed(before, full), id)
     end
-    return true
+    return full
   end
   for _, one in ipairs(tasks) do
     sure = confirmed(one[1], space .. 'task:' .. one[1], one[2], one[3]) and sure
@@ -96,7 +98,7 @@ local function evict(ids, workflow)
 end
 
 local seen, looked = {}, 0
-for _, id in ipairs(due_in('kept', before, ARGV[5])) do
+for _, id in ipairs(due) do
   local status, workflow, stub = unpack(fields(space .. 'task:' .. id, 'status', 'workflow', 'stub'), 1, 3)
   if stub or not final[status] then
     -- If it runs again, `mark` adds it again. If somebody has spoilt or deleted it, `read_queue` deals with that.

@@ -91,7 +91,8 @@ local function members_of(workflow)
   return ids
 end
 
--- After how many ms to look again at a task that has to stay.
-local function look_again(before)
-  return math.max(1000, math.min(20000, now - before))
+-- Returns the new score of a task that has to stay, with which it is due again in 20 s at most. In a full batch, it
+-- has to make room for those behind it.
+local function postponed(before, full)
+  return before + math.max(full and 1000 or 0, math.min(20000, now - before))
 end
