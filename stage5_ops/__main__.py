@@ -39,6 +39,7 @@ from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
 from stage5_ops.archive.reading.store import manager_store
+from stage5_ops.archive.services import announce_features
 from stage5_ops.artifacts.agent.server import ManagerServer
 from stage5_ops.artifacts.agent.wiring import support_artifacts
 from stage5_ops.gateway.scheduling.duties import JoinedScheduling
@@ -129,7 +130,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
         *rpc_services(resources, RpcMetrics(metrics).measured(methods(service))),
     ]
     manager = RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")
-    return manager.announcing(STAGE_5_FEATURES)
+    return announce_features(manager, services)
 
 
 def compose_api(
