@@ -40,8 +40,8 @@ def page(connection: sa.Connection, query: AuditQuery, limit: int, cursor: str) 
     """See ArchiveDatabase.audit_page."""
     table, chosen = _index_for(query)
     place = table.c.at_ms, table.c.number
-    # As in Redis, `until` excludes the entries of its millisecond.
-    end = _place(cursor) if cursor else (_milliseconds(query.until) if query.until else MAX_MS, 0)
+    # As in Redis, `until` includes the entries of its millisecond.
+    end = _place(cursor) if cursor else (_milliseconds(query.until) + 1 if query.until else MAX_MS, 0)
     window = sa.select(*place).where(*chosen, sa.tuple_(*place) < end)
     window = window.where(table.c.at_ms >= (_milliseconds(query.since) if query.since else 0))
     window = window.order_by(*(column.desc() for column in place))

@@ -54,6 +54,7 @@ class ArchiveDatabase:
         """Give a connection that is the only writer. At the end, its changes are on the disk."""
         self.prepare()
         with self.connections.transaction(write=True, timeout=timeout) as connection:
+            migrations.check_version(connection, self.connections.name)
             yield connection
 
     def archive_id(self) -> str:

@@ -20,17 +20,36 @@ MAX_INDEXED = 400
 """How many characters of a value are indexed. Valid ones are shorter; PostgreSQL refuses more than 2,700 bytes."""
 
 _SCHEDULED = re.compile(r"(.+)\.\d+T\d+Z(?:\.run)?")
+_json = json.JSONEncoder(separators=(",", ":")).encode
+_DICTIONARY = (
+    rb'"job":"","jobRevision":"1","jobParams":"{}","jobStartedBy":"","workflow":"","tags":"","needs":"","taskId":"'
+    rb'","status":"FAILED","status":"SUCCESS","attempt":"1","digest":"","requestId":"","createdAt":"20Z","updatedAt":"'
+    rb'","name":"","type":"SHELL","timeout":"3600","retries":"0","retryDelay":"1","outputLimit":"8388608",'
+    rb'"onAgentLost":"requeue","content":"","agent":"","boot":"","startedAt":"","reason":"EXIT_CODE","exitCode":"0",'
+    rb'"error":"","result":"","outputBytes":"","reported":"1","failures":"0","lost":"0","finishedAt":"'
+    rb'["{\"at\":\"20Z\",\"verb\":\"submit\",\"from\":\"\",\"to\":\"PENDING\",\"attempt\":0,\"by\":\"'
+    rb"Z\",\"verb\":\"assign\",\"from\":\"PENDING\",\"to\":\"SCHEDULED\",\"attempt\":1,\"by\":\"\",\"why\":\""
+    rb"Z\",\"verb\":\"start\",\"from\":\"SCHEDULED\",\"to\":\"RUNNING\",\"agent\":\"\",\"boot\":\""
+    rb'Z\",\"verb\":\"report\",\"from\":\"RUNNING\",\"to\":\"SUCCESS\",\"exitCode\":0,\"proof\":{\"by\":\"cgroup\"}}"]]'
+)
+"""Text that most tasks have, for zlib. Stored rows refer to it, so it must never change."""
 
 
 def pack(value: object) -> bytes:
     """Return compressed JSON. It is ASCII, so NUL and surrogates survive."""
-    return zlib.compress(json.dumps(value, separators=(",", ":")).encode(), 3)
+    # A small window: allocating the usual one takes longer than compressing a task.
+    compressor = zlib.compressobj(3, wbits=13, memLevel=5, zdict=_DICTIONARY)
+    return compressor.compress(_json(value).encode()) + compressor.flush()
 
 
 def unpack(body: bytes, what: str) -> Any:
     """Read what `pack` returned. Raises CorruptTask."""
     try:
-        return json.loads(zlib.decompress(body))
+        decompressor = zlib.decompressobj(zdict=_DICTIONARY)
+        text = decompressor.decompress(body)
+        if not decompressor.eof:
+            raise ValueError("its end is missing")
+        return json.loads(text)
     except (zlib.error, ValueError) as error:
         raise CorruptTask(f"{what} can't be read back from the archive: {error}; restore it from a backup") from error
 

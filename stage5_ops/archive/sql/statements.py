@@ -6,6 +6,7 @@ from typing import Any
 import sqlalchemy as sa
 
 from stage5_ops.archive.sql.lookups import MAX_VALUES
+from stage5_ops.archive.sql.schema import tasks
 
 Rows = Sequence[Mapping[str, Any]]
 
@@ -35,9 +36,13 @@ def upsert(connection: sa.Connection, table: sa.Table, rows: Rows, *, add: bool 
         name: table.c[name] + new[name] if add else new[name] for name in rows[0] if not table.c[name].primary_key
     }
     if values:
-        connection.execute(statement.on_conflict_do_update(index_elements=list(table.primary_key), set_=values), rows)
+        statement = statement.on_conflict_do_update(index_elements=list(table.primary_key), set_=values)
     else:
-        connection.execute(statement.on_conflict_do_nothing(), rows)
+        statement = statement.on_conflict_do_nothing()
+    if table is tasks and connection.dialect.name == "sqlite":
+        # With RETURNING, SQLAlchemy puts many rows into one statement. FTS5 writes a segment after each statement.
+        statement = statement.returning(tasks.c.id)
+    connection.execute(statement, rows)
 
 
 def delete_in(connection: sa.Connection, column: sa.Column[Any], values: Sequence[Any]) -> None:

@@ -15,6 +15,7 @@ VERSIONS = ("0001",)
 VERSION_TABLE = "dts_schema_version"
 TIMEOUT = 3600.0
 """How long a migration may take, in seconds."""
+_VERSION: sa.Select[str] = sa.select(sa.column("version_num")).select_from(sa.table(VERSION_TABLE))
 _ALEMBIC = threading.Lock()
 """Alembic keeps the current migration in global variables."""
 
@@ -23,7 +24,7 @@ def version_of(connection: sa.Connection) -> str:
     """Return the version of the schema, or '' if the database has no archive."""
     if not sa.inspect(connection).has_table(VERSION_TABLE):
         return ""
-    return str(connection.scalar(sa.select(sa.column("version_num")).select_from(sa.table(VERSION_TABLE))) or "")
+    return str(connection.scalar(_VERSION) or "")
 
 
 def id_of(connection: sa.Connection) -> str:
@@ -44,13 +45,22 @@ def migrate(connections: Connections) -> None:
                 connection.execute(properties.insert().values(name="id", value=secrets.token_hex(16)))
 
 
-def _is_current(connection: sa.Connection, name: str) -> bool:
-    version = version_of(connection)
+def check_version(connection: sa.Connection, name: str) -> None:
+    """Raise BadSetting if a newer version has migrated the database since `migrate`."""
+    _refuse_newer(str(connection.scalar(_VERSION) or ""), name)
+
+
+def _refuse_newer(version: str, name: str) -> None:
     if version and version not in VERSIONS:
         raise BadSetting(
             f"the archive's database {name} has the schema {version}, but this version of dts knows only those up to "
             f"{VERSIONS[-1]}; upgrade dts on this machine"
         )
+
+
+def _is_current(connection: sa.Connection, name: str) -> bool:
+    version = version_of(connection)
+    _refuse_newer(version, name)
     if not version and (taken := sorted(metadata.tables.keys() & set(sa.inspect(connection).get_table_names()))):
         raise BadSetting(
             f"the database {name} has a table {taken[0]!r} of another program; set DTS_ARCHIVE_URL to an empty database"
