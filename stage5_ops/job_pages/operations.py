@@ -8,6 +8,7 @@ from common.domain.schedules.schedule import load_zone
 from common.process.tokens import Role
 from common.service.operations import Document, Operations, reads
 from stage5_ops.archive.handle import archive_of
+from stage5_ops.archive.reading.tasks import TaskReads
 from stage5_ops.job_pages.usual import COMPARED, duration_of, times_usual, usual_duration
 from stage5_ops.jobs.operations import StoreJobs
 from stage5_ops.jobs.store import JobStore
@@ -51,14 +52,14 @@ class StoreJobYear(Operations):
         return None
 
     def _days(self, job_id: str, first: date, last: date, zone: tzinfo) -> list[Document] | None:
-        archive = archive_of(self._store)
-        if archive is None:
+        if not (isinstance(self._store, TaskReads) and archive_of(self._store)):
             return None
         # Only task-managers load SQLAlchemy.
         from stage5_ops.archive.sql.run_totals import totals_between
 
         days = [first + timedelta(number) for number in range((last - first).days + 2)]
-        totals = totals_between(archive.tables, job_id, [round(start_of(day, zone) * 1000) for day in days])
+        times = [round(start_of(day, zone) * 1000) for day in days]
+        totals = self._store.source.ask(lambda database: totals_between(database, job_id, times))
         return [
             {
                 "day": day.isoformat(),

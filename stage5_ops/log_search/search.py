@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -17,12 +16,16 @@ from common.store.search import matches_query
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.archive.handle import archive_of
+from stage5_ops.archive.reading.source import ArchiveSource, milliseconds
+from stage5_ops.archive.reading.tasks import TaskReads
 from stage5_ops.archive.sql.excerpts import excerpt_of
-from stage5_ops.archive.sql.search_text import matching_line
+from stage5_ops.archive.sql.records import TaskKey
+from stage5_ops.archive.sql.search_text import MatchingLine, matching_line
 from stage5_ops.log_search.results import Match, MatchPage
 from stage5_ops.runners.operations import StoreRuns
 
 if TYPE_CHECKING:
+    from stage5_ops.archive.sql.database import ArchiveDatabase
     from stage5_ops.archive.sql.text_search import TextSearch
 
 SECONDS = 1.0
@@ -38,7 +41,11 @@ class OutputSearch:
 
     def __init__(self, store: TaskStore, clock: Clock, text: str, query: Query, patterns: Sequence[str] | None) -> None:
         self._store, self._clock, self._text, self._query, self._patterns = store, clock, text, query, patterns
-        self._archive, self._deadline = archive_of(store), clock.monotonic() + SECONDS
+        self._source = store.source if isinstance(store, TaskReads) else ArchiveSource(store)
+        self._archive = bool(archive_of(store) or self._source.border())
+        """Whether the store has an archive. If this process lacks its settings, the source says so."""
+        self._deadline = clock.monotonic() + SECONDS
+        self._search: TextSearch | None = None
         unfinished = tuple(one for one in query.statuses if not one.final) if query.statuses else (Status.RUNNING,)
         self._live = replace(query, statuses=unfinished) if self._archive else query
         """Selects the tasks whose logs are read from Redis."""
@@ -50,9 +57,10 @@ class OutputSearch:
         if cursor and not (colon and first in parts):
             raise InvalidTask(f"not a cursor of this search: {cursor[:100]!r}")
         matches: list[Match] = []
-        for name in list(parts)[list(parts).index(first) if cursor else 0 :]:
-            if len(matches) == limit:
-                return MatchPage(matches, f"{name}:")
+        for number, name in enumerate(list(parts)[list(parts).index(first) if cursor else 0 :]):
+            # The first step in the archive is its longest, because it may ask the index.
+            if len(matches) == limit or (number and self._left() < SECONDS / 2):
+                return MatchPage(matches, f"{name}:", timed_out=len(matches) < limit)
             while True:
                 found, position = parts[name](limit - len(matches), position)
                 matches += found
@@ -68,11 +76,7 @@ class OutputSearch:
         if not self._archive or self._live.statuses:
             parts[LIVE] = self._in_redis
         if self._archive and (not query.statuses or any(one.final for one in query.statuses)):
-            # Only task-managers load SQLAlchemy.
-            from stage5_ops.archive.sql.text_search import TextSearch
-
-            search = TextSearch(self._archive.tables, self._text, query, self._patterns)
-            parts[ARCHIVE] = partial(self._in_archive, search)
+            parts[ARCHIVE] = self._in_archive
         return dict(reversed(parts.items())) if query.oldest_first else parts
 
     def _in_redis(self, limit: int, cursor: str) -> tuple[list[Match], str]:
@@ -107,18 +111,25 @@ class OutputSearch:
         with redis_errors():
             return as_bytes(str(self._store.redis.getrange(key, offset, offset + length - 1)))
 
-    def _in_archive(self, search: "TextSearch", limit: int, cursor: str) -> tuple[list[Match], str]:
-        hits, cursor = search.step(limit, cursor)
+    def _in_archive(self, limit: int, cursor: str) -> tuple[list[Match], str]:
+        def step(database: "ArchiveDatabase") -> tuple[list[tuple[TaskKey, MatchingLine]], str]:
+            # Only task-managers load SQLAlchemy.
+            from stage5_ops.archive.sql.text_search import TextSearch  # noqa: PLC0415
+
+            self._search = self._search or TextSearch(database, self._text, self._query, self._patterns)
+            return self._search.step(limit, cursor)
+
+        hits, following = self._source.ask(step)
         tasks = self._store.each([key.task_id for key, _ in hits])
         return [
             Match(task, found)
             for (key, found), task in zip(hits, tasks, strict=True)
             if isinstance(task, Task) and self._is_current(task, key.created_ms)
-        ], cursor
+        ], following
 
     def _is_current(self, task: Task, created_ms: int) -> bool:
         """Return whether to list an archived task. It may have been retried since, or its id used again."""
-        same = abs(datetime.fromisoformat(task.created_at).timestamp() * 1000 - created_ms) < 2
+        same = milliseconds(task.created_at) == created_ms
         return same and task.status not in self._live.statuses and matches_query(self._query, task)
 
     def _left(self) -> float:
