@@ -45,7 +45,12 @@ def test_totals_follow_retries_deletions_and_summer_time(archive: Archive) -> No
     times = [round(start_of(day, zone) * 1000) for day in days]
 
     def store(task_id: str, at: int, status: str, revision: int = 1, job: str = "j") -> None:
-        fields = {"status": status, "job": job, "startedAt": "2026-10-03T00:00:00Z", "finishedAt": "2026-10-03T00:00:02Z"}
+        fields = {
+            "status": status,
+            "job": job,
+            "startedAt": "2026-10-03T00:00:00Z",
+            "finishedAt": "2026-10-03T00:00:02Z",
+        }
         archive.tables.store([ArchivedTask(task_id, at, at, revision, fields)])
 
     store("a", times[1] - 1, "FAILED")
@@ -70,13 +75,19 @@ def test_each_day_of_the_calendar_leads_to_its_runs(backend: ArchivedBackend, br
     assert (year["timezone"], len(year["days"])) == ("Asia/Shanghai", 4)
     assert year["days"][1] == {"day": day, "succeeded": 23, "failed": 1, "cancelled": 0, "meanSeconds": 10}
     label = f"{day}: 23 succeeded, 1 failed, 0 cancelled; 10 s on average"
-    assert f'<a class="day mixed" href="/jobs/report?day={day}#runs" title="{label}"' in browser.get("/jobs/report").text
+    assert (
+        f'<a class="day mixed" href="/jobs/report?day={day}#runs" title="{label}"' in browser.get("/jobs/report").text
+    )
     first = browser.get(f"/jobs/report?day={day}").text
     (older,) = re.findall(r'rel="next" href="([^"#]+)', first)
     second = browser.get(older.replace("&amp;", "&")).text
     assert re.findall(r'<tr data-key="([^"]+)"', first + second) == own[::-1]
     assert 'rel="next"' not in second
-    assert [browser.get(f"/jobs/report?day={one}").status for one in ("soon", "0001-01-01", "2001-01-01")] == [400, 400, 200]
+    assert [browser.get(f"/jobs/report?day={one}").status for one in ("soon", "0001-01-01", "2001-01-01")] == [
+        400,
+        400,
+        200,
+    ]
 
 
 def test_a_slow_run_is_compared_with_the_runs_before_it(backend: ArchivedBackend, browser: Browser) -> None:
