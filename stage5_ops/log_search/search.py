@@ -46,7 +46,7 @@ class OutputSearch:
         """Whether the store has an archive. If this process lacks its settings, the source says so."""
         self._deadline = clock.monotonic() + SECONDS
         self._search: TextSearch | None = None
-        unfinished = tuple(one for one in query.statuses if not one.final) if query.statuses else (Status.RUNNING,)
+        unfinished = tuple(one for one in query.statuses or [Status.RUNNING] if not Status(one).final)
         self._live = replace(query, statuses=unfinished) if self._archive else query
         """Selects the tasks whose logs are read from Redis."""
 
@@ -75,7 +75,7 @@ class OutputSearch:
         query, parts = self._query, dict[str, Callable[[int, str], tuple[list[Match], str]]]()
         if not self._archive or self._live.statuses:
             parts[LIVE] = self._in_redis
-        if self._archive and (not query.statuses or any(one.final for one in query.statuses)):
+        if self._archive and (not query.statuses or any(Status(one).final for one in query.statuses)):
             parts[ARCHIVE] = self._in_archive
         return dict(reversed(parts.items())) if query.oldest_first else parts
 
@@ -114,7 +114,7 @@ class OutputSearch:
     def _in_archive(self, limit: int, cursor: str) -> tuple[list[Match], str]:
         def step(database: "ArchiveDatabase") -> tuple[list[tuple[TaskKey, MatchingLine]], str]:
             # Only task-managers load SQLAlchemy.
-            from stage5_ops.archive.sql.text_search import TextSearch  # noqa: PLC0415
+            from stage5_ops.archive.sql.text_search import TextSearch
 
             self._search = self._search or TextSearch(database, self._text, self._query, self._patterns)
             return self._search.step(limit, cursor)
