@@ -55,7 +55,7 @@ class AuditLog(TaskWriter):
         With an archive it deletes nothing: the archiver does, once it has them.
         """
         with redis_errors():
-            if self._redis.exists(self.keys.archive_id):
+            if self._limits.archived or self._redis.exists(self.keys.archive_id):
                 return 0
             seconds, _ = self._redis.time()
             before = int((seconds - self._limits.audit_retention) * 1000)

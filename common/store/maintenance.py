@@ -57,7 +57,7 @@ class MaintenanceOperations(TaskWriter):
         removes them instead.
         """
         with redis_errors():
-            if self._redis.exists(self.keys.hold, self.keys.archive_id):
+            if self._limits.archived or self._redis.exists(self.keys.hold, self.keys.archive_id):
                 return 0
             seconds, _ = self._redis.time()
         before = int((seconds - self._limits.retention) * 1000)

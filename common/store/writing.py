@@ -47,6 +47,8 @@ class Limits:
     """How many entries of the audit log are kept."""
     notified_of_success: bool = False
     """Whether the receiver of `notified` is also notified of each success."""
+    archived: bool = False
+    """Whether the settings name an archive. Nothing is purged then, even before the store knows of it."""
 
 
 class TaskWriter(TaskReader):

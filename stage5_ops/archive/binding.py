@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from redis import Redis
 
-from common.domain.errors import BadSetting, Rejected, Unavailable, Unready
+from common.domain.errors import BadSetting, Unavailable, Unready
 from common.domain.status import Answer
 from common.domain.versions import ARCHIVE
 from common.store.features import UPGRADE
@@ -74,24 +74,21 @@ def keep_others_out(redis: Redis, keys: Keys) -> None:
 def switch_off(redis: Redis, keys: Keys) -> bool:
     """Make the store forget its archive, which is not changed. Returns whether it had one. It can be repeated.
 
-    Raises Rejected while a task-manager with an archive runs, because that would switch it on again.
+    No task-manager with an archive may run, because that would switch it on again.
     """
     own, scripts, archive_id = ArchiveKeys(keys), Scripts(redis, keys, SCRIPTS), bound_id(redis, keys)
-    if running := _managers_with_archive(redis, keys):
-        raise Rejected(
-            f"the archive is in use by {', '.join(running)}. Stop all task-managers first; "
-            "one that was killed counts for 15 s more"
-        )
     while archive_id and scripts.call("drop_stubs", "", [], [archive_id, "none", STUBS_AT_ONCE]):
         pass
     with redis_errors(), redis.pipeline(transaction=True) as pipe:
-        pipe.unlink(*own.fixed)
+        waiting = [str(task_id) for key in (own.queue, own.failed) for task_id in redis.zrange(key, 0, -1)]
+        pipe.unlink(*own.fixed, *map(own.late, waiting))
         pipe.srem(keys.used_features, ARCHIVE)
         pipe.execute()
     return bool(archive_id)
 
 
-def _managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
+def managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
+    """Return the running task-managers that have an archive, like "manager m1". Raises Unavailable."""
     with redis_errors():
         (seconds, _), announced = redis.time(), redis.hgetall(keys.announced_features)
     processes = {str(name): json.loads(text) for name, text in announced.items()}
