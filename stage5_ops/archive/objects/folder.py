@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO
 
-from common.domain.errors import Unavailable, Unready
+from common.domain.errors import Unready
 from stage5_ops.archive.objects.errors import MissingObject
 from stage5_ops.archive.objects.names import checked_name, checked_prefix, is_name
 from stage5_ops.archive.objects.probe import probe
@@ -170,7 +170,7 @@ class FolderStore:
                     f"the disk of the archive's folder {self.place} is full; free some space, "
                     "or lower DTS_ARCHIVE_RETENTION"
                 ) from error
-            raise Unavailable(
+            raise Unready(
                 f"can't use the archive's folder {self.place}: {error.strerror}; check DTS_ARCHIVE_FILES, and that "
                 "the task-manager's user may write there"
             ) from error

@@ -14,7 +14,7 @@ from typing import IO
 import obstore.store
 from obstore.exceptions import BaseError
 
-from common.domain.errors import Unavailable
+from common.domain.errors import Unready
 from stage5_ops.archive.objects.bucket import Bucket
 from stage5_ops.archive.objects.errors import MissingObject
 from stage5_ops.archive.objects.names import checked_name, checked_prefix, is_name
@@ -82,7 +82,7 @@ class S3Store:
                     spool.write(chunk)
                     spool.flush()
                 except OSError as error:
-                    raise Unavailable(
+                    raise Unready(
                         f"can't buffer an upload to S3 in {tempfile.gettempdir()}: {error.strerror}; set TMPDIR"
                     ) from error
             size = spool.tell()
@@ -159,7 +159,7 @@ class S3Store:
             # SeaweedFS gives all objects with the same number of parts the same ETag.
             versions.add((meta["e_tag"], meta["size"], meta["last_modified"]))
             if len(versions) > 1:
-                raise Unavailable(f"{name} in {self.place} was replaced while it was read; try again")
+                raise Unready(f"{name} in {self.place} was replaced while it was read; try again")
             yield part
             start, end = stop, meta["size"] if end is None else min(end, meta["size"])
 

@@ -5,7 +5,7 @@ Their texts quote the server's answer, which can repeat the request's headers. S
 
 import re
 
-from common.domain.errors import Unavailable, Unready
+from common.domain.errors import Unready
 from stage5_ops.archive.objects.bucket import Bucket
 from stage5_ops.archive.objects.errors import MissingObject
 
@@ -23,7 +23,7 @@ _ADVICE = {
 """Messages by a pattern for the answer, like "404 NoSuchBucket". The first that matches counts."""
 
 
-def translate(error: Exception, bucket: Bucket, name: str, timeout: float) -> Unavailable:
+def translate(error: Exception, bucket: Bucket, name: str, timeout: float) -> Unready:
     """Return the error to raise. `name` is the object that was read, or ''."""
     text, server = str(error), f"the archive's S3 server {bucket.endpoint}"
     status = "301" if "redirect without LOCATION" in text else _first(r"status code: (\d{3})", text)
@@ -34,10 +34,10 @@ def translate(error: Exception, bucket: Bucket, name: str, timeout: float) -> Un
         advice = next(advice for pattern, advice in _ADVICE.items() if re.search(pattern, answer))
         return Unready(f"{server} {advice.format(bucket=bucket, answer=answer)}")
     if re.search("timed ?out", text, re.IGNORECASE):
-        return Unavailable(f"{server} did not answer within {timeout:g} s; check that it runs, and its load")
+        return Unready(f"{server} did not answer within {timeout:g} s; check that it runs, and its load")
     if "InvalidCertificate" in text:
-        return Unavailable(f"{server} has a certificate that is not trusted; check its name, or set SSL_CERT_FILE")
-    return Unavailable(f"can't reach {server}; check that it runs, and DTS_ARCHIVE_S3_ENDPOINT")
+        return Unready(f"{server} has a certificate that is not trusted; check its name, or set SSL_CERT_FILE")
+    return Unready(f"can't reach {server}; check that it runs, and DTS_ARCHIVE_S3_ENDPOINT")
 
 
 def _first(pattern: str, text: str) -> str:

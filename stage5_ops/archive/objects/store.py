@@ -19,8 +19,9 @@ class ObjectInfo:
 
 
 class ObjectStore(Protocol):
-    """Bytes by name. Threads may share it. All methods block, and raise Unavailable.
+    """Bytes by name. Threads may share it. All methods block.
 
+    They raise Unready, the kind of Unavailable that tells clients that the API itself was reached.
     Names come from `names.py`; others raise ValueError. A prefix is empty or ends with a slash.
     """
 

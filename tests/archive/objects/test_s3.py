@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from common.domain.errors import Unavailable, Unready
+from common.domain.errors import Unready
 from common.process.settings import Settings
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from stage5_ops.archive.objects import MissingObject, open_objects
@@ -96,7 +96,7 @@ def test_variables_for_other_programs_have_no_effect(server: FixedAnswer, monkey
 
 def test_a_server_that_is_away_is_named() -> None:
     port = next(free_ports())
-    with pytest.raises(Unavailable, match=f"can't reach the archive's S3 server http://{LOOPBACK}:{port}"):
+    with pytest.raises(Unready, match=f"can't reach the archive's S3 server http://{LOOPBACK}:{port}"):
         S3Store(bucket_at(port)).get("a")
 
 
@@ -104,7 +104,7 @@ def test_a_server_that_never_answers_runs_into_the_time_limit() -> None:
     with socket.create_server((LOOPBACK, 0)) as silent:
         objects = S3Store(bucket_at(silent.getsockname()[1]), timeout=0.1)
         for call in (lambda: objects.get("a"), lambda: list(objects.list()), lambda: objects.put_many({"a": b""})):
-            with pytest.raises(Unavailable, match=r"did not answer within 0\.1 s"):
+            with pytest.raises(Unready, match=r"did not answer within 0\.1 s"):
                 call()
 
 
@@ -132,7 +132,7 @@ def test_a_download_never_mixes_two_versions(s3_variables: dict[str, str]) -> No
     objects.put("a", bytes(PART + 1))
     pieces = objects.stream("a")
     objects.put("a", b"x" * (PART + 2))
-    with pytest.raises(Unavailable, match="replaced"):
+    with pytest.raises(Unready, match="replaced"):
         list(pieces)
 
 
@@ -143,7 +143,7 @@ def test_https_needs_a_trusted_certificate(
     context.load_cert_chain(files.certificate, files.key)
     server.socket = context.wrap_socket(server.socket, server_side=True)
     bucket = replace(bucket_at(0), endpoint=f"https://{LOOPBACK}:{server.server_port}")
-    with pytest.raises(Unavailable, match="certificate that is not trusted"):
+    with pytest.raises(Unready, match="certificate that is not trusted"):
         S3Store(bucket).put("a", b"x")
     assert not server.requests
     monkeypatch.setenv("SSL_CERT_FILE", str(files.ca))
