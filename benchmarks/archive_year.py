@@ -8,11 +8,13 @@ If DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES are set, these are used instead of the 
 """
 
 import gc
+import multiprocessing
 import os
 import statistics
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
@@ -28,12 +30,14 @@ from dts_client import Client
 from stage5_ops.archive.opening import Archive, open_archive
 from stage5_ops.archive.sql import audit, writing
 from stage5_ops.archive.sql.database import ArchiveDatabase
+from stage5_ops.archive.sql.records import TaskKey
 from tests.server.running import ServerProcess
 
 AIM_MS, AIM_RATIO, AIM_RATE = 200, 2, 1000
 NOISE_MS = 10
 """Times below this count as this in the ratio."""
 HOUR_MS = 3_600_000
+WRITERS, BULK = 2, 20_000
 FAILED, SUCCESS = (Status.FAILED,), (Status.SUCCESS,)
 QUERIES = {
     "all": Query(),
@@ -100,29 +104,36 @@ def make(directory: Path, runs: int, jobs: bool) -> None:
         if archive.tables.totals():
             raise click.ClickException("the archive of DTS_ARCHIVE_URL has tasks; name an empty database")
         began = time.perf_counter()
-        fill(archive, runs)
+        # One invents and compresses a batch while the other one writes.
+        with ProcessPoolExecutor(WRITERS, multiprocessing.get_context("spawn")) as pool:
+            list(pool.map(partial(_fill, directory, runs, int(time.time() * 1000) - 2 * HOUR_MS), range(WRITERS)))
+        if not archive.tables.connections.path:
+            _vacuum(archive.tables)
         click.echo(f"{archive.tables.totals()} in {time.perf_counter() - began:.0f} s")
 
 
-def fill(archive: Archive, runs: int) -> None:
-    """Store the runs as a task-manager does, but in large transactions."""
+def _fill(directory: Path, runs: int, end_ms: int, writer: int) -> None:
+    """Store this writer's share of the runs as a task-manager does, but in large transactions."""
     # The batches are large and have no cycles, so collecting would only take time.
     gc.set_threshold(1_000_000)
-    in_sqlite = bool(archive.tables.connections.path)
-    for batch in Year(archive.objects, int(time.time() * 1000) - 2 * HOUR_MS).batches(runs, 25_000):
-        with archive.tables.writing(timeout=3600) as connection:
-            if in_sqlite:
-                connection.exec_driver_sql("PRAGMA cache_size = -500000")
-            writing.store(connection, batch.tasks, batch.workflows)
-            audit.store(connection, batch.audit)
-            if not in_sqlite:
-                # Autovacuum would do it after a while.
-                connection.exec_driver_sql("ANALYZE")
-        click.echo(f"up to {batch.tasks[-1].fields['createdAt'][:10]}", err=True)
-    if not in_sqlite:
-        with archive.tables.connections.engine.connect() as connection:
-            connection.connection.driver_connection.deadline = time.monotonic() + 3600  # type: ignore[union-attr]
-            connection.execution_options(isolation_level="AUTOCOMMIT").exec_driver_sql("VACUUM")
+    with opened(directory) as archive:
+        year, in_sqlite = Year(archive.objects, end_ms), bool(archive.tables.connections.path)
+        for first in range(writer * BULK, runs, WRITERS * BULK):
+            batch = year.batch(range(first, min(first + BULK, runs)), runs)
+            encoded = writing.encode(batch.tasks)
+            with archive.tables.writing(timeout=3600) as connection:
+                if in_sqlite:
+                    connection.exec_driver_sql("PRAGMA cache_size = -200000")
+                writing.store(connection, encoded, batch.workflows)
+                audit.store(connection, batch.audit)
+            click.echo(f"up to {batch.tasks[-1].fields['createdAt'][:10]}", err=True)
+
+
+def _vacuum(database: ArchiveDatabase) -> None:
+    """Do what PostgreSQL would have done during the year."""
+    with database.connections.engine.connect() as connection:
+        connection.connection.driver_connection.deadline = time.monotonic() + 3600  # type: ignore[union-attr]
+        connection.execution_options(isolation_level="AUTOCOMMIT").exec_driver_sql("VACUUM ANALYZE")
 
 
 def _create_jobs(directory: Path) -> None:
@@ -145,10 +156,8 @@ def reads(database: ArchiveDatabase) -> dict[str, Callable[[], object]]:
         return f"{len(found.entries)}{'+' if found.next_cursor else ''}"
 
     def job_page(job: str) -> int:
-        runs = database.job_runs(job, 50)
-        ids = [run.run.partition(":")[2] for run in runs]
-        members = [database.workflow_tasks(workflow) for workflow in database.workflows(ids).values()]
-        return len(database.newest(ids)) + len(members)
+        keys = [TaskKey(run.run.partition(":")[2], run.created_ms) for run in database.job_runs(job, 50)]
+        return len(database.workflows_by_key(keys)) + len(database.tasks(keys, with_outputs=False))
 
     now = time.time()
     middle = f"{int(now * 1000) - YEAR_MS // 2}:0"
@@ -201,7 +210,8 @@ def write(directory: Path, runs: int, batch: int) -> None:
     with opened(directory) as archive:
         archive.tables.prepare()
         now = int(time.time() * 1000)
-        batches = list(Year(archive.objects, now, seed=now).batches(runs, batch, span_ms=60_000))
+        year = Year(archive.objects, now, seed=now)
+        batches = [year.batch(range(runs)[first : first + batch], runs, 60_000) for first in range(0, runs, batch)]
         began = time.perf_counter()
         for one in batches:
             archive.tables.store(one.tasks, one.workflows)

@@ -2,7 +2,6 @@
 
 import json
 import random
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cache
@@ -83,21 +82,20 @@ class _Past(Clock):
 
 
 class Year:
-    """The same runs for the same arguments. It puts the large logs into `objects`."""
+    """Invents runs. It puts the large logs into `objects`."""
 
     def __init__(self, objects: ObjectStore, end_ms: int, seed: int = 1) -> None:
-        self._objects, self._end, self._random, self._clock = objects, end_ms, random.Random(seed), _Past()
+        self._objects, self._end, self._random, self._clock = objects, end_ms, random.Random(), _Past()
         self._ids, self._last_second = IdGenerator(self._clock, self._random.randbytes), dict[str, int]()
-        self._log = cache(self._new_log)
+        self._seed, self._log = seed, cache(self._new_log)
 
-    def batches(self, runs: int, size: int, span_ms: int = YEAR_MS) -> Iterator[Batch]:
-        """Yield so many runs, oldest first."""
-        for first in range(0, runs, size):
-            batch = Batch()
-            kinds = self._random.choices(KINDS, [kind.share for kind in KINDS], k=min(size, runs - first))
-            for number, kind in enumerate(kinds, first):
-                self._add_run(batch, kind, self._end - span_ms + number * span_ms // runs)
-            yield batch
+    def batch(self, numbers: range, runs: int, span_ms: int = YEAR_MS) -> Batch:
+        """Return some of so many runs, which are numbered from the oldest on."""
+        self._random.seed(f"{self._seed} {numbers.start}")
+        batch, kinds = Batch(), self._random.choices(KINDS, [kind.share for kind in KINDS], k=len(numbers))
+        for number, kind in zip(numbers, kinds, strict=True):
+            self._add_run(batch, kind, self._end - span_ms + number * span_ms // runs)
+        return batch
 
     def _add_run(self, batch: Batch, kind: Kind, created: int) -> None:
         self._clock.now = created / 1000

@@ -1,6 +1,5 @@
 """Internal. Transactions with a time limit, in SQLite or PostgreSQL. Errors of the database become Unavailable."""
 
-import os
 import sqlite3
 import threading
 import time
@@ -17,6 +16,7 @@ WRITERS_LOCK = 0x647473
 """The advisory lock that writers take in PostgreSQL: "dts". SQLite has one writer anyway."""
 POOL_SIZE = 8
 _FORMS = "write sqlite:////path/to/archive.db or postgresql://USER:PASSWORD@HOST/DATABASE"
+_CREATING = threading.Lock()
 _PRAGMAS = (
     "journal_mode = WAL",
     # Redis deletes what was committed here, so a commit must survive a power cut.
@@ -38,7 +38,7 @@ class Connections:
         self.name = str(self.path or self._url.set(drivername="postgresql", query={}).render_as_string())
         """Where the database is, without a password."""
         options: dict[str, Any] = {"pool_size": POOL_SIZE, "max_overflow": POOL_SIZE, "pool_timeout": timeout}
-        # Transactions are begun here, not by the driver. Errors must not show the values of tasks.
+        # Errors must not show the values of tasks.
         options |= {"hide_parameters": True, "pool_use_lifo": True, "poolclass": sa.QueuePool}
         try:
             self.engine = sa.create_engine(self._url, **options)
@@ -123,11 +123,11 @@ def _create_private(path: Path) -> None:
     try:
         path.parent.mkdir(0o700, parents=True, exist_ok=True)
         # SQLite gives its other files the mode of this one. Closing a file drops all locks that this process has on
-        # it, so it is created without being opened.
-        if not path.exists():
-            os.mknod(path, 0o600)
+        # it, so an existing one is not opened, and no thread connects before the new one is closed.
+        with _CREATING:
+            path.touch(0o600, exist_ok=False)
     except FileExistsError:
-        pass
+        return
     except OSError as error:
         raise sqlite3.OperationalError(error.strerror) from None
 

@@ -8,7 +8,6 @@ import sqlalchemy as sa
 
 from common.domain.audit import AuditQuery
 from common.domain.query import Query
-from common.store.search import COUNTED
 from stage5_ops.archive.sql import audit, counts, filters, finding, job_tasks, lookups, migrations, schema, writing
 from stage5_ops.archive.sql.connections import Connections
 from stage5_ops.archive.sql.records import (
@@ -75,8 +74,9 @@ class ArchiveDatabase:
 
         A task's workflow must be stored in the same call, or before.
         """
+        encoded = writing.encode(tasks)
         with self.writing() as connection:
-            writing.store(connection, tasks, workflows)
+            writing.store(connection, encoded, workflows)
 
     def protect(self, keys: Sequence[TaskKey]) -> None:
         """Keep these tasks for another day, whatever their age. Call it before reading them for a retry."""
@@ -128,7 +128,7 @@ class ArchiveDatabase:
                     if not query.statuses or row.status in query.statuses
                 )
                 return counts.count(connection, query) - others, True
-            page = finding.find(connection, query, COUNTED, "")
+            page = finding.for_counting(connection, query)
         return len({entry.key for entry in page.entries} - set(without)), not page.next_cursor
 
     def totals(self) -> dict[str, int]:

@@ -14,6 +14,7 @@ from typing import Any, Protocol
 import sqlalchemy as sa
 
 from common.domain.query import Query
+from common.store.search import COUNTED
 from stage5_ops.archive.sql import filters, name_index
 from stage5_ops.archive.sql.filters import Condition
 from stage5_ops.archive.sql.records import ListEntry, ListPage
@@ -51,7 +52,14 @@ def find(connection: sa.Connection, query: Query, limit: int, cursor: str, also:
     """See ArchiveDatabase.find."""
     after = filters.position_of(cursor) if cursor else None
     exact = filters.with_job_ids(connection, query)
-    return _Finder(connection, exact, max(limit, 1), also).page(after) if exact else ListPage([], "")
+    windows = also.windows if also else WINDOWS
+    return _Finder(connection, exact, max(limit, 1), also).page(after, windows) if exact else ListPage([], "")
+
+
+def for_counting(connection: sa.Connection, query: Query) -> ListPage:
+    """Return the first matches. It omits step 3: like Redis, it gives up after about COUNTED tasks."""
+    exact = filters.with_job_ids(connection, query)
+    return _Finder(connection, exact, COUNTED, None).page(None, ()) if exact else ListPage([], "")
 
 
 class _Finder:
@@ -59,17 +67,14 @@ class _Finder:
         self._connection, self._query, self._limit = connection, query, limit
         self._ranges, self._also = _ranges(query), also
 
-    def page(self, after: Place | None) -> ListPage:
-        found: list[ListEntry] = []
-        for step, size in enumerate((FIRST_WINDOW + self._limit, *(self._also.windows if self._also else WINDOWS))):
-            if step == 1 and (few := self._few_candidates()) is not None:
-                found += self._matching(few, after, None)
-                after = None
-                break
-            entries, after = self._window(after, size)
-            found += entries
-            if after is None or len(found) > self._limit:
-                break
+    def page(self, after: Place | None, windows: Sequence[int]) -> ListPage:
+        found, after = self._window(after, FIRST_WINDOW + self._limit)
+        if after and len(found) <= self._limit and (few := self._few_candidates()) is not None:
+            found, after = found + self._matching(few, after, None), None
+        for size in windows:
+            if after and len(found) <= self._limit:
+                entries, after = self._window(after, size)
+                found += entries
         if len(found) > self._limit:
             return ListPage(found[: self._limit], found[self._limit - 1].cursor)
         return ListPage(found, f"{after[0]}:{after[1]}" if after else "")

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
@@ -11,15 +11,34 @@ from stage5_ops.archive.sql.records import ArchivedTask, ArchivedWorkflow, TaskK
 from stage5_ops.archive.sql.statements import delete_in, insert, upsert
 
 
-def store(connection: sa.Connection, tasks: Sequence[ArchivedTask], workflows: Sequence[ArchivedWorkflow]) -> None:
+class Encoded(NamedTuple):
+    """A task with the values of its rows."""
+
+    task: ArchivedTask
+    row: rows.Row
+    body: bytes
+    tags: set[str]
+
+
+def encode(tasks: Sequence[ArchivedTask]) -> dict[TaskKey, Encoded]:
+    """Return the highest revision of each task. Call it before the transaction, so that other writers needn't wait."""
+    return {
+        task.key: Encoded(
+            task, rows.task_row(task), rows.pack([dict(task.fields), list(task.history)]), rows.tags_of(task)
+        )
+        for task in sorted(tasks, key=lambda task: task.revision)
+    }
+
+
+def store(connection: sa.Connection, tasks: Mapping[TaskKey, Encoded], workflows: Sequence[ArchivedWorkflow]) -> None:
     """See ArchiveDatabase.store."""
-    known = lookups.task_rows(connection, (task.key for task in tasks))
-    newest = {task.key: task for task in sorted(tasks, key=lambda task: task.revision)}
-    changed = [task for key, task in newest.items() if key not in known or known[key].revision < task.revision]
+    known = lookups.task_rows(connection, tasks)
+    changed = {key: one for key, one in tasks.items() if key not in known or known[key].revision < one.task.revision}
     _store_workflows(connection, workflows)
     if changed:
         _store_tasks(connection, changed, known)
-    _store_runs(connection, changed, {TaskKey(one.workflow_id, one.created_ms) for one in workflows})
+    keys = {TaskKey(one.workflow_id, one.created_ms) for one in workflows}
+    _store_runs(connection, [one.task for one in changed.values()], keys)
 
 
 def _store_workflows(connection: sa.Connection, workflows: Sequence[ArchivedWorkflow]) -> None:
@@ -38,18 +57,18 @@ def _store_workflows(connection: sa.Connection, workflows: Sequence[ArchivedWork
     upsert(connection, schema.workflows, values)
 
 
-def _store_tasks(connection: sa.Connection, tasks: Sequence[ArchivedTask], known: Mapping[TaskKey, Any]) -> None:
+def _store_tasks(connection: sa.Connection, tasks: Mapping[TaskKey, Encoded], known: Mapping[TaskKey, Any]) -> None:
     last = connection.scalar(sa.select(sa.func.max(schema.tasks.c.id))) or 0
-    by_id = {known[task.key].id if task.key in known else (last := last + 1): task for task in tasks}
-    replaced = [known[task.key] for task in tasks if task.key in known]
-    values = [rows.task_row(task) | {"id": row_id} for row_id, task in by_id.items()]
+    encoded = {known[key].id if key in known else (last := last + 1): one for key, one in tasks.items()}
+    by_id = {row_id: one.task for row_id, one in encoded.items()}
+    replaced = [known[key] for key in tasks if key in known]
     # The objects of earlier attempts are kept.
     prefixes = {row.id: row.prefix for row in replaced}
-    upsert(connection, schema.tasks, [row | {"prefix": row["prefix"] or prefixes.get(row["id"])} for row in values])
-    bodies = [{"task": at, "body": rows.pack([dict(task.fields), list(task.history)])} for at, task in by_id.items()]
-    upsert(connection, schema.task_bodies, bodies)
+    values = [one.row | {"id": at, "prefix": one.row["prefix"] or prefixes.get(at)} for at, one in encoded.items()]
+    upsert(connection, schema.tasks, values)
+    upsert(connection, schema.task_bodies, [{"task": at, "body": one.body} for at, one in encoded.items()])
     delete_in(connection, schema.task_tags.c.task, [row.id for row in replaced])
-    tags = [{"task": row_id, "tag": tag} for row_id, task in by_id.items() for tag in rows.tags_of(task)]
+    tags = [{"task": row_id, "tag": tag} for row_id, one in encoded.items() for tag in one.tags]
     insert(connection, schema.task_tags, tags)
     outputs = [
         {"task": row_id, "attempt": one.attempt, "size": one.size, "key": one.key, "data": one.data}
@@ -62,7 +81,7 @@ def _store_tasks(connection: sa.Connection, tasks: Sequence[ArchivedTask], known
     ]
     text_index.store(connection, texts)
     upsert(connection, schema.jobs, [{"job": job} for job in {row["job"] for row in values} if job])
-    changes = Counter(day for task in tasks for day in counts.days_of(task))
+    changes = Counter(day for task in by_id.values() for day in counts.days_of(task))
     changes.subtract(day for row in replaced for day in counts.days_of(row))
     counts.add(connection, changes)
 
