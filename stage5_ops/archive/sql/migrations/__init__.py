@@ -1,5 +1,6 @@
 """Internal. Brings the database to the schema of this version. Alembic is imported only when a migration is due."""
 
+import logging
 import secrets
 import threading
 from pathlib import Path
@@ -9,6 +10,8 @@ import sqlalchemy as sa
 from common.domain.errors import BadSetting
 from stage5_ops.archive.sql.connections import Connections
 from stage5_ops.archive.sql.schema import metadata, properties
+
+log = logging.getLogger("dts.archive")
 
 VERSIONS = ("0001",)
 """The revisions in versions/, oldest first."""
@@ -40,6 +43,8 @@ def migrate(connections: Connections) -> None:
     with connections.transaction(write=True, timeout=TIMEOUT) as connection:
         # Another manager may have done it meanwhile.
         if not _is_current(connection, connections.name):
+            if version := version_of(connection):
+                log.info("migrating the archive's database from schema %s to %s", version, VERSIONS[-1])
             _upgrade(connection)
             if not id_of(connection):
                 connection.execute(properties.insert().values(name="id", value=secrets.token_hex(16)))
@@ -76,6 +81,8 @@ def _is_current(connection: sa.Connection, name: str) -> bool:
 
 
 def _upgrade(connection: sa.Connection) -> None:
+    # Before the import, which logs each of Alembic's plug-ins.
+    logging.getLogger("alembic").setLevel(logging.WARNING)
     from alembic import command
     from alembic.config import Config
 
