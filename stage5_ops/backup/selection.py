@@ -2,6 +2,7 @@
 
 from common.store.keys import Keys
 from dts_tools.doctor.keyspace import KeyKind, KeySpace
+from stage5_ops.archive.keys import ArchiveKeys
 
 _OF_PROCESSES = (KeyKind.LEASE, KeyKind.MEMBERS, KeyKind.INFOS, KeyKind.OFFICE)
 _OF_DIRECTORIES = ("server:keys", "server:names", "join:server", "secrets:key", "secrets:managers")
@@ -14,6 +15,7 @@ class KeySelection:
     def __init__(self, keys: Keys) -> None:
         self._space = KeySpace(keys)
         self.pattern = self._space.pattern
+        self._locks = ArchiveKeys(keys).lock("")
         self._transient = {
             *(keys.epoch, keys.current_epoch, keys.announced_features, keys.heartbeats, keys.hold),
             *(keys.bell, keys.needs_bell, keys.schedules_bell),
@@ -31,7 +33,7 @@ class KeySelection:
         if kind is KeyKind.INBOX:
             # Orders are for the boots of the old system, and the leader repeats those that are needed.
             return name.endswith(":dead")
-        return kind not in _OF_PROCESSES and name not in self._transient
+        return kind not in _OF_PROCESSES and name not in self._transient and not name.startswith(self._locks)
 
     def is_sign_of_life(self, name: str) -> bool:
         """Return whether a key is the lease of an agent, and so expires soon after its process has ended."""
