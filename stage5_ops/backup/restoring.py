@@ -19,7 +19,6 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from common.transports.redis.errors import find_error_rule
 from stage5_ops.archive.keys import ArchiveKeys
-from stage5_ops.backup.archive.choice import archive_id_of
 from stage5_ops.backup.bus import store_waiting_updates
 from stage5_ops.backup.errors import BackupError, TargetInUse
 from stage5_ops.backup.file import BLOCK, BackupFile, Progress
@@ -35,6 +34,8 @@ BATCH = 1000
 PAGE = 200
 LISTED = 10_000
 """The most unfinished tasks of each status to return."""
+ARCHIVE = "archive"
+"""The hold's field with the id of the archive that a restore has begun to fill. Only that one may be emptied again."""
 TAKEN_OVER = "another `dts restore` writes to this store, or Redis has failed over. Wait for its end, or try again"
 
 
@@ -80,19 +81,19 @@ class Restore:
                 "empty Redis, or another DTS_NAMESPACE, before any process of dts uses it"
             )
         if self._archive:
-            self._archive.check(archive_id_of(self._store))
+            self._archive.check(self._interrupted_archive())
             self._archive_id = self._archive.create() if self._backup.manifest.archive else ""
         if self._control.begin_restore(self._id, self._backup.manifest.created_at) is not Answer.OK:
             raise TargetInUse(f"another backup was restored into {target} just now. Choose another target")
 
     def write(self) -> None:
         """Delete what an interrupted restore has left, and write the archive and all keys."""
-        # While the store has the archive's id, the next restore knows that it may delete what is in there.
         kept = [self._keys.hold, self._keys.epoch]
-        if self._archive and archive_id_of(self._store):
+        if self._archive and self._interrupted_archive():
             self._archive.clear()
         if self._archive_id:
-            self._apply([("SET", self._archive_key, self._archive_id)])
+            mark = ("HSET", self._keys.hold, ARCHIVE, self._archive_id)
+            self._apply([mark, ("SET", self._archive_key, self._archive_id)])
             kept.append(self._archive_key)
         left = (name for name in self._names() if name not in kept)
         while names := list(islice(left, BATCH)):
@@ -127,6 +128,10 @@ class Restore:
         if self._control.end_restore(self._id, led=self._backup.manifest.led) is not Answer.OK:
             raise BackupError(TAKEN_OVER)
         return Restored(counts, unfinished, updates, bool(self._archive_id))
+
+    def _interrupted_archive(self) -> str:
+        with redis_errors():
+            return str(self._redis.hget(self._keys.hold, ARCHIVE) or "")
 
     def _occupied_by(self, key: str) -> str:
         with redis_errors():

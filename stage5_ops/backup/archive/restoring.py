@@ -82,7 +82,7 @@ class ArchiveRestore:
     def _with_excerpt(self, output: ArchivedOutput, encoding: str) -> ArchivedOutput:
         read = partial(read_output, self._archive.objects, StoredOutput(output.size, output.key, output.data))
         try:
-            return replace(output, excerpt=excerpt_of(output.size, lambda at, size: read(at, at + size), encoding))
+            return replace(output, excerpt=excerpt_of(output.size, lambda at, size: read(at, at + size), encoding).text)
         except (MissingObject, DamagedObject):
             # It was so in the original. Reading this output says what is wrong.
             return output
