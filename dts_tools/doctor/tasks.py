@@ -57,7 +57,11 @@ class TaskCheck:
         # run twice at once.
         doubtful = {finding.subject for finding in findings if finding.rule in (HASHES, HISTORIES)}
         suspects = {finding.subject for finding in findings} - doubtful
-        done = self._apply_repairs([one for one in facts if one.task_id in suspects and not one.fields.stub]) if self._repair else {}
+        done = (
+            self._apply_repairs([one for one in facts if one.task_id in suspects and not one.fields.stub])
+            if self._repair
+            else {}
+        )
         left = self._left(done)
         for finding in findings:
             if done.get(finding.subject) and finding.place not in left:

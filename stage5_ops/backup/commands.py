@@ -78,7 +78,13 @@ def backup(
 @server_option
 @click.pass_context
 def restore(
-    ctx: click.Context, file: Path, data: Path | None, check: bool, without_archive: bool, as_json: bool, redis_url: str | None
+    ctx: click.Context,
+    file: Path,
+    data: Path | None,
+    check: bool,
+    without_archive: bool,
+    as_json: bool,
+    redis_url: str | None,
 ) -> None:
     """Restore FILE into the new data directory in --data, or into the empty Redis in DTS_REDIS_URL.
 

@@ -59,7 +59,14 @@ class Restore:
     archive, which gets that of the backup.
     """
 
-    def __init__(self, backup: BackupFile, store: TaskStore, client: Callable[..., Redis], progress: Progress, archive: "ArchiveRestore | None" = None) -> None:
+    def __init__(
+        self,
+        backup: BackupFile,
+        store: TaskStore,
+        client: Callable[..., Redis],
+        progress: Progress,
+        archive: "ArchiveRestore | None" = None,
+    ) -> None:
         self._backup, self._store, self._client, self._progress = backup, store, client, progress
         self._redis, self._keys = store.redis, store.keys
         self._selection, self._control = KeySelection(store.keys), HoldControl(store)

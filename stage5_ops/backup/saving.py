@@ -1,9 +1,9 @@
 """Writes a backup of a running system. Internal."""
 
+import dataclasses
 import zipfile
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, nullcontext
-import dataclasses
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path

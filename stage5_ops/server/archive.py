@@ -50,7 +50,9 @@ def with_archive(directory: DataDirectory, settings: Settings, store: TaskStore,
     else:
         directory.update(archive={})
         return settings
-    return settings if "retention" in settings.model_fields_set else settings.model_copy(update={"retention": RETENTION})
+    return (
+        settings if "retention" in settings.model_fields_set else settings.model_copy(update={"retention": RETENTION})
+    )
 
 
 def refuse_if_archived(directory: DataDirectory, store: TaskStore) -> None:

@@ -26,7 +26,9 @@ __all__ = ["DataDirectory", "DirectoryInUse", "State", "data_option", "default_p
 FORMAT = 2
 """The format of a directory that has had an archive. 0.3.0 would delete tasks that are not archived, so it refuses."""
 FIRST_FORMAT = 1
-ARCHIVE_SETTINGS = tuple(name for name in Settings.model_fields if name.startswith("archive_") and "retention" not in name)
+ARCHIVE_SETTINGS = tuple(
+    name for name in Settings.model_fields if name.startswith("archive_") and "retention" not in name
+)
 SERVER = "dts server"
 """The name of a running server in the lock file."""
 DYING_WITHIN = 10.0

@@ -36,7 +36,7 @@ def sample(connection: sa.Connection, size: int) -> list[ArchivedTask]:
     first, last = (connection.scalar(sa.select(end(task.id))) or 0 for end in (sa.func.min, sa.func.max))
     ids = random.sample(range(first, last + 1), min(size, last + 1 - first))
     # A bounded range, because there may be no such output at all.
-    start = random.randint(first, max(first, last - 100 * size))  # noqa: S311
+    start = random.randint(first, max(first, last - 100 * size))
     large = sa.select(output.task).where(output.task.between(start, start + 100 * size), output.key != "").limit(size)
     ids += connection.scalars(large)
     return lookups.load_tasks(connection, list(lookups.where_in(connection, sa.select(schema.tasks), task.id, ids)))

@@ -72,7 +72,11 @@ OVERVIEW = Dashboard(
                 "Tasks waiting for the archive",
                 [Query(f"max(dts_archive_{name})", name, quiet=True) for name in ("waiting", "failed")],
             ),
-            Panel("Archived tasks", [Query("max(rate(dts_archive_written[$__rate_interval]))", "tasks", quiet=True)], "ops"),
+            Panel(
+                "Archived tasks",
+                [Query("max(rate(dts_archive_written[$__rate_interval]))", "tasks", quiet=True)],
+                "ops",
+            ),
             Panel("Wait of the oldest", [Query("max(dts_archive_wait_seconds)", "wait", quiet=True)], "s"),
             Panel(
                 "Available parts",
