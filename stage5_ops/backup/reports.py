@@ -64,15 +64,7 @@ def restored_report(
 ) -> Report:
     """Describe what was restored, which tasks were unfinished, and the next steps. `locked` secrets lack their key."""
     lines = [f"Restored the backup of {manifest.created_at} into {target.name}: {_contents(manifest)}."]
-    if restored.archive:
-        lines += _archive_lines(manifest)
-    elif manifest.archive and manifest.archive.directory and not (target.directory or target.settings.archive_url):
-        lines.append(
-            f"The archive stays in {manifest.archive.directory}, so only the server of that directory can use this "
-            "Redis. For several servers, restore with DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES set."
-        )
-    elif manifest.archive_id:
-        lines.append("The archive was not restored. The task-managers need the one that this store had before.")
+    lines += _archive_lines(manifest) if restored.archive else _unrestored_archive_lines(target, manifest)
     if restored.updates:
         lines.append(f"Stored {_count(restored.updates, 'message')} with results and output that had waited.")
     if manifest.namespace != target.settings.namespace:
@@ -141,6 +133,17 @@ def _archive_lines(manifest: Manifest) -> list[str]:
         some = ", ".join(missing[:3]) + (", …" if len(missing) > 3 else "")
         lines.append(f"Warning: the archive lacked output of {_count(len(missing), 'task')}: {some}. Run `dts doctor`.")
     return lines
+
+
+def _unrestored_archive_lines(target: Target, manifest: Manifest) -> list[str]:
+    if manifest.archive and manifest.archive.directory and not (target.directory or target.settings.archive_url):
+        return [
+            f"The archive stays in {manifest.archive.directory}, so only the server of that directory can use this "
+            "Redis. For several servers, restore with DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES set."
+        ]
+    if manifest.archive_id:
+        return ["The archive was not restored. The task-managers need the one that this store had before."]
+    return []
 
 
 def _contents(manifest: Manifest) -> str:

@@ -48,7 +48,8 @@ def save(
 ) -> Saved:
     """Write the state of the store at one moment to a new file. `secret_keys` are files of the data directory.
 
-    `archived` is the store's archive, to include it. Raises BackupError and Unavailable; then no file was written or replaced.
+    `archived` is the store's archive, to include it. Raises BackupError and Unavailable;
+    then no file was written or replaced.
     """
     with new_backup(path, replace=replace) as archive, archived or nullcontext():
         taken = archived.release if archived else lambda: None

@@ -45,7 +45,8 @@ def snapshot_of(
 ) -> Iterator[AbstractConnection]:
     """Yield a connection to a copy of the client's database; see RecordReader. The snapshot needs room in `folder`.
 
-    `taken` is called as soon as its moment has passed. Raises NoSnapshot, Unavailable, and OSError if it can't be written.
+    `taken` is called as soon as its moment has passed.
+    Raises NoSnapshot, Unavailable, and OSError if it can't be written.
     """
     with tempfile.TemporaryFile(dir=folder) as file:
         progress("waiting for a snapshot …")

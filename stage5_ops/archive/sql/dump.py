@@ -14,6 +14,7 @@ BATCH = 200
 
 
 def workflows(connection: sa.Connection) -> Iterator[ArchivedWorkflow]:
+    """Yield all workflows. Raises CorruptTask."""
     for rows in _pages(connection, schema.workflows):
         yield from map(lookups.load_workflow, rows)
 
@@ -25,6 +26,7 @@ def tasks(connection: sa.Connection) -> Iterator[ArchivedTask]:
 
 
 def audit(connection: sa.Connection) -> Iterator[AuditRecord]:
+    """Yield the audit log, oldest first. Raises CorruptTask."""
     for rows in _pages(connection, schema.audit):
         for row in rows:
             yield AuditRecord(f"{row.at_ms}-{row.number}", unpack(row.body, "an entry of the audit log"))
@@ -43,6 +45,7 @@ def sample(connection: sa.Connection, size: int) -> list[ArchivedTask]:
 
 
 def is_empty(connection: sa.Connection) -> bool:
+    """Return whether it has no record of any kind."""
     return not any(connection.scalar(sa.select(sa.exists().select_from(table))) for table in _data_tables())
 
 
