@@ -21,6 +21,7 @@ from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.service import Service
 from common.process.settings import Settings
+from common.service.schedules import Document
 from common.service.store_service import StoreService
 from common.transports.dead_letters import open_dead_letters
 from common.transports.kafka.access import kafka_access
@@ -38,6 +39,8 @@ from stage4_api.gate_check import GateCheck
 from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
+from stage5_ops.archive.handle import archive_of
+from stage5_ops.archive.parts import parts_of
 from stage5_ops.archive.reading.store import manager_store
 from stage5_ops.archive.services import announce_features
 from stage5_ops.artifacts.agent.server import ManagerServer
@@ -45,6 +48,7 @@ from stage5_ops.artifacts.agent.wiring import support_artifacts
 from stage5_ops.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.gateway.scheduling.roster import Roster
 from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
+from stage5_ops.metrics.archive import ArchiveMonitor
 from stage5_ops.metrics.endpoint import process_metrics
 from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
 from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
@@ -117,7 +121,11 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
     cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)
     keyring = Keyring(store, settings.secret_keys, name)
     store.secret_gate = SecretGate(store, keyring)
-    service = StoreService(store, resources.ids, cluster.latest, name, letters)
+    state: Callable[[], Document] = cluster.latest
+    if archive := archive_of(store):
+        monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
+        first, state = [*first, monitor], monitor.added_to(state)
+    service = StoreService(store, resources.ids, state, name, letters)
     services = [
         *first,
         MetricsRecorder(store),

@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
+from urllib.parse import unquote
 
 from common.process.settings import Settings
 from stage5_ops.archive.objects import MissingObject
@@ -37,9 +38,14 @@ class Part:
         return None
 
 
+def sqlite_url(file: Path) -> str:
+    """Return DTS_ARCHIVE_URL for this file."""
+    return SQLITE + str(file).replace("%", "%25").replace("?", "%3F")
+
+
 def sqlite_file(url: str) -> Path | None:
     """Return the file in DTS_ARCHIVE_URL; None for a server."""
-    return Path(url[len(SQLITE) :]).absolute() if url.lower().startswith(SQLITE) else None
+    return Path(unquote(url[len(SQLITE) :])).absolute() if url.lower().startswith(SQLITE) else None
 
 
 def parts_of(archive: "Archive", settings: Settings) -> list[Part]:

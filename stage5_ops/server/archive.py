@@ -4,15 +4,16 @@ The server's main process loads no SQL library, because the API and the local ag
 """
 
 import logging
-from contextlib import closing, suppress
+from contextlib import closing
 from functools import partial
 from typing import Any
 
-from common.domain.errors import BadSetting, Unavailable
+from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect, redis_errors
-from stage5_ops.archive.keys import ArchiveKeys
+from common.transports.redis.client import connect
+from stage5_ops.archive.binding import bound_id, check_binding
+from stage5_ops.archive.opening import open_archive
 from stage5_ops.server.children import run_in_fork
 from stage5_ops.server.data_directory import DataDirectory
 
@@ -38,8 +39,7 @@ def with_archive(directory: DataDirectory, settings: Settings, store: TaskStore,
 
     Call it under the directory's lock. Raises BadSetting if the store needs another archive, and Unavailable.
     """
-    with redis_errors():
-        bound = bool(store.redis.exists(ArchiveKeys(store.keys).id))
+    bound = bound_id(store.redis, store.keys)
     if settings.archive_url:
         _admit_external(directory, settings, store)
     elif bound or create:
@@ -57,12 +57,11 @@ def with_archive(directory: DataDirectory, settings: Settings, store: TaskStore,
 
 def refuse_if_archived(directory: DataDirectory, store: TaskStore) -> None:
     """For --no-archive. Raises BadSetting if the store has an archive, and Unavailable."""
-    with redis_errors():
-        if store.redis.exists(ArchiveKeys(store.keys).id):
-            raise BadSetting(
-                "the store has an archive, so the server can't run with --no-archive. To switch the archive off, "
-                f"run `dts archive off{directory.option}` first"
-            )
+    if bound_id(store.redis, store.keys):
+        raise BadSetting(
+            "the store has an archive, so the server can't run with --no-archive. To switch the archive off, "
+            f"run `dts archive off{directory.option}` first"
+        )
 
 
 def log_archive(directory: DataDirectory, settings: Settings, *, shared_store: bool) -> None:
@@ -96,7 +95,8 @@ def _check_own(directory: DataDirectory) -> None:
         )
     raise BadSetting(
         f"the archive's database {directory.archive_database} is missing. Put it back, or restore a backup into a new "
-        f"directory: dts restore FILE --data NEW. To go on without the older history: dts archive off{directory.option}"
+        f"directory: dts restore FILE --data NEW. "
+        f"To go on without the older history: dts archive off{directory.option}"
     )
 
 
@@ -110,12 +110,9 @@ def _admit_external(directory: DataDirectory, settings: Settings, store: TaskSto
 
 
 def _check_external(directory: DataDirectory, settings: Settings, store: TaskStore) -> None:
-    from stage5_ops.archive.binding import check_binding
-    from stage5_ops.archive.opening import open_archive
-
     archive = open_archive(settings)
     assert archive  # noqa: S101  the settings name one
-    with closing(archive), connect(settings.redis_url) as redis, suppress(Unavailable):
+    with closing(archive), connect(settings.redis_url) as redis:
         # Tasks must also run while the archive is away. The task-manager checks it when it is back.
         check_binding(redis, store.keys, archive)
     directory.record_archive(settings)

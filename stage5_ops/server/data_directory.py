@@ -16,7 +16,7 @@ from typing import Any
 
 from common.domain.errors import BadSetting, Unready
 from common.process.settings import Settings
-from stage5_ops.archive.parts import sqlite_file
+from stage5_ops.archive.parts import sqlite_file, sqlite_url
 from stage5_ops.server.files import PARTIAL, sync, write_private
 from stage5_ops.server.options import data_option, default_path
 from stage5_ops.server.valkey import Valkey
@@ -118,14 +118,14 @@ class DataDirectory:
 
     def own_archive(self) -> dict[str, str]:
         """Return the settings for the archive in this directory."""
-        return {"archive_url": f"sqlite:///{self.archive_database}", "archive_files": str(self.archive / "files")}
+        return {"archive_url": sqlite_url(self.archive_database), "archive_files": str(self.archive / "files")}
 
     @staticmethod
     def archive_settings(settings: Settings) -> dict[str, str]:
         """Return the settings that say where an archive is. Paths become absolute, for commands in other folders."""
         found = {name: str(getattr(settings, name)) for name in ARCHIVE_SETTINGS}
         if file := sqlite_file(settings.archive_url):
-            found["archive_url"] = f"sqlite:///{file}"
+            found["archive_url"] = sqlite_url(file)
         if "://" not in settings.archive_files:
             found["archive_files"] = str(Path(settings.archive_files).absolute())
         return found

@@ -1,8 +1,6 @@
 """Which archive `dts server` uses, and when it refuses to start."""
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+from urllib.parse import unquote
 
 import sqlalchemy as sa
 
@@ -112,7 +113,8 @@ def _parsed(text: str) -> sa.URL:
     except (sa.exc.ArgumentError, ValueError):
         raise BadSetting(f"DTS_ARCHIVE_URL is not a valid URL; {_FORMS}") from None
     if url.drivername == "sqlite" and url.database and url.database != ":memory:" and not (url.host or url.query):
-        return url
+        # SQLAlchemy decodes the path only from 2.1 on.
+        return url.set(database=unquote(text.partition(":///")[2]))
     # An @ in the password would make the rest of it a part of the host, which messages show.
     if url.drivername in ("postgresql", "postgres", "postgresql+psycopg") and "@" not in f"{url.host}{url.database}":
         return url.set(drivername="postgresql+psycopg")

@@ -7,9 +7,7 @@ from typing import TYPE_CHECKING
 
 from common.domain.errors import DtsError
 from common.process.settings import Settings
-from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from stage5_ops.archive.keys import ArchiveKeys
+from stage5_ops.archive.binding import bound_id
 from stage5_ops.archive.opening import Archive, open_archive
 from stage5_ops.backup.errors import BackupError
 from stage5_ops.backup.file import Manifest, Progress
@@ -23,16 +21,10 @@ if TYPE_CHECKING:
 SETTINGS = "DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
 
 
-def archive_id_of(store: TaskStore) -> str:
-    """Return the id of the store's archive; '' if it has none. Raises Unavailable."""
-    with redis_errors():
-        return str(store.redis.get(ArchiveKeys(store.keys).id) or "")
-
-
 @contextmanager
 def archive_to_save(target: Target, *, without: bool) -> Iterator["ArchiveBackup | None"]:
     """Yield the store's archive; None if it has none, or with `without`. Raises BackupError and Unavailable."""
-    archive_id = "" if without else archive_id_of(target.store)
+    archive_id = "" if without else bound_id(target.store.redis, target.store.keys)
     if not archive_id:
         yield None
         return
