@@ -137,10 +137,11 @@ def _archive_lines(manifest: Manifest) -> list[str]:
 
 def _unrestored_archive_lines(target: Target, manifest: Manifest) -> list[str]:
     if manifest.archive and manifest.archive.directory and not (target.directory or target.settings.archive_url):
-        return [
+        line = (
             f"The archive stays in {manifest.archive.directory}, so only the server of that directory can use this "
             "Redis. For several servers, restore with DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES set."
-        ]
+        )
+        return [line]
     if manifest.archive_id:
         return ["The archive was not restored. The task-managers need the one that this store had before."]
     return []
