@@ -15,10 +15,9 @@ class KeySelection:
     def __init__(self, keys: Keys) -> None:
         self._space = KeySpace(keys)
         self.pattern = self._space.pattern
-        self._locks = ArchiveKeys(keys).lock("")
         self._transient = {
             *(keys.epoch, keys.current_epoch, keys.announced_features, keys.heartbeats, keys.hold),
-            *(keys.bell, keys.needs_bell, keys.schedules_bell),
+            *(keys.bell, keys.needs_bell, keys.schedules_bell, ArchiveKeys(keys).lock),
             *(keys.reader(keys.status_queue), keys.reader(keys.logs_queue)),
             *(keys.namespace + name for name in _OF_DIRECTORIES),
         }
@@ -33,7 +32,7 @@ class KeySelection:
         if kind is KeyKind.INBOX:
             # Orders are for the boots of the old system, and the leader repeats those that are needed.
             return name.endswith(":dead")
-        return kind not in _OF_PROCESSES and name not in self._transient and not name.startswith(self._locks)
+        return kind not in _OF_PROCESSES and name not in self._transient
 
     def is_sign_of_life(self, name: str) -> bool:
         """Return whether a key is the lease of an agent, and so expires soon after its process has ended."""

@@ -1,11 +1,11 @@
 """A store with an archive, whose tasks leave Redis when the test says so."""
 
 from redis import Redis
-from stage5_ops.archive.moving.mover import Mover, Timing
 
 from common.domain.result import Result, success
 from common.store.keys import Keys
 from common.store.leases import Leases
+from stage5_ops.archive.moving.mover import Mover, Timing
 from stage5_ops.archive.opening import Archive
 from stage5_ops.archive.reading.store import ArchivedStore
 from tests.store.task_driver import TaskDriver

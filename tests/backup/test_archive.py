@@ -122,6 +122,7 @@ def test_tasks_that_move_during_a_backup_are_restored_as_they_were_at_its_moment
         assert sum(new.tables.totals().values()) == 4
 
 
+@pytest.mark.long
 def test_an_archive_with_data_and_a_target_without_one_are_refused(
     old: ArchivedSystem, source: RedisProcess, target: RedisProcess, file: Path, tmp_path: Path, use: Use
 ) -> None:
@@ -138,6 +139,7 @@ def test_an_archive_with_data_and_a_target_without_one_are_refused(
     assert not (tmp_path / "other.db").exists()
 
 
+@pytest.mark.long
 def test_an_interrupted_restore_empties_only_the_archive_that_it_has_begun(
     old: ArchivedSystem,
     source: RedisProcess,
@@ -164,6 +166,7 @@ def test_an_interrupted_restore_empties_only_the_archive_that_it_has_begun(
         assert answers(target, archive) == answers(source, old.archive)
 
 
+@pytest.mark.long
 def test_without_the_archive_the_restored_store_goes_on_with_the_old_one(
     old: ArchivedSystem, source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:
@@ -173,6 +176,7 @@ def test_without_the_archive_the_restored_store_goes_on_with_the_old_one(
     assert answers(target, old.archive) == answers(source, old.archive)
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("old")
 def test_lost_output_is_named_and_a_damaged_backup_writes_nothing(
     source: RedisProcess, target: RedisProcess, file: Path, tmp_path: Path, use: Use

@@ -42,7 +42,7 @@ def problems(system: ArchivedSystem, *words: str) -> dict[str, str]:
     checks = json.loads(CliRunner().invoke(root, ["doctor", "--json", *words], obj=place).stdout)["checks"]
     assert "archive" in {one["section"] for one in checks}
     data = [one for one in checks if one["section"] not in ("machine", "redis", "processes")]
-    return {one["name"]: one["seen"] for one in data if one["verdict"] != "ok" and "space" not in one["name"]}
+    return {one["check"]: one["seen"] for one in data if one["verdict"] != "ok" and "space" not in one["check"]}
 
 
 def test_stubs_are_no_findings_and_a_repair_does_not_list_them_again(system: ArchivedSystem) -> None:

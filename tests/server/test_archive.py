@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 import urllib3
+from redis import Redis
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
@@ -28,16 +29,21 @@ def directory(tmp_path: Path) -> DataDirectory:
     return created
 
 
+@pytest.fixture
+def store(redis: Redis) -> TaskStore:
+    return TaskStore(redis)
+
+
 def test_one_machine_gets_an_archive_a_day_of_retention_and_a_new_format(
     directory: DataDirectory, store: TaskStore
 ) -> None:
-    assert with_archive(directory, Settings(), store, create=False) == Settings()
+    assert with_archive(directory, Settings.load({}), store, create=False) == Settings.load({})
     assert directory.state().format == 1
-    chosen = with_archive(directory, Settings(), store, create=True)
+    chosen = with_archive(directory, Settings.load({}), store, create=True)
     assert (chosen.retention, directory.state().format) == (86_400, 2)
     archive = opened({"DTS_ARCHIVE_URL": chosen.archive_url, "DTS_ARCHIVE_FILES": chosen.archive_files})
     assert archive.tables.connections.path == directory.archive_database
-    assert with_archive(directory, Settings(retention=999_999), store, create=True).retention == 999_999
+    assert with_archive(directory, Settings.load({}, retention=999_999), store, create=True).retention == 999_999
     assert not [name for name in SETTINGS if "archive" in name]
 
 
@@ -53,13 +59,13 @@ def test_a_store_with_an_archive_refuses_a_server_without_it(directory: DataDire
     with pytest.raises(BadSetting, match="dts archive off"):
         refuse_if_archived(directory, store)
     with pytest.raises(BadSetting, match=r"archive\.db is missing\. Put it back"):
-        with_archive(directory, Settings(), store, create=True)
+        with_archive(directory, Settings.load({}), store, create=True)
     directory.update(redis_url="redis://redis-1.internal")
     with pytest.raises(BadSetting, match="as on the other servers"):
-        with_archive(directory, Settings(), store, create=False)
+        with_archive(directory, Settings.load({}), store, create=False)
     directory.update(archive={"archive_url": "postgresql://db.internal/dts"})
     with pytest.raises(BadSetting, match="Set them again"):
-        with_archive(directory, Settings(), store, create=False)
+        with_archive(directory, Settings.load({}), store, create=False)
 
 
 @pytest.mark.long

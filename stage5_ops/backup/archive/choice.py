@@ -69,7 +69,7 @@ def _is_still_in_place(manifest: Manifest) -> bool:
     contents = manifest.archive
     if contents and contents.directory:
         own = DataDirectory(Path(contents.directory)).own_archive()
-        with suppress(DtsError, OSError), _opened(Settings().model_copy(update=own)) as archive:
+        with suppress(DtsError, OSError), _opened(Settings.load({}).model_copy(update=own)) as archive:
             if archive.tables.identify()[0] == manifest.archive_id:
                 now = sum(archive.tables.totals().values()), archive.tables.last_audit_id()
                 return now == (contents.tasks, contents.last_audit_id)

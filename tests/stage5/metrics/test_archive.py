@@ -4,6 +4,7 @@ import threading
 
 import pytest
 from prometheus_client import CollectorRegistry
+from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.errors import Unavailable
@@ -12,6 +13,11 @@ from dts_tools.lab.until import until
 from stage5_ops.archive.parts import Part
 from stage5_ops.metrics import archive
 from stage5_ops.metrics.archive import ArchiveMonitor
+
+
+@pytest.fixture
+def store(redis: Redis) -> TaskStore:
+    return TaskStore(redis)
 
 
 def test_a_part_that_fails_or_hangs_is_down_and_delays_no_other_metric(
