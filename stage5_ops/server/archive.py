@@ -30,7 +30,7 @@ def load_settings(directory: DataDirectory, *, archive: bool, **overrides: Any) 
         raise BadSetting("--no-archive and DTS_ARCHIVE_URL exclude each other")
     if given.archive_url or given.redis_url or not archive:
         return Settings.load(**overrides)
-    own = directory.own_archive()
+    own: dict[str, Any] = directory.own_archive()
     return Settings.load(**overrides, **own).model_copy(update=dict.fromkeys(own, ""))
 
 

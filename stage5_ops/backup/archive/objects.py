@@ -21,7 +21,7 @@ def write_objects(objects: ObjectStore, out: IO[bytes], folder: Path) -> Iterato
     with tarfile.open(fileobj=out, mode="w|", bufsize=65_536) as tar:
         for found in objects.list(TASKS):
             # The header needs the size, and an object can be replaced after it was listed.
-            with tempfile.SpooledTemporaryFile(BATCH_BYTES, dir=folder) as copy:
+            with tempfile.SpooledTemporaryFile(BATCH_BYTES, dir=str(folder)) as copy:
                 try:
                     for chunk in objects.stream(found.name):
                         copy.write(chunk)
