@@ -22,6 +22,13 @@ class Directory(NamedTuple):
         """Return whether nothing was put into it, and nothing about it was changed."""
         return _appearance(self.path) == self.new
 
+    def remove(self) -> None:
+        """Delete it, or the link or file that a task has put in its place."""
+        try:
+            os.unlink(self.path)  # noqa: PTH108
+        except OSError:
+            remove_directory(self.path)
+
 
 class ArtifactDirectories:
     """Most tasks leave no files. Their directory goes to the next task of the same user, which costs two `lstat`.
@@ -42,7 +49,7 @@ class ArtifactDirectories:
                 return self._make(owner)
             if directory.untouched():
                 return directory
-            remove_directory(directory.path)
+            directory.remove()
 
     def give_back(self, directory: Directory) -> None:
         """Keep an untouched directory. Call it only if no process of its attempt is left."""

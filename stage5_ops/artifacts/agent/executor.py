@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import Result
 from common.domain.task import Task
-from common.executors.directory import remove_directory
 from common.executors.failures import machine_failure
 from common.executors.needs import with_warning
 from stage5_ops.artifacts.agent.collector import Collector
@@ -52,7 +51,7 @@ class ArtifactsExecutor:
             if reusable:
                 self.directories.give_back(directory)
             else:
-                remove_directory(directory.path)
+                directory.remove()
 
     def _with_files(self, result: Result, task: Task, directory: Directory) -> Result:
         limits = self.limits.current()

@@ -9,6 +9,7 @@ from common.process.settings import Settings
 from common.rpc.client import RpcClient
 from stage5_ops.artifacts.protocol import LIMITS, Limits, LimitsRequest
 from stage5_ops.gateway.protocol import A, Call, Q, Refused
+from stage5_ops.joined_agent.client import WrongServer
 
 FRESH = 5.0
 """For how many seconds the server's limits are used without asking again."""
@@ -48,10 +49,11 @@ class KnownLimits:
         self._server, self._clock, self._lock = server, clock, threading.Lock()
         self._limits = Limits(size=int(settings.artifacts_size), files=settings.artifacts_files)
         self._asked: float | None = None
+        self._answered = False
 
     def keeps_files(self) -> bool:
         """Return whether the server has an archive. Once it has said so, this asks no more."""
-        return (self._asked is not None and bool(self._limits.files)) or bool(self.current().files)
+        return (self._answered and bool(self._limits.files)) or bool(self.current().files)
 
     def current(self) -> Limits:
         """Return the limits. It may ask the server, and then blocks for a moment."""
@@ -59,10 +61,11 @@ class KnownLimits:
             if self._asked is None or self._clock.monotonic() - self._asked > FRESH:
                 try:
                     self._limits = self._server.call(LIMITS, LimitsRequest(), ANSWER_WITHIN)
+                    self._answered = True
+                except (Rejected, WrongServer):
+                    # A server of an earlier version lacks this request.
+                    self._limits = self._limits if self._answered else OFF
                 except Unavailable:
                     pass
-                except Rejected:
-                    # A task-manager of an earlier version.
-                    self._limits = OFF
                 self._asked = self._clock.monotonic()
             return self._limits

@@ -20,6 +20,7 @@ from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from stage5_ops.archive.handle import archive_of
 from stage5_ops.archive.objects import DamagedObject, ObjectStore, task_prefix
+from stage5_ops.archive.reading.store import ArchivedStore
 from stage5_ops.artifacts.protocol import PIECE, FileList, Limits, State
 
 FIELD = "artifacts:"
@@ -75,8 +76,8 @@ class ArtifactStore:
             now, *found = self._scripts.call("read_uploads", "", keys, [])
             hashes += [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in found]
         left = [task_id for task_id, fields in zip(task_ids, hashes, strict=True) if not fields]
-        if left and self._archive:
-            rows = self._archive.tables.newest(left)
+        if left and isinstance(self._store, ArchivedStore):
+            rows = self._store.source.newest(left)
             hashes = [rows[one].fields if one in rows else own for one, own in zip(task_ids, hashes, strict=True)]
         return [self._task(one, own, int(now)) if own else None for one, own in zip(task_ids, hashes, strict=True)]
 
