@@ -10,7 +10,7 @@ from common.service import codecs
 from common.service.operations import Document, Operations, changes, reads
 from stage5_ops.artifacts.manager.requests import artifact_handlers
 from stage5_ops.artifacts.manager.store import ArtifactStore, TaskFiles
-from stage5_ops.artifacts.protocol import PIECE, REASONS, File
+from stage5_ops.artifacts.protocol import REASONS, File
 from stage5_ops.gateway.parsing import parse
 from stage5_ops.gateway.protocol import Call, Model, Refused
 
@@ -54,7 +54,7 @@ class StoreArtifacts(Operations):
             if file.path == path:
                 if state == "complete" and file.size:
                     # Raises now if it is missing. Later the download could only be cut off.
-                    self._files.objects.size(task.object_name(attempt, offset // PIECE))
+                    self._files.check_piece(task, attempt, offset)
                 return {**file.model_dump(), "state": state, "attempt": attempt, "offset": offset}
         upload = task.uploads.get(attempt)
         return {"path": path, "state": upload.state} if upload and upload.size is None else None

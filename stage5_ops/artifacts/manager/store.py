@@ -9,7 +9,6 @@ An object is written before the hash counts it, and none changes afterwards. The
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from weakref import WeakKeyDictionary
 
@@ -20,13 +19,14 @@ from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from stage5_ops.archive.handle import archive_of
 from stage5_ops.archive.objects import DamagedObject, ObjectStore, task_prefix
+from stage5_ops.archive.reading.guard import Guard
+from stage5_ops.archive.reading.source import milliseconds
 from stage5_ops.archive.reading.store import ArchivedStore
 from stage5_ops.artifacts.protocol import PIECE, FileList, Limits, State
 
 FIELD = "artifacts:"
 SETTINGS: WeakKeyDictionary[TaskStore, Settings] = WeakKeyDictionary()
 """The settings of the task-manager that uses a store, because operations get only the store."""
-_EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,8 +52,7 @@ class TaskFiles:
     """By attempt; only those that have left files."""
 
     def object_name(self, attempt: int, part: int | str) -> str:
-        created = (datetime.fromisoformat(self.created_at) - _EPOCH) // timedelta(milliseconds=1)
-        return f"{task_prefix(self.task_id, created)}artifacts-{attempt}-{part}"
+        return f"{task_prefix(self.task_id, milliseconds(self.created_at))}artifacts-{attempt}-{part}"
 
 
 class ArtifactStore:
@@ -65,6 +64,8 @@ class ArtifactStore:
         settings = SETTINGS.get(store) or Settings.model_construct()
         size, files = (int(settings.artifacts_size), settings.artifacts_files) if self._archive else (0, 0)
         self.limits, self.wait = Limits(size=size, files=files), settings.artifacts_wait
+        # Requests of people wait for lists, so a slow object store must not hold them for long.
+        self._guard = Guard("the archive's object store")
         self._cached_list = lru_cache(32)(self._read_list)
 
     def tasks(self, task_ids: Sequence[str]) -> list[TaskFiles | None]:
@@ -98,6 +99,10 @@ class ArtifactStore:
             return b""
         return self.objects.get(task.object_name(attempt, number), start, min(PIECE, start + length))
 
+    def check_piece(self, task: TaskFiles, attempt: int, offset: int) -> None:
+        """Raise MissingObject if the piece with this byte is gone."""
+        self._guard.call(lambda: self.objects.size(task.object_name(attempt, offset // PIECE)))
+
     def note(self, task: TaskFiles, attempt: int, size: int | None = None, stored: int = 0) -> Upload | None:
         """Store that the attempt's agent is there and, with `size`, the progress. None if the task has left Redis."""
         values = [task.task_id, task.created_at, attempt, "" if size is None else size, stored]
@@ -111,7 +116,7 @@ class ArtifactStore:
 
     def _read_list(self, name: str) -> FileList:
         try:
-            return FileList.model_validate_json(self.objects.get(name))
+            return FileList.model_validate_json(self._guard.call(lambda: self.objects.get(name)))
         except ValueError:
             raise DamagedObject(f"the archive's list of files {name} is damaged; restore it from a backup") from None
 
