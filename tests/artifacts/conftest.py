@@ -103,7 +103,7 @@ class Machine:
         self.limits = KnownLimits(self, system.settings, CLOCK)
         self.directories = ArtifactDirectories(self.home / "work")
         self.given: list[str | None] = []
-        self._never = system.stack.enter_context(open(os.eventfd(0), "rb"))  # noqa: SIM115
+        self._never = system.stack.enter_context(os.fdopen(os.eventfd(0), "rb"))
         self.start("first")
 
     def start(self, boot: str, largest: int = 2**30) -> None:

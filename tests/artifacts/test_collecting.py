@@ -5,11 +5,11 @@ import socket
 from contextlib import chdir
 from pathlib import Path
 
-import pytest
-
+from dts_tools.lab.errors import MissingServer
 from stage5_ops.archive.opening import Archive
 from stage5_ops.artifacts.paths import fit_together, is_path
 from tests.artifacts.conftest import MakeSystem, System, files
+from tests.conftest import skip_or_fail
 
 NOBODY = 65534
 
@@ -77,8 +77,10 @@ def test_a_link_in_the_place_of_the_directory_is_not_followed(system: System, tm
     assert (tmp_path / "key").exists()
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 def test_an_agent_that_is_root_keeps_only_what_the_user_of_the_task_could_read(system: System, tmp_path: Path) -> None:
+    if os.geteuid() != 0:
+        skip_or_fail(MissingServer("only root can give files to other users"))
+
     def leave(folder: Path) -> None:
         for name, uid, mode in (("own", NOBODY, 0), ("public", 0, 0o644), ("moved", 0, 0o600), ("linked", 0, 0o644)):
             (folder / name).touch()

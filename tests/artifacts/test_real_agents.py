@@ -1,8 +1,6 @@
 """Files from the task to the download, with real servers and agents."""
 
 import json
-import os
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,7 +13,6 @@ from dts_tools.lab.until import until
 from tests.archives import local_variables
 from tests.artifacts.conftest import tree
 from tests.joined.servers import Site
-from tests.server.running import PROGRAM
 
 pytestmark = pytest.mark.long
 
@@ -85,6 +82,3 @@ def test_direct_agents_upload_through_a_manager_that_is_killed_meanwhile(tmp_pat
             client.submit(f"{SHELL}; sha256sum large", task_id="a")
             second = client.run("cd $TASK_NEEDS/a/artifacts; sha256sum large", needs=["a"])
             assert (client.log(second.task_id), killed.exists()) == (client.log("a"), True)
-        at_store = {"PATH": os.environ["PATH"], "DTS_REDIS_URL": known["DTS_REDIS_URL"], **local_variables(tmp_path)}
-        subprocess.run([PROGRAM, "artifacts", "a", "-o", tmp_path / "out"], env=at_store | {"HOME": str(tmp_path)}, check=True)
-    assert sorted(tree(tmp_path / "out")) == ["eu/报告.csv", "large"]

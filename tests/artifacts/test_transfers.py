@@ -172,7 +172,9 @@ def test_the_server_checks_paths_checksums_and_offsets(system: System) -> None:
     assert agent.ask("artifacts/list", **attempt, files=[]) == {"answer": "OK", "offset": PIECE}
 
 
-@pytest.mark.parametrize(("limit", "reason"), [({"artifacts_size": 3}, "TOO_LARGE"), ({"artifacts_files": 1}, "TOO_MANY")])
+@pytest.mark.parametrize(
+    ("limit", "reason"), [({"artifacts_size": 3}, "TOO_LARGE"), ({"artifacts_files": 1}, "TOO_MANY")]
+)
 def test_the_server_enforces_its_limits_on_an_agent_that_ignores_them(
     make_system: MakeSystem, local_archive: Archive, limit: Document, reason: str
 ) -> None:
