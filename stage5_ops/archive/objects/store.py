@@ -19,9 +19,8 @@ class ObjectInfo:
 
 
 class ObjectStore(Protocol):
-    """Bytes by name. Threads may share it. All methods block.
+    """Bytes by name. Threads may share it. All methods block, and raise Unready, a kind of Unavailable.
 
-    They raise Unready, the kind of Unavailable that tells clients that the API itself was reached.
     Names come from `names.py`; others raise ValueError. A prefix is empty or ends with a slash.
     """
 
