@@ -97,7 +97,9 @@ class ArchiveReader:
 
     def _deficit(self) -> int:
         with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
-            pipe.hvals(self._own.counts).zcard(self._own.kept).hmget(self._own.state, "counted", "deleting")
+            pipe.hvals(self._own.counts)
+            pipe.zcard(self._own.kept)
+            pipe.hmget(self._own.state, "counted", "deleting")
             counts, kept, (counted, deleting) = pipe.execute()
         if deleting or not counted:
             # A task-manager is about to correct the counts.

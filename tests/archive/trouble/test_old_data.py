@@ -54,6 +54,7 @@ def fill(system: Roles) -> None:
         return len(statuses) == len(TASKS) + len(WORKFLOW) + 1 and set(statuses) <= final
 
     until(ended, WITHIN, every=0.1)
+    until(lambda: not system.ask("GET", "/schedules/nightly")[1]["running"], WITHIN, every=0.1)
 
 
 def paths(system: Roles) -> Iterator[str]:
