@@ -179,6 +179,8 @@ def search_page(http: Http, text: str, query: Query, limit: int, cursor: str) ->
 def _listed(http: Http, path: str, parameters: list[tuple[str, str]]) -> Document:
     try:
         return http.ask("GET", path, query=parameters)
+    except UnicodeEncodeError as error:
+        raise InvalidTask(f"{error.object[:100]!a} is not valid UTF-8; check the encoding of your terminal") from None
     except Refused as refused:
         raise (InvalidTask(str(refused)) if refused.status == 400 else refused) from refused
 

@@ -15,7 +15,7 @@ from stage5_ops.log_search.results import LONGEST_TEXT, checked_text
 class OutputListing(Listing):
     """Selects tasks by a text in their output, and by the parameters of a list."""
 
-    grep: str = Field(min_length=1, max_length=LONGEST_TEXT, description="plain text within one line, in any case")
+    grep: str = Field(max_length=LONGEST_TEXT, description="plain text within one line, in any case")
 
 
 class OutputMatch(ApiModel):

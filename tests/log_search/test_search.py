@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from redis import Redis
 
 from common.clock import SystemClock
-from common.domain.errors import Unavailable
+from common.domain.errors import InvalidTask, Unavailable
 from common.domain.output import as_text
 from common.domain.query import Query
 from dts_client import Client
@@ -91,6 +91,8 @@ def test_a_search_that_is_out_of_time_says_so_and_can_be_continued(
     assert "not finished. Continue it with --cursor archive:" in shown.stderr
     with Client(api.serve()) as dts:
         assert [one.task.task_id for one in dts.grep("needle")] == ["t"]
+        with pytest.raises(InvalidTask, match="not valid UTF-8"):
+            list(dts.grep(as_text("连接".encode("gbk"))))
 
 
 def test_dts_list_prints_the_line_in_its_last_column(backend: ArchivedBackend) -> None:
