@@ -96,6 +96,11 @@ class _Finder:
 
     def _few_candidates(self) -> Select | None:
         """Return at most FEW tasks that include all matches, if an index can name them."""
+        if self._connection.dialect.name == "postgresql":
+            # It expects matches to be spread evenly, and would scan the table for those that are all at its end.
+            self._connection.exec_driver_sql(
+                "SET LOCAL enable_seqscan = off; SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off"
+            )
         for ids in _candidates(self._query, self._connection.dialect.name):
             limited = ids.limit(FEW).subquery()
             if (self._connection.scalar(sa.select(sa.func.count()).select_from(limited)) or 0) < FEW:
