@@ -23,6 +23,8 @@ LOCK_SECONDS = 10.0
 EVERY = 1.0
 """Seconds between two looks at the queue. Tasks that end meanwhile share one commit."""
 LONGEST_PAUSE = 10.0
+GIVE_WAY_AFTER = 5
+"""After so many failures in a row, the lock is offered to the others, which may still reach the archive."""
 
 
 @dataclass(slots=True)
@@ -71,16 +73,19 @@ class Archiver(Service):
         lock = self._mover.lock(LOCK_SECONDS) if self._attached else None
         if lock is None:
             self._stored = None
-            self._report([self._attach], shared=not self._attached)
+            self._report([self._attach, self._write], shared=not self._attached)
             return min(EVERY, max(0.1, self._attach.due - self._clock.monotonic()))
         duties = [one for one in self._duties if not (one.deletes and lock.on_hold)] if lock.counted else [self._count]
-        began = self._clock.monotonic()
+        began, failures = self._clock.monotonic(), self._write.failures
         # The most overdue first, and only for a while: the lock has to be renewed, and the process may have to stop.
         for duty in sorted(duties, key=lambda one: one.due):
             self._run(duty)
             if self._clock.monotonic() - began > EVERY or (duty.deletes and duty.error):
                 break
         self._report([self._attach, *duties], shared=True)
+        if self._write.failures > max(failures, GIVE_WAY_AFTER):
+            self._mover.lock(0)
+            return 2 * EVERY
         return max(0.0, min(EVERY, min(one.due for one in duties) - self._clock.monotonic()))
 
     def close(self) -> None:

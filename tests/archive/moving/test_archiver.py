@@ -48,6 +48,10 @@ class Manager:
         return steps
 
 
+def away(*_: Any, **__: Any) -> None:
+    raise Unavailable("away")
+
+
 def backlog_of(world: World) -> Backlog:
     backlog = read_backlog(world.redis, world.keys)
     assert backlog
@@ -89,6 +93,18 @@ def test_one_manager_archives_until_it_stops(world: World) -> None:
     assert backlog_of(world).tasks == 0
 
 
+def test_a_manager_that_cannot_write_gives_way_to_another(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    first, second = Manager(world, "m1"), Manager(world, "m2")
+    first.run(1)
+    world.ended("a")
+    for _ in range(30):
+        with monkeypatch.context() as patch:
+            patch.setattr(world.archive.tables, "store", away)
+            first.run(1)
+        second.run(1)
+    assert (backlog_of(world).tasks, backlog_of(world).last_error) == (0, "")
+
+
 def test_short_output_is_archived_while_the_object_store_is_away(
     world: World, local_archive_settings: Mapping[str, str], caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -126,16 +142,17 @@ def test_a_manager_with_no_archive_or_another_is_refused(world: World) -> None:
 def test_a_task_that_redis_has_whole_is_retried_without_the_archive(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def away(*_: Any, **__: Any) -> None:
-        raise Unavailable("away")
-
     world.ended("old", fails=True)
     world.settle(HASH_LEAVES)
+    world.workflow("w", a={}, b={"needs": ["a"]})
+    world.run("w.a", LONG)
+    world.run("w.b", fails=True)
+    world.settle(Timing(output=0))
     world.ended("new", fails=True)
     monkeypatch.setattr(world.archive.tables.connections, "transaction", away)
     with pytest.raises(Unavailable):
         world.store.retry(["new", "old"], "ann")
-    assert world.store.retry(["new"], "ann") == ["OK"]
+    assert world.store.retry(["new", "w.a", "w.b"], "ann") == ["OK", "TERMINAL", "OK"]
 
 
 def test_switched_off_and_on_again_it_has_all_tasks(world: World) -> None:

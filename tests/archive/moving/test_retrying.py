@@ -1,14 +1,19 @@
 """An archived task or workflow can be retried, at any moment of its way."""
 
 from collections.abc import Callable
+from functools import partial
 
 import pytest
 
 from common.domain.errors import Unavailable
 from common.domain.status import Answer, Status
+from common.domain.versions import STAGE_5_FEATURES
 from common.service.store_service import StoreService
 from stage5_ops.archive.moving import mover, restorer, writer
 from stage5_ops.archive.moving.mover import Timing
+from stage5_ops.jobs.model import Job
+from stage5_ops.jobs.starting import JobStarter, Start
+from stage5_ops.jobs.store import JobStore, Writer
 from tests.archive.moving.world import HASH_LEAVES, LONG, OUTPUT_LEAVES, STUB_LEAVES, World
 from tests.store.invariants import assert_consistent
 
@@ -121,3 +126,28 @@ def test_a_workflow_does_not_come_back_over_a_newer_task(world: World) -> None:
     world.driver.submit("w.b", content="newer")
     assert world.store.retry(["w.a"], "ann") == [Answer.STALE_STATE]
     assert (world.hash("w.a"), world.hash("w.b")["content"]) == ({}, "newer")
+
+
+def test_the_run_of_a_job_is_among_its_runs_again(world: World) -> None:
+    runs = f"{world.keys.namespace}job:backup:runs"
+    world.plain.announce("manager m1", STAGE_5_FEATURES, [], 600)
+    jobs = JobStore(world.store)
+    jobs.put("backup", Job.model_validate({"task": {"content": "true", "onAgentLost": "fail"}}), Writer("ann"))
+    start = partial(JobStarter(world.store, jobs).start, Start("backup", {}, "ann", request_id="tonight"))
+    run_id = start()["taskId"]
+    world.plain.cancel([run_id], "ann")
+    before = world.redis.zrange(runs, 0, -1, withscores=True)
+    world.settle(HASH_LEAVES)
+    assert start() == {"answer": Answer.SAME, "taskId": run_id}
+    assert not world.redis.exists(runs)
+    world.settle(STUB_LEAVES)
+    assert world.store.retry([run_id], "ann") == [Answer.OK]
+    assert world.redis.zrange(runs, 0, -1, withscores=True) == before
+    assert start() == {"answer": Answer.SAME, "taskId": run_id}
+
+
+def test_an_archived_workflow_is_repeated_under_a_new_id(world: World) -> None:
+    world.workflow("w", a={})
+    world.run("w.a")
+    world.settle(STUB_LEAVES)
+    assert StoreService(world.store, world.driver.ids).repeat_workflow("w", "ann") == "w-2"
