@@ -53,7 +53,7 @@ def off(ctx: click.Context, /, data: Path | None, yes: bool, as_json: bool, redi
     from dts_tools.cli.views.console import print_json, print_note
     from stage5_ops.archive.backlog import read_backlog
     from stage5_ops.archive.binding import managers_with_archive, switch_off
-    from stage5_ops.backup.commands import _open as open_target
+    from stage5_ops.backup.commands import open_target
 
     def refuse_if_in_use() -> None:
         if running := managers_with_archive(store.redis, store.keys):

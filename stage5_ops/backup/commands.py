@@ -59,7 +59,7 @@ def backup(
     from stage5_ops.secrets.store import SecretStore
 
     _refuse_dash(file)
-    with _exit_codes(), _open(ctx, data, redis_url) as target, waiting("connecting …") as progress:
+    with _exit_codes(), open_target(ctx, data, redis_url) as target, waiting("connecting …") as progress:
         if with_keys and not target.directory:
             raise click.UsageError("--with-keys needs --data DIR, because the keys are in the server's data directory.")
         secret_keys = read_secret_keys(target.directory) if with_keys and target.directory else {}
@@ -118,7 +118,7 @@ def restore(
         secret_keys = found.secret_keys()
         if not check:
             with (
-                _open(ctx, data, redis_url, create=True) as target,
+                open_target(ctx, data, redis_url, create=True) as target,
                 archive_to_restore(target, found.manifest, progress, without=without_archive) as archive,
             ):
                 work = Restore(found, target.store, target.client, progress, archive)
@@ -165,7 +165,7 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
     from dts_tools.cli.views.console import print_json, print_note
     from stage5_ops.backup.hold import HoldControl
 
-    with _open(ctx, data, redis_url) as target:
+    with open_target(ctx, data, redis_url) as target:
         hold, answer = target.store.hold(), HoldControl(target.store).resume()
         if answer is Answer.STALE_STATE:
             raise Refused(
@@ -182,7 +182,7 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
         print_note(f"{target.name} is not on hold; nothing was changed.")
 
 
-def _open(
+def open_target(
     ctx: click.Context, data: Path | None, url: str | None, *, create: bool = False
 ) -> "AbstractContextManager[Target]":
     """Open the first of: --data, --redis-url or DTS_REDIS_URL, the stage of `dts up`, the default data directory.
