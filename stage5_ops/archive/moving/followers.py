@@ -67,7 +67,7 @@ class TaskGraph:
             for task in filter(None, map(self._known.get, new)):
                 for need in task.needs if task.follows else ():
                     self._dependents.setdefault(need, []).append(task)
-        return [task for task_id in ids if (task := self._known[task_id])]
+        return [found for task_id in ids if (found := self._known[task_id])]
 
     def for_retry(self, task_ids: Sequence[str]) -> list[Found]:
         """Return the tasks that can be retried, their followers, and the tasks they need that have no stub."""

@@ -62,11 +62,11 @@ def _arguments(workflows: Iterable[ArchivedWorkflow], tasks: Iterable[ArchivedTa
     """Yield the arguments of bring_back.lua."""
     for one in workflows:
         flat = _flat(one.fields)
-        yield from (f"workflow:{one.workflow_id}", one.created_ms, 0, 0, "", len(flat), 0, *flat)
+        yield from [f"workflow:{one.workflow_id}", one.created_ms, 0, 0, "", len(flat), 0, *flat]
     for task in tasks:
         flat = _flat(task.fields)
-        yield from (f"task:{task.task_id}", task.created_ms, task.ended_ms, task.revision)
-        yield from (task.fields.get(NEEDED_BY, ""), len(flat), len(task.history), *flat, *task.history)
+        yield from [f"task:{task.task_id}", task.created_ms, task.ended_ms, task.revision]
+        yield from [task.fields.get(NEEDED_BY, ""), len(flat), len(task.history), *flat, *task.history]
 
 
 def _flat(fields: Mapping[str, str]) -> list[str]:
