@@ -1,6 +1,6 @@
 """Internal. Brings archived tasks back into Redis."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from common.domain.errors import Unavailable
 from common.domain.status import Answer
@@ -58,15 +58,17 @@ class Restorer:
         return Answer(answer)
 
 
-def _arguments(workflows: Iterable[ArchivedWorkflow], tasks: Iterable[ArchivedTask]) -> Iterator[str | int]:
-    """Yield the arguments of bring_back.lua."""
+def _arguments(workflows: Iterable[ArchivedWorkflow], tasks: Iterable[ArchivedTask]) -> list[str | int]:
+    """Return the arguments of bring_back.lua."""
+    args: list[str | int] = []
     for one in workflows:
         flat = _flat(one.fields)
-        yield from [f"workflow:{one.workflow_id}", one.created_ms, 0, 0, "", len(flat), 0, *flat]
+        args += [f"workflow:{one.workflow_id}", one.created_ms, 0, 0, "", len(flat), 0, *flat]
     for task in tasks:
         flat = _flat(task.fields)
-        yield from [f"task:{task.task_id}", task.created_ms, task.ended_ms, task.revision]
-        yield from [task.fields.get(NEEDED_BY, ""), len(flat), len(task.history), *flat, *task.history]
+        args += [f"task:{task.task_id}", task.created_ms, task.ended_ms, task.revision]
+        args += [task.fields.get(NEEDED_BY, ""), len(flat), len(task.history), *flat, *task.history]
+    return args
 
 
 def _flat(fields: Mapping[str, str]) -> list[str]:

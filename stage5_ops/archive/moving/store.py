@@ -3,7 +3,6 @@
 from collections.abc import Callable, Sequence
 from functools import cached_property
 
-from common.domain.errors import Unavailable
 from common.domain.status import Answer, Status
 from common.store.writing import decode_answers
 from common.transports.redis.client import redis_errors
@@ -24,18 +23,16 @@ class RestoringStore(StoreWithArchive):
         return Restorer(Link(self, self.archive, ""))
 
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
+        # First, so that an error means that nothing was cancelled.
+        statuses = self._archived_statuses(task_ids)
         answers = super().cancel(task_ids, by)
-        try:
-            statuses = self._archived_statuses(task_ids, answers)
-        except Unavailable:
-            # An error would say that nothing was done.
-            if any(answer in (Answer.OK, Answer.REQUESTED) for answer in answers):
-                return answers
-            raise
         ended = {
             one: Answer.SAME if status == Status.CANCELLED else Answer.TERMINAL for one, status in statuses.items()
         }
-        return [ended.get(task_id, answer) for task_id, answer in zip(task_ids, answers, strict=True)]
+        return [
+            ended.get(task_id, answer) if answer is Answer.NOT_FOUND else answer
+            for task_id, answer in zip(task_ids, answers, strict=True)
+        ]
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:
         # Of a workflow that is only in the archive, it would create a hash with nothing else.
@@ -46,7 +43,7 @@ class RestoringStore(StoreWithArchive):
 
     def _retried(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
         # All that needs the archive comes first, so that an error means that nothing was retried.
-        statuses = self._archived_statuses(task_ids, self._existing(task_ids))
+        statuses = self._archived_statuses(task_ids)
         blocked = set() if self.restorer.bring_back(task_ids, for_retry=True) else self._blocked(task_ids)
         answers = call(task_ids)
         for _ in range(TRIES):
@@ -68,13 +65,10 @@ class RestoringStore(StoreWithArchive):
         """Bring the tasks back one by one. Returns those whose workflow's ids belong to newer tasks."""
         return {task_id for task_id in task_ids if not self.restorer.bring_back([task_id], for_retry=True)}
 
-    def _existing(self, task_ids: Sequence[str]) -> list[Answer]:
+    def _archived_statuses(self, task_ids: Sequence[str]) -> dict[str, str]:
+        """Return the status of the tasks that only the archive has, without a stub."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for task_id in task_ids:
                 pipe.exists(self.keys.task(task_id))
-            return [Answer.OK if exists else Answer.NOT_FOUND for exists in pipe.execute()]
-
-    def _archived_statuses(self, task_ids: Sequence[str], answers: Sequence[Answer]) -> dict[str, str]:
-        """Return the status of the tasks that Redis has not found, and the archive has."""
-        missing = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer is Answer.NOT_FOUND]
+            missing = [task_id for task_id, exists in zip(task_ids, pipe.execute(), strict=True) if not exists]
         return {one: row.status for one, row in self.archive.tables.newest(missing).items()} if missing else {}

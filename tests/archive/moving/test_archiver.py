@@ -152,6 +152,10 @@ def test_a_task_that_redis_has_whole_is_retried_without_the_archive(
     monkeypatch.setattr(world.archive.tables.connections, "transaction", away)
     with pytest.raises(Unavailable):
         world.store.retry(["new", "old"], "ann")
+    waiting = world.driver.submit()
+    with pytest.raises(Unavailable):
+        world.store.cancel([waiting, "unknown"], "ann")
+    assert world.store.cancel([waiting, "old"], "ann") == ["OK", "TERMINAL"]
     assert world.store.retry(["new", "w.a", "w.b"], "ann") == ["OK", "TERMINAL", "OK"]
 
 
