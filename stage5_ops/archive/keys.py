@@ -18,6 +18,11 @@ KEYS = {
     "archive:counts": ("hash", "status -> how many tasks are only in the archive"),
     "archive:state": ("hash", "how far the indexes and the audit log are archived, totals, and the last error"),
     "archive:lock": ("string", "the task-manager that archives now; expires"),
+    "archive:wanted": (
+        "hash",
+        "id of an archived task whose result a waiting task needs -> why it can't be read, or ''",
+    ),
+    "archive:returning:<token>": ("string", "a part of a log that is being copied back from the archive; expires"),
     "task:<id>:late": ("list", "output that arrived after its attempt's log had left Redis, until it is archived"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""
@@ -53,8 +58,12 @@ class ArchiveKeys:
         self.stubs = f"{self._prefix}stubs"
         self.counts = f"{self._prefix}counts"
         self.lock = f"{self._prefix}lock"
+        self.wanted = f"{self._prefix}wanted"
         self.state = f"{self._prefix}state"
         self.fixed = [keys.namespace + name for name in KEYS if "<" not in name]
+
+    def returning(self, token: str) -> str:
+        return f"{self._prefix}returning:{token}"
 
     def late(self, task_id: str) -> str:
         return f"{self._keys.task(task_id)}:late"

@@ -10,6 +10,8 @@ from common.store.tasks import TaskStore
 from stage5_ops.archive.binding import check_binding
 from stage5_ops.archive.handle import archive_of
 from stage5_ops.archive.moving.archiver import Archiver
+from stage5_ops.archive.reading.needs import NeedsRestorer
+from stage5_ops.archive.reading.store import ArchivedStore
 
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
@@ -21,7 +23,8 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     # Imported here, because it needs SQLAlchemy.
     from stage5_ops.archive.moving.mover import Mover, Timing
 
-    return [Archiver(Mover(store, archive, resources.member, Timing.of(resources.settings)), resources.clock)]
+    archiver = Archiver(Mover(store, archive, resources.member, Timing.of(resources.settings)), resources.clock)
+    return [archiver, NeedsRestorer(store)] if isinstance(store, ArchivedStore) else [archiver]
 
 
 def announce_features(manager: RegisteredProcess, services: Sequence[Service]) -> RegisteredProcess:

@@ -107,9 +107,9 @@ def _show(visit: PageRequest, job: Document | None, form: RunForm | None, status
         newest = jobs.job_runs(job_id, RUNS) or {}
         page = _runs_of_day(visit, job, day, cursor) if day else jobs.job_runs(job_id, LISTED, cursor) or {}
     except Unavailable:
-        if request.method == "GET":
+        if request.method == "GET" and (job is None or cursor or day):
             raise
-        # What the user typed matters more than the runs.
+        # The form matters more than the runs, which may be in an archive that is away.
         newest = page = {"unknown": True}
     if job is None and not newest.get("runs"):
         raise unknown(job_id)
@@ -174,7 +174,9 @@ def _show_tasks(visit: PageRequest, name: str) -> Response:
 def _page(visit: PageRequest, runs: Sequence[Document], status: int = 200, **values: Any) -> Response:
     failure = next((one for one in runs if one["status"] == "FAILED"), None)
     live = request.method == "GET"
-    task = visit.context.service.get(failure["taskId"]) if live and failure and failure.get("taskId") else None
+    task = None
+    with suppress(Unavailable):
+        task = visit.context.service.get(failure["taskId"]) if live and failure and failure.get("taskId") else None
     return visit.page(
         "job.html",
         status,

@@ -21,14 +21,14 @@ IN_TROUBLE = 0.2
 class Guard:
     """Runs each call in a thread of its own, which its caller can leave behind. Thread-safe."""
 
-    def __init__(self, server: str, within: float = WITHIN) -> None:
+    def __init__(self, server: str) -> None:
         """`server` is its name in messages."""
-        self._server, self._within = server, within
+        self._server = server
         self._slots, self._slow = threading.BoundedSemaphore(SLOTS), False
 
     def call(self, read: Callable[[], T]) -> T:
         """Return the value of a function that changes nothing. Raises its errors, and Unready if it is too slow."""
-        until = time.monotonic() + (min(IN_TROUBLE, self._within) if self._slow else self._within)
+        until = time.monotonic() + (IN_TROUBLE if self._slow else WITHIN)
         if self._slots.acquire(timeout=until - time.monotonic() + 0.001):
             future = Future[T]()
             try:
@@ -55,7 +55,7 @@ class Guard:
         except Exception as error:  # noqa: BLE001 - the caller gets it
             future.set_exception(error)
         else:
-            if time.monotonic() - begun < self._within:
+            if time.monotonic() - begun < WITHIN:
                 self._slow = False
             future.set_result(value)
         finally:

@@ -6,9 +6,9 @@ from typing import Any
 from common.domain.responses import LogPage
 from common.store.attempt_logs import STATE, read_page
 from common.transports.redis.client import redis_errors
-from stage5_ops.archive.keys import OUTPUT_LEFT
+from stage5_ops.archive.keys import DELETED, OUTPUT_LEFT
 from stage5_ops.archive.reading.source import ArchiveSource, key_of, lost_row
-from stage5_ops.archive.reading.tasks import DELETED, TaskReads, has_left
+from stage5_ops.archive.reading.tasks import TaskReads, has_left
 from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask
 
 

@@ -1,5 +1,6 @@
 """Internal. Reads tasks and their histories by id, from Redis or the archive."""
 
+import json
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any
@@ -11,12 +12,10 @@ from common.store.reading import LISTED, Hash, Progress, decode_hash, decode_pro
 from common.store.reasons import decode_entry
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
-from stage5_ops.archive.keys import RESULT_LEFT, STUB
+from stage5_ops.archive.keys import DELETED, RESULT_LEFT, STUB, ArchiveKeys
 from stage5_ops.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of, lost_row
 from stage5_ops.archive.sql.records import ArchivedTask
 
-DELETED = "deleted"
-"""Marks the stub of a task that the archive has deleted."""
 UNREAD = "\n... this output is in the archive, which can't be read now ...\n"
 """The `result` of a task in a list, while the archive is away."""
 _SHORTENED = ("content", "args", "kwargs", "env", "returned")
@@ -72,6 +71,14 @@ class TaskReads(TaskStore):
             return super().history(task_id)
         row = self._rows({task_id: fields}).get(task_id)
         return list(map(decode_entry, row.history)) if row else []
+
+    def waiting(self, task_id: str) -> str:
+        with redis_errors():
+            need = str(self._redis.hget(self.keys.task(task_id), "waitsFor") or "")
+            problem = need and str(self._redis.hget(ArchiveKeys(self.keys).wanted, need) or "")
+        if not problem:
+            return super().waiting(task_id)
+        return json.dumps({"because": f"it needs the result of {need}, which can't be read: {problem}", "needs": need})
 
     def known_fields(self, task_ids: Sequence[str], *names: str) -> list[Mapping[str, str]]:
         """Return those of these fields that each task or stub has in Redis, and the marks of a stub."""

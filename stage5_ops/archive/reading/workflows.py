@@ -9,8 +9,9 @@ from common.store.results import RunState, decode_run_state, workflow_run_state
 from common.store.search import IndexEntry
 from common.store.workflows import MEMBER_FIELDS, StoredWorkflow, decode_members
 from common.transports.redis.client import redis_errors
+from stage5_ops.archive.keys import DELETED
 from stage5_ops.archive.reading.source import ArchiveUnavailable, key_of
-from stage5_ops.archive.reading.tasks import DELETED, TaskReads, has_left
+from stage5_ops.archive.reading.tasks import TaskReads, has_left
 from stage5_ops.archive.sql.records import TaskKey
 
 if TYPE_CHECKING:
