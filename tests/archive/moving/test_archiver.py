@@ -58,6 +58,7 @@ def backlog_of(world: World) -> Backlog:
     return backlog
 
 
+@pytest.mark.long
 def test_archiving_begins_when_all_managers_have_the_archive(unbound: World, caplog: pytest.LogCaptureFixture) -> None:
     unbound.ended("a")
     unbound.plain.announce("manager m2", STAGE_5_FEATURES - {ARCHIVE}, [], 600)
@@ -82,6 +83,7 @@ def test_a_scheduler_that_knows_of_the_archive_does_not_purge_before_it_is_bound
     assert TaskStore(unbound.redis, unbound.keys, limits_of(settings)).purge("leader") == 0
 
 
+@pytest.mark.long
 def test_one_manager_archives_until_it_stops(world: World) -> None:
     first, second = Manager(world, "m1"), Manager(world, "m2")
     first.run(1)
@@ -93,6 +95,7 @@ def test_one_manager_archives_until_it_stops(world: World) -> None:
     assert backlog_of(world).tasks == 0
 
 
+@pytest.mark.long
 def test_a_manager_that_cannot_write_gives_way_to_another(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     first, second = Manager(world, "m1"), Manager(world, "m2")
     first.run(1)
@@ -105,6 +108,7 @@ def test_a_manager_that_cannot_write_gives_way_to_another(world: World, monkeypa
     assert (backlog_of(world).tasks, backlog_of(world).last_error) == (0, "")
 
 
+@pytest.mark.long
 def test_short_output_is_archived_while_the_object_store_is_away(
     world: World, local_archive_settings: Mapping[str, str], caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -74,7 +74,7 @@ def test_a_task_that_began_to_need_a_stub_follows_it(world: World) -> None:
 
 
 @pytest.mark.parametrize("point", ["archive-read", "archive-rows-written", "archive-output-dropped", "archive-evicted"])
-@pytest.mark.parametrize("ends", [False, True], ids=["waits", "ends"])
+@pytest.mark.parametrize("ends", [pytest.param(False, marks=pytest.mark.long), True], ids=["waits", "ends"])
 def test_a_retry_between_two_steps_loses_nothing(
     world: World, monkeypatch: pytest.MonkeyPatch, point: str, ends: bool
 ) -> None:
