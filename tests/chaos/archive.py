@@ -123,7 +123,7 @@ class ArchiveLoad:
         compare = f'cd "$TASK_NEEDS/{needed}" && test -s output && cmp output artifacts/out/noise'
         command = f"{self._journal.task(0)}; {compare}"
         # An attempt may fail while the archive is away.
-        fields = {"needs": [needed], "retries": 30, "retry_delay": 0.1}
+        fields = {"needs": [needed], "retries": 15, "retry_delay": 2, "backoff": "fixed"}
         self._users.append(self._load.submit(f"user-{number}", command, fields))
         if number % 2:
             fails = f"{self._journal.task(0, PRINT)}; test $TASK_ATTEMPT -gt 1"

@@ -18,8 +18,8 @@ GUARDS = (
     _guard(
         "an older revision never replaces a newer one",
         "stage5_ops/archive/sql/writing.py",
-        " if key not in known or known[key].revision < task.revision]",
-        "]",
+        " if key not in known or known[key].revision < one.task.revision}",
+        "}",
         f"{MANAGERS}::test_a_manager_that_wakes_up_does_not_overwrite_what_another_one_has_archived",
     ),
     _guard(
@@ -29,12 +29,15 @@ GUARDS = (
         "final[status]",
         SAFETY,
     ),
-    _guard(
+    # Two checks, because either is enough: the mark in Redis, and the revision in the database.
+    Guard(
         "only a task that has not changed since it was archived leaves",
         f"{SCRIPTS}/shared.lua",
-        "final[status] and revision and revision == archived",
-        "archived",
-        SAFETY,
+        (
+            ("final[status] and revision and revision == archived", "archived"),
+            ("return in_database[id] and in_database[id] >= revision", "return in_database[id]"),
+        ),
+        (f"{SAFETY}::test_a_task_that_has_changed_since_it_was_archived_stays", "-k", "sqlite"),
     ),
     _guard(
         "a task leaves only if the database has it",
