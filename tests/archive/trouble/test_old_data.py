@@ -54,7 +54,6 @@ def fill(system: Roles) -> None:
         return len(statuses) == len(TASKS) + len(WORKFLOW) + 1 and set(statuses) <= final
 
     until(ended, WITHIN, every=0.1)
-    until(lambda: not system.ask("GET", "/schedules/nightly")[1]["running"], WITHIN, every=0.1)
 
 
 def paths(system: Roles) -> Iterator[str]:
@@ -95,6 +94,8 @@ def test_data_of_release_0_2_0_leaves_redis_and_reads_the_same(
         fill(system)
         wanted = list(paths(system))
         of_old_release = answers(system, wanted)
+        # That release listed a run as running until its scheduler next looked at the schedule.
+        del of_old_release["/schedules/nightly"]["running"]
         for name in reversed(old):
             system.stop(name)
         system.start("manager-1", "api-1")
