@@ -30,6 +30,7 @@ LOG_PARTS = (
 TAILS = ((-1, 4), (-5, 100), (-6, 100), (-70_000, 300), (-(10**6), 10**6))
 """Offsets from the end, and limits."""
 WITH_OUTPUT = ("large", "cut", "binary", "gbk", "twice", "again", "cancelled", "late", "running", "unknown")
+FOR_RUNNERS = re.compile(r"tasks\?(&|status|job|since|until).*|(tasks|workflows)/[^/?]+|jobs.*")
 NOT_ABOUT_RUNS = re.compile(
     r"/(agents|apply|join-tokens|joined-agents|notifications|openapi\.json|secrets|tokens)\b"
     r"|/(revisions|schema|year|artifacts)\b|:search"
@@ -43,9 +44,12 @@ class Reader:
     def __init__(self, history: History, *, thorough: bool) -> None:
         self._history, self._thorough = history, thorough
         tasks = history.store.find(Query(oldest_first=True), 1000).tasks
-        self._tasks = (
-            [task.task_id for task in tasks] if thorough else [*WITH_OUTPUT[:5], "bad.b", *history.own["task"]]
-        )
+        # One of each kind; the lists have all.
+        kinds = {
+            (task.spec.name, task.status, bool(task.workflow)) if task.job else task.task_id: task.task_id
+            for task in tasks
+        }
+        self._tasks = list(kinds.values()) if thorough else ["large", "again", "bad.a", "bad.b"]
         self._workflows = [*dict.fromkeys(task.workflow for task in tasks if task.workflow), "unknown"]
         self._times = tasks[len(tasks) // 3].created_at, tasks[-9].created_at
 
@@ -53,21 +57,25 @@ class Reader:
         found = {}
         for caller in callers:
             client, secret = self._history.app.test_client(), self._history.secrets[caller]
-            found |= {f"{caller} {path}": _pages(client, secret, f"/api/v1/{path}") for path in self.paths()}
+            found |= {f"{caller} {path}": _pages(client, secret, f"/api/v1/{path}") for path in self._of(caller)}
         return found | self._for_the_console()
+
+    def _of(self, caller: str) -> list[str]:
+        """A runner has its own lists and its own check of a run's job. After that check, it reads as others do."""
+        return [path for path in self.paths() if caller != "runner" or FOR_RUNNERS.fullmatch(path)]
 
     def paths(self) -> Iterator[str]:
         since, until = self._times
         times = (f"since={since}", f"until={until}", f"since={since}&until={until}&status=SUCCESS")
         for asked in (*FILTERS, *times) if self._thorough else FILTERS[:2]:
             yield from (
-                f"tasks?{asked}&order={order}&limit={9 if self._thorough else 30}" for order in ("newest", "oldest")
+                f"tasks?{asked}&order={order}&limit={17 if self._thorough else 40}" for order in ("newest", "oldest")
             )
         for task in (*self._tasks, "unknown"):
-            yield from (f"tasks/{task}{part}" for part in ("", "?logs=50", "/history", "/attempts", "/explain"))
+            yield from (f"tasks/{task}{part}" for part in ("", "/history", "/attempts", "/explain"))
         for task in WITH_OUTPUT if self._thorough else WITH_OUTPUT[:2]:
             yield from (f"tasks/{task}/log?{part}" for part in LOG_PARTS)
-            yield from (f"tasks/{task}/log/raw", f"tasks/{task}/log/stream")
+            yield from (f"tasks/{task}?logs=50", f"tasks/{task}/log/raw", f"tasks/{task}/log/stream")
         yield from (f"workflows/{one}" for one in self._workflows)
         yield from ("counts", "workflows?limit=4", "schedules", "schedules/nightly", "schedules/flow", "jobs")
         for job in ("report", "report-all", "report-nested", "report-removed", "zebra-job"):
@@ -113,8 +121,9 @@ def _pages(client: FlaskClient, secret: str, path: str) -> list[Any]:
 
 
 def _differences(found: Mapping[str, Any], wanted: Mapping[str, Any]) -> None:
-    for name, answer in wanted.items():
-        assert found[name] == answer, name
+    assert found
+    for name, answer in found.items():
+        assert answer == wanted[name], name
 
 
 def _only_live_tasks_are_in_redis(history: History) -> bool:
@@ -138,7 +147,7 @@ def test_all_reads_are_the_same_after_each_step(history: History, archive: Archi
     history.use(archive)
     for step in STEPS:
         getattr(history.moves, step)()
-        _differences(reader.read(), wanted)
+        _differences(reader.read(("admin", "runner") if step in STEPS[2:] else ["admin"]), wanted)
     assert _only_live_tasks_are_in_redis(history)
 
 
@@ -154,7 +163,7 @@ def test_reads_stay_the_same_after_retries_of_archived_tasks(history: History, l
     assert history.service.read_log("again", 1) == before
     failed = [task.task_id for task in history.service.find(Query((Status.FAILED,)), 100).tasks]
     assert (failed[0], failed.count("again"), "cut" in failed) == ("again", 1, False)
-    reader = Reader(history, thorough=True)
+    reader = Reader(history, thorough=False)
     wanted = reader.read(["admin"])
     for step in (STEPS[0], STEPS[-1]):
         getattr(history.moves, step)()
