@@ -85,7 +85,7 @@ def test_a_missing_object_is_reported(history: History, archive: Archive) -> Non
     history.moves.drop_output()
     archive.objects.delete([one.key for one in archive.tables.newest(["large"])["large"].outputs])
     admin = Visitor(history, "admin")
-    for path in ("", "/log", "/log/raw", "?logs=10"):
+    for path in ("", "/log", "/log/raw", "/log/stream", "?logs=10"):
         seen = admin.call(f"/api/v1/tasks/large{path}")
         assert (seen.status, "the archive has no file" in seen.text) == (503, True), path
     for page in ("/tasks/large", "/tasks/large/log"):
