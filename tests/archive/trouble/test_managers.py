@@ -57,9 +57,10 @@ def test_a_manager_that_is_killed_while_it_deletes_leaves_exact_counts_and_no_ob
     for task_id in ("old", "new"):
         system.run(task_id, noise(task_id))
     make_two_years_older(system, "old")
-    system.move_all()
-    system.redis.xadd(system.store.keys.audit, {"verb": "task.submit", "ids": "new", "by": "test"})
     for point in ("archive-audit-written", "archive-delete-noted", "archive-rows-deleted"):
+        # It repairs what the last kill left, so that only the next manager can repair what this one leaves.
+        system.move_all()
+        system.redis.xadd(system.store.keys.audit, {"verb": "task.submit", "ids": point, "by": "test"})
         system.manager(f"{point}:kill").wait_for_failpoint()
         assert system.violations() == []
         system.expire_lock()
@@ -68,7 +69,7 @@ def test_a_manager_that_is_killed_while_it_deletes_leaves_exact_counts_and_no_ob
     until(lambda: len(list(archive.objects.list("tasks/"))) == 1, WITHIN, what="the old output to be deleted")
     until(lambda: system.redis.hget(system.keys.state, "counted"), WITHIN, what="the counts")
     system.check()
-    assert len(archive.tables.audit_page(AuditQuery(about="new"))[0]) == 1
+    assert len(archive.tables.audit_page(AuditQuery(about="archive-audit-written"))[0]) == 1
 
 
 def test_a_task_that_is_back_in_redis_but_not_retried_leaves_again(system: System) -> None:
