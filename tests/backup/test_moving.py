@@ -31,7 +31,7 @@ def succeeds(site: Site, *words: str | Path, given: str = "") -> str:
 
 
 def answers(site: Site, task_ids: list[str]) -> dict[str, Any]:
-    parts = ("", "/history", "/logs", "/artifacts")
+    parts = ("", "/history", "/log", "/artifacts")
     paths = [f"tasks/{task_id}{part}" for task_id in task_ids for part in parts]
     paths += [f"tasks/{task_ids[0]}/artifacts/report.bin", "workflows/flow", "tasks?status=FAILED"]
     paths += ["jobs/report/revisions", "jobs/report/runs", "audit?verb=job"]
@@ -47,7 +47,7 @@ def fill(site: Site, client: Client) -> list[str]:
     for comment in ("# first", "# second"):
         client.put_job("report", task={"content": REPORT + comment, "secrets": {"KEY": "shop"}})
         runs.append(client.wait_for_run(client.run_job("report"), 60).run_id)
-    steps = [{"name": "a", "content": "echo a"}, {"name": "b", "content": "exit 3", "needs": ["a"]}]
+    steps = {"a": {"content": "echo a"}, "b": {"content": "exit 3", "needs": ["a"]}}
     assert site.request("POST", "/api/v1/workflows", {"workflowId": "flow", "tasks": steps}).status == 201
     task_ids = [*runs, "flow.a", "flow.b"]
     until(lambda: all(map(site.server.is_stub, task_ids)), within=90)
@@ -57,11 +57,12 @@ def fill(site: Site, client: Client) -> list[str]:
 def test_history_files_jobs_secrets_and_agents_move_with_a_backup_under_load(
     tmp_path: Path, file: Path, target: RedisProcess, server_address: Callable[[str], str]
 ) -> None:
-    short, stop, confirmed = {"DTS_RETENTION": "1"}, threading.Event(), list[str]()
+    short, stop, confirmed = {"DTS_RETENTION": "1", "DTS_JOINED_LEASE": "15"}, threading.Event(), list[str]()
     with Site(tmp_path / "old", short) as old, on_shared_servers(server_address) as archive:
-        agent = old.start().join("db1")
+        old.start()
         # Commands of clients don't know the server's archive.
         del old.server.env["DTS_RETENTION"]
+        agent = old.join("db1")
         with old.client() as client, ThreadPoolExecutor(1) as pool:
             task_ids = fill(old, client)
             before = answers(old, task_ids)

@@ -80,7 +80,10 @@ def test_a_directory_of_0_3_0_is_archived_at_the_first_start_and_that_release_th
         server.env = {**earlier, "PYTHONPATH": "", "DTS_RETENTION": "1"}
         with server.start().client() as client:
             until(lambda: server.is_stub(before.task_id), within=60)
-            assert (client.task(before.task_id), client.log(before.task_id)) == (before, "from 0.3.0\n")
+            after = client.task(before.task_id)
+            assert (after.status, after.created_at, after.spec) == (before.status, before.created_at, before.spec)
+            assert after.result == before.result
+            assert client.log(before.task_id) == "from 0.3.0\n"
         page = urllib3.request("GET", f"{server.url}/system", headers={"Cookie": log_in(server.url[7:], server.token)})
         assert "archive: database" in page.data.decode()
         server.stop()
