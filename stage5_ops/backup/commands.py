@@ -9,7 +9,7 @@ import click
 from click.core import ParameterSource
 
 from dts_tools.cli.options import json_option, server_option
-from stage5_ops.server.options import data_option
+from stage5_ops.server.options import data_option, directory_of_socket
 
 if TYPE_CHECKING:
     from stage5_ops.backup.reports import Report
@@ -200,6 +200,7 @@ def open_target(
         raise click.UsageError("--redis-url is empty; name a Redis.")
     warn_of_settings()
     known = Settings.load(redis_url=url)
+    data = data or (None if create else directory_of_socket(known.redis_url))
     if not data and (known.redis_url or (not create and "DTS_REDIS_URL" in local_cluster_env(known.home))):
         return redis_target(settings_for(url), " --redis-url URL" if in_command else "")
     return directory_target(data, create=create)

@@ -6,6 +6,9 @@ from pathlib import Path
 
 from common.process.environment import PREFIX
 from stage5_ops.server.data_directory import ARCHIVE_SETTINGS, DataDirectory
+from stage5_ops.server.options import directory_of_socket
+
+__all__ = ["directory_of_socket", "directory_variables"]
 
 
 @contextmanager

@@ -4,6 +4,7 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from types import ModuleType
 from typing import TYPE_CHECKING
 
 import click
@@ -69,9 +70,9 @@ def doctor(
         raise click.UsageError("--journal and --client-log need --history.")
     if history and (repair or everything):
         raise click.UsageError("--history can't be combined with --all or --repair: it reads every task anyway.")
-    if data:
-        if ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE:
-            raise click.UsageError("--data and --redis-url can't be combined: name one store.")
+    if data and ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE:
+        raise click.UsageError("--data and --redis-url can't be combined: name one store.")
+    if data := data or _server_plugin().directory_of_socket(redis_url):
         redis_url = ctx.with_resource(_data_directory(data))
     if history:
         from dts_tools.cli.commands.histories import check_histories
@@ -81,13 +82,16 @@ def doctor(
     ctx.exit(_run_checks(ctx, redis_url, repair=repair, everything=everything, as_json=as_json))
 
 
+def _server_plugin() -> ModuleType:
+    from common.process.plugins import plugin_modules
+
+    return next(module for module in plugin_modules("doctor") if hasattr(module, "directory_variables"))
+
+
 @contextmanager
 def _data_directory(path: Path) -> Iterator[str]:
     """Yield the URL of its store. Meanwhile the environment has its settings, where all checks read them."""
-    from common.process.plugins import plugin_modules
-
-    (server,) = (module for module in plugin_modules("doctor") if hasattr(module, "directory_variables"))
-    with server.directory_variables(path) as variables:
+    with _server_plugin().directory_variables(path) as variables:
         before = dict(os.environ)
         for name, value in variables.items():
             os.environ.pop(f"{name}_FILE", None)
