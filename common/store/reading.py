@@ -67,7 +67,7 @@ class TaskReader:
 
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
         """Return the tasks in the given order, in one round trip."""
-        return [decode_hash(fields) for fields in self._hashes(task_ids)]
+        return [_task(fields) for fields in self._hashes(task_ids)]
 
     def with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
         """Return those of these tasks that somebody has cancelled. Other fields are not read, and may be invalid."""
@@ -82,7 +82,7 @@ class TaskReader:
         found: list[Task | CorruptTask | None] = []
         for fields in self._hashes(task_ids):
             try:
-                found.append(decode_hash(fields))
+                found.append(_task(fields))
             except CorruptTask as error:
                 found.append(error)
         return found
@@ -122,7 +122,7 @@ class TaskReader:
             for task_id in task_ids:
                 pipe.hmget(self.keys.task(task_id), "status", "updatedAt", "attempt")
             found = pipe.execute()
-        return [decode_progress(task_id, *values) for task_id, values in zip(task_ids, found, strict=True)]
+        return [_progress(task_id, *values) for task_id, values in zip(task_ids, found, strict=True)]
 
     def counts(self) -> dict[Status, int]:
         """Return the number of tasks in each status."""
@@ -383,8 +383,7 @@ class TaskReader:
         return read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
 
 
-def decode_progress(task_id: str, status: str | None, updated: str | None, attempt: str | None) -> Progress | None:
-    """Read the fields of a task that `progress` returns. Raises CorruptTask."""
+def _progress(task_id: str, status: str | None, updated: str | None, attempt: str | None) -> Progress | None:
     if status is None and updated is None and attempt is None:
         return None
     try:
@@ -398,7 +397,7 @@ def decode_valid_tasks(hashes: Iterable[Hash]) -> list[Task]:
     tasks = []
     for fields in hashes:
         try:
-            task = decode_hash(fields)
+            task = _task(fields)
         except CorruptTask as error:
             log.warning("left out: %s", error)
         else:
@@ -414,13 +413,11 @@ def _seconds(stamp: str) -> float:
         return float("inf")
 
 
-def decode_hash(fields: Hash) -> Task | None:
-    """Read a task from its hash; None if there is none. Raises CorruptTask."""
+def _task(fields: Hash) -> Task | None:
     if isinstance(fields, Exception):
         with redis_errors():
             raise fields
-    # A stub is what remains of a task that is only in the archive.
-    return decode_task(fields) if fields and "stub" not in fields else None
+    return decode_task(fields) if fields else None
 
 
 def _pairs(reply: Iterable[Sequence[Any]]) -> list[tuple[str, float]]:

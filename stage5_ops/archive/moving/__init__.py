@@ -1,1 +1,0 @@
-"""Internal. Moves ended tasks from Redis to the archive, and back for a retry. `archiver.Archiver` is the service."""

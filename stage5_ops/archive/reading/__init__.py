@@ -1,1 +1,0 @@
-"""Internal. Reads that give the same answer from Redis and from the archive."""

@@ -1,1 +1,0 @@
-"""Artifacts: the files that a task puts into $TASK_ARTIFACTS."""

@@ -1,1 +1,0 @@
-"""Internal. The agent's side of artifacts: collecting, the spool, uploads, and downloads for $TASK_NEEDS."""

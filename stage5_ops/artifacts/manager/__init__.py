@@ -1,1 +1,0 @@
-"""Internal. The task-manager's side of artifacts: it stores and reads them, and checks which agent asks."""

@@ -1,1 +1,0 @@
-"""Search in the output of tasks."""
