@@ -44,7 +44,10 @@ def contents(redis: Any) -> dict[str, Any]:
     """Return the value and the expiry time of each key."""
     found = {}
     for key in redis.scan_iter(count=1000):
-        command, *args = _READ[redis.type(key)]
+        if (kind := redis.type(key)) == "none":
+            # It has expired since the scan.
+            continue
+        command, *args = _READ[kind]
         value = redis.xrange(key) if command == "XRANGE" else redis.execute_command(command, key, *args)
         found[key] = (set(value) if command == "SMEMBERS" else value, redis.pexpiretime(key))
     return found

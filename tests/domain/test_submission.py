@@ -424,6 +424,8 @@ def test_the_digest_includes_every_field_of_a_request() -> None:
             "when",
             "notify",
             "user",
+            "secrets",
+            "secret_files",
         )
     }
     assert set(Submission.model_fields) - set(TaskSpec.model_fields) == {"task_id", "request_id"}

@@ -39,7 +39,8 @@ def test_an_agent_can_do_nothing_with_the_attempts_of_another_even_with_its_boot
     for boot in (owner.boot, thief.boot):
         for task_id in ids:
             attempt = {"taskId": task_id, "attempt": 1, "boot": boot, "agent": "db1"}
-            assert thief.ask("start", boot=boot, attempts=[attempt])["grants"] == [{"answer": "FENCED", "task": None}]
+            (grant,) = thief.ask("start", boot=boot, attempts=[attempt])["grants"]
+            assert {name: value for name, value in grant.items() if value} == {"answer": "FENCED"}
             assert thief.write(attempt, 0, "forged output") == ("FENCED", 0)
             assert thief.end(attempt, offset=1, log="forged") == "FENCED"
             assert thief.ask("report", boot=boot, returned=[attempt])["returned"] == ["FENCED"]

@@ -76,7 +76,7 @@ class StubManager:
     def __init__(self, answer: Any) -> None:
         self.answer = answer
 
-    def call(self, method: str, arguments: Mapping[str, Any], *, again: bool) -> Any:
+    def call(self, method: str, arguments: Mapping[str, Any], *, again: bool, private: bool = False) -> Any:
         self.called = method, as_json(arguments), again
         return self.answer
 

@@ -19,7 +19,7 @@ UNUSUAL: list[dict[str, Any]] = [
     {"output_limit": 2048, "output_encoding": "gbk", "script_encoding": "gbk", "delay": 2.5, "start_within": 3.0},
     {"labels": {"a": "b"}, "tags": {"c": "d"}, "limits": {"e": 1}, "strategy": "random"},
     {"start_at": "2027-01-01T00:00:00Z", "start_by": "2027-01-02T00:00:00Z", "needs": ["a"], "when": "always"},
-    {"user": "postgres", "on_agent_lost": "wait"},
+    {"user": "postgres", "on_agent_lost": "wait", "secrets": {"A": "db"}, "secret_files": {"B": "key"}},
     {"notify": {"url": "https://example.org/hook"}},
 ]
 
