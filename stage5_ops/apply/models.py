@@ -93,3 +93,9 @@ class ApplyProgress(ApiModel):
     """The apply that is under way, or null."""
 
     running: RunningApply | None
+
+
+class FileSchema(ApiModel):
+    """The JSON Schema of the files for `dts apply`."""
+
+    model_config = ApiModel.model_config | {"extra": "allow"}

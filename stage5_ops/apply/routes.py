@@ -5,7 +5,7 @@ from stage4_api.api.problems import APPLY_CONFLICT, INVALID_BODY, INVALID_FILES
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, Route
 from stage5_ops.apply.applying import Applying
-from stage5_ops.apply.models import ApplyProgress, ApplyRequest, ApplyResult
+from stage5_ops.apply.models import ApplyProgress, ApplyRequest, ApplyResult, FileSchema
 from stage5_ops.apply.operations import StoreApply
 from stage5_ops.apply.schema import file_schema
 
@@ -55,7 +55,7 @@ ROUTES = [
         path=f"{PATH}/schema",
         role=None,
         handler=get_apply_schema,
-        answers={200: ResponseSpec("A JSON Schema, draft 7.")},
+        answers={200: ResponseSpec("A JSON Schema, draft 7.", FileSchema)},
         tag="jobs",
     ),
 ]

@@ -63,9 +63,10 @@ end
 local function of_job(id)
   local job, found, ended = space .. 'job:' .. id, {}, false
   local first = first_rank(job .. ':runs')
-  local names = redis.call('ZREVRANGE', job .. ':runs', first, first + count, 'WITHSCORES')
-  local more = names[2 * count + 1] and names[2 * count] .. ':' .. names[2 * count - 1] or ''
-  for i = 1, math.min(#names, 2 * count), 2 do
+  local names = redis.call('ZREVRANGE', job .. ':runs', first, first + count)
+  local last = names[count + 1] and names[count]
+  local more = last and string.format('%.0f:', tonumber(redis.call('ZSCORE', job .. ':runs', last))) .. last or ''
+  for i = 1, math.min(#names, count) do
     local run = read(names[i])
     ended = ended or run and not run.open
     if run and (detail ~= 'ended' or ended) then
@@ -75,7 +76,7 @@ local function of_job(id)
       break
     end
   end
-  if not ended and after == '' and #names < 2 * count then
+  if not ended and after == '' and #names < count then
     local name, status, finished = unpack(fields(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt'), 1, 3)
     if name and index[status] then
       found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true } } }
