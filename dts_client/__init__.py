@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from dts_client.http import Refused
     from dts_client.jobs import Run
     from dts_client.query import Query
+    from dts_client.search import Match
     from dts_client.status import Answer, Status, Submitted
     from dts_client.task import Result, Task
 
@@ -34,6 +35,7 @@ __all__ = [
     "Client",
     "DtsError",
     "Function",
+    "Match",
     "Query",
     "Refused",
     "Rejected",
@@ -54,6 +56,7 @@ _MODULES = {
     "Client": "client",
     "DtsError": "errors",
     "Function": "functions",
+    "Match": "search",
     "Query": "query",
     "Refused": "http",
     "Rejected": "errors",

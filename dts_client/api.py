@@ -8,6 +8,7 @@ from urllib.parse import quote
 from dts_client.errors import InvalidTask, Unanswered, Unavailable
 from dts_client.http import Document, Http, Misdirected, Refused, encoded
 from dts_client.query import Query
+from dts_client.search import Match
 from dts_client.status import Answer, Submitted
 from dts_client.times import Duration, seconds
 
@@ -82,6 +83,20 @@ class Api(Generic[T]):
             for result in self._each("retry", task_ids, again=False)
         ]
 
+    def grep(self, text: str, query: Query | None = None) -> Iterator[Match[T]]:
+        """Yield the tasks that match `query` and have this text in their output, newest first, each with the line.
+
+        The text is not a pattern, and its case is ignored. The first 512 bytes and the last 2 KiB of each attempt's
+        output are searched. Raises InvalidTask if the text is empty, too long or has several lines.
+        """
+        cursor = ""
+        while True:
+            page = search_page(self._http, text, query or Query(), 100, cursor)
+            for one in page["matches"]:
+                yield Match(self._read(one["task"]), one["attempt"], one["line"], one["start"], one["end"])
+            if not (cursor := page["nextCursor"]):
+                return
+
     def agents(self) -> list[Document]:
         """Return all agents that ever ran here, sorted by id."""
         return list(self._http.ask("GET", "/api/v1/agents")["agents"])
@@ -118,24 +133,7 @@ class Api(Generic[T]):
 
     def _found(self, query: Query, limit: int, cursor: str) -> tuple[list[T], str]:
         """Return a page of tasks, and the next cursor ('' after the last one). Raises InvalidTask for a bad cursor."""
-        parameters = [
-            *(("status", str(status)) for status in query.statuses),
-            *(("type", kind) for kind in query.types),
-            *(("agent", agent) for agent in query.agents),
-            *(("job", job) for job in query.jobs),
-            *(("tag", f"{name}:{value}") for name, value in query.tags.items()),
-            ("name", query.name),
-            ("search", query.search),
-            ("since", _instant(query.since)),
-            ("until", _instant(query.until)),
-            ("order", "oldest" if query.oldest_first else "newest"),
-            ("limit", str(min(limit, LISTED))),
-            ("cursor", cursor),
-        ]
-        try:
-            body = self._http.ask("GET", "/api/v1/tasks", query=[(name, value) for name, value in parameters if value])
-        except Refused as refused:
-            raise (InvalidTask(str(refused)) if refused.status == 400 else refused) from refused
+        body = _listed(self._http, "/api/v1/tasks", _parameters(query, limit, cursor))
         return [self._read(task) for task in body["tasks"]], body["nextCursor"] or ""
 
     def _log(self, task_id: str, attempt: int, offset: int, limit: int) -> Document | None:
@@ -171,6 +169,38 @@ class Api(Generic[T]):
         # A text is one id, not a sequence of letters.
         for part in _parts([task_ids] if isinstance(task_ids, str) else task_ids, BATCH):
             yield from self._http.ask("POST", f"/api/v1/tasks:{how}", {"taskIds": list(part)}, again=again)["results"]
+
+
+def search_page(http: Http, text: str, query: Query, limit: int, cursor: str) -> Document:
+    """Return one page of a search in output, as the API sends it. Internal."""
+    return _listed(http, "/api/v1/tasks:search", [("grep", text), *_parameters(query, limit, cursor)])
+
+
+def _listed(http: Http, path: str, parameters: list[tuple[str, str]]) -> Document:
+    try:
+        return http.ask("GET", path, query=parameters)
+    except UnicodeEncodeError as error:
+        raise InvalidTask(f"{error.object[:100]!a} is not valid UTF-8; check the encoding of your terminal") from None
+    except Refused as refused:
+        raise (InvalidTask(str(refused)) if refused.status == 400 else refused) from refused
+
+
+def _parameters(query: Query, limit: int, cursor: str) -> list[tuple[str, str]]:
+    parameters = [
+        *(("status", str(status)) for status in query.statuses),
+        *(("type", kind) for kind in query.types),
+        *(("agent", agent) for agent in query.agents),
+        *(("job", job) for job in query.jobs),
+        *(("tag", f"{name}:{value}") for name, value in query.tags.items()),
+        ("name", query.name),
+        ("search", query.search),
+        ("since", _instant(query.since)),
+        ("until", _instant(query.until)),
+        ("order", "oldest" if query.oldest_first else "newest"),
+        ("limit", str(min(limit, LISTED))),
+        ("cursor", cursor),
+    ]
+    return [(name, value) for name, value in parameters if value]
 
 
 def path_of(task_id: str) -> str:

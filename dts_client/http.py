@@ -124,6 +124,17 @@ class Http:
         finally:
             answer.close()
 
+    def download(self, path: str) -> Iterator[bytes]:
+        """Yield the bytes of an answer as they arrive. Raises the errors of `ask`, and Unready if it breaks off."""
+        answer = self._with_retries(lambda base: self._opened(base, path, {"Accept": "*/*"}), again=True)
+        try:
+            yield from answer.stream(262_144)
+        except (HTTPError, OSError) as error:
+            why = "try again. If that does not help, the log of the API says why"
+            raise Unready(f"the download broke off; {why}") from error
+        finally:
+            answer.close()
+
     def close(self) -> None:
         """Close all connections."""
         pools = self._pool.pools

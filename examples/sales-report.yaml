@@ -12,9 +12,12 @@ task:
   # psql quotes each :'variable', so no value becomes a part of the SQL.
   content: |
     #!/bin/sh -eu
-    psql --no-password --no-psqlrc --csv -v ON_ERROR_STOP=1 \
+    # Files in $TASK_ARTIFACTS are kept for download. A server without an archive does not set it.
+    csv="${TASK_ARTIFACTS:-.}/sales-$PARAM_REGION-$PARAM_DAY.csv"
+    psql --no-password --no-psqlrc --csv -v ON_ERROR_STOP=1 -o "$csv" \
       -v day="$PARAM_DAY" -v region="$PARAM_REGION" -v top="$PARAM_TOP" <<'SQL'
     SELECT product, count(*) AS orders, sum(amount) AS amount
     FROM orders WHERE day = :'day' AND region = :'region'
     GROUP BY product ORDER BY amount DESC LIMIT :'top';
     SQL
+    cat "$csv"

@@ -21,6 +21,7 @@ from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.service import Service
 from common.process.settings import Settings
+from common.service.schedules import Document
 from common.service.store_service import StoreService
 from common.transports.dead_letters import open_dead_letters
 from common.transports.kafka.access import kafka_access
@@ -38,9 +39,16 @@ from stage4_api.gate_check import GateCheck
 from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
+from stage5_ops.archive.handle import archive_of
+from stage5_ops.archive.parts import parts_of
+from stage5_ops.archive.reading.store import manager_store
+from stage5_ops.archive.services import announce_features
+from stage5_ops.artifacts.agent.server import ManagerServer
+from stage5_ops.artifacts.agent.wiring import support_artifacts
 from stage5_ops.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.gateway.scheduling.roster import Roster
 from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
+from stage5_ops.metrics.archive import ArchiveMonitor
 from stage5_ops.metrics.endpoint import process_metrics
 from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
 from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
@@ -63,13 +71,17 @@ def compose_agent(
     managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
     users, assigned = task_users(settings, always=False), AssignedAttempts(resources.member, resources.boot)
     agent_process = AgentProcess(resources, signals, fence_link, users=users)
+    transfers = ManagerServer(
+        resources.opened(ManagerClient(settings, resources.registry, resources.clock)), settings.agent
+    )
+    uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
     support_secrets(agent_process, users)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
     gate = RemoteService(managers)
     wait = support_wait(agent_process, gate.start, gate.confirm)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)
     metered, on_deadline = partial(MeteredReport, seen=seen), seen.recording(wait.on_deadline)
-    first = [*first, *wait.services]
+    first = [*first, uploader, *wait.services]
     return bus_agent(agent_process, assigned, wait.start, metered=metered, on_deadline=on_deadline, first=first)
 
 
@@ -103,13 +115,17 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
     """Create one boot of a task-manager. For `client` see above."""
     resources, name = Resources(settings, client, settings.manager), settings.manager
     metrics, first = process_metrics(resources, "manager")
-    store = resources.store(witness=JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics))))
+    store = manager_store(resources, JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics))))
     letters = partial(open_dead_letters, resources.redis(), resources.keys, settings.kafka, kafka_access(settings))
     joined = Roster(store.redis, resources.keys).heartbeats
     cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)
     keyring = Keyring(store, settings.secret_keys, name)
     store.secret_gate = SecretGate(store, keyring)
-    service = StoreService(store, resources.ids, cluster.latest, name, letters)
+    state: Callable[[], Document] = cluster.latest
+    if archive := archive_of(store):
+        monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
+        first, state = [*first, monitor], monitor.added_to(state)
+    service = StoreService(store, resources.ids, state, name, letters)
     services = [
         *first,
         MetricsRecorder(store),
@@ -122,7 +138,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
         *rpc_services(resources, RpcMetrics(metrics).measured(methods(service))),
     ]
     manager = RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")
-    return manager.announcing(STAGE_5_FEATURES)
+    return announce_features(manager, services)
 
 
 def compose_api(

@@ -24,6 +24,7 @@ from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
+from tests.archives import *  # noqa: F403  fixtures
 from tests.reusable_stage import ReusableStage
 from tests.servers import USUAL, FakeRedisServer, RedisProcess, RedisServer, SharedDatabase
 from tests.shared_servers import RemoteSharedServers, SharedServers

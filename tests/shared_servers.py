@@ -1,4 +1,4 @@
-"""The servers that all tests of a run share: one Redis, one ZooKeeper and one Kafka.
+"""The servers that all tests of a run share: one each of Redis, ZooKeeper, Kafka, PostgreSQL and S3.
 
 They belong to the controlling process. It starts each server on first use, and stops all after the last test. Workers
 ask it through a socket. If it is killed, guards stop the servers.
@@ -34,11 +34,11 @@ def _redis(profile: str) -> Iterator[str]:
 
 
 @contextmanager
-def _cluster(role: str) -> Iterator[str]:
-    """Yield the home of a cluster with only this server."""
-    with tempfile.TemporaryDirectory(prefix=f"dts-{role}-") as directory:
+def _cluster(*roles: str) -> Iterator[str]:
+    """Yield the home of a cluster with only these servers."""
+    with tempfile.TemporaryDirectory(prefix=f"dts-{roles[0]}-") as directory:
         home = Path(directory) / "home"
-        with Cluster.owned(home, servers((role,)), Profile.REAL, hurt=False):
+        with Cluster.owned(home, servers(roles), Profile.REAL, hurt=False):
             yield str(home)
 
 
@@ -47,6 +47,7 @@ STARTS: Mapping[str, Callable[[], AbstractContextManager[str]]] = {
     "embedded": lambda: _redis("embedded"),
     "zookeeper": lambda: _cluster("zookeeper"),
     "kafka": lambda: _cluster("kafka"),
+    "archive": lambda: _cluster("postgres", "s3"),
 }
 
 

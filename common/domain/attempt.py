@@ -135,6 +135,7 @@ def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
             background_ended=_whole(result.get("background_ended", 0)),
             returned_json=str(result.get("returned_json", "")),
             retryable=result.get("retryable") is not False,
+            has_artifacts=result.get("has_artifacts") is True,
         )
         log = LogChunk(task, _whole(record["offset"]), decode_log(record))
         return FinishedAttempt(task, read, log, float(record.get("seconds") or 0.0))
@@ -187,6 +188,8 @@ def _members(result: Result) -> dict[str, Any]:
         members.update(background_ended=result.background_ended, whole=result.whole, returned_json=result.returned_json)
     if not result.retryable:
         members["retryable"] = False
+    if result.has_artifacts:
+        members["has_artifacts"] = True
     return members
 
 

@@ -99,6 +99,8 @@ class Result:
     """What the function of a CALL task returned, as JSON; empty for other tasks."""
     retryable: bool = True
     """False for a failure after the work was done. It is final, whatever the task's `retries`."""
+    has_artifacts: bool = False
+    """Internal. Whether an agent of stage 5 will upload files of this attempt."""
 
     @property
     def returned(self) -> Any:
@@ -117,7 +119,7 @@ class Result:
         """Return a copy with this output. Agents do this for each task, so it avoids the loop of `replace`."""
         return Result(
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,
-            self.proof, self.background_ended, self.whole, self.returned_json, self.retryable,
+            self.proof, self.background_ended, self.whole, self.returned_json, self.retryable, self.has_artifacts,
         )  # fmt: skip
 
 

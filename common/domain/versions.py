@@ -26,10 +26,10 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     SECRET_FILES: lambda spec: spec.secret_files,
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
-JOINED_AGENTS, JOBS = "joined-agents", "jobs"
+JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
-STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS})
-"""The features that only schedulers and task-managers of stage 5 announce."""
+STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS, ARCHIVE})
+"""The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
 FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in STAGE_5_FIELDS)
 """The fields of a task that all agents of this version understand."""
 _SINCE_0_2 = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify")

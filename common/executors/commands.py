@@ -104,6 +104,7 @@ class CommandRunner:
             if task.needed or task.spec.needs:
                 needs = self._directories.make_needs()
                 warnings = NeedsWriter(needs, cancelled).write(lambda: self._context.needed(task))
+                warnings += self._context.needed_files(task, needs, cancelled)
             directory = self._directories.create(task, files)
         except OSError as error:
             if needs:

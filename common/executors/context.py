@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from common.contracts import Cancellation
 from common.domain.needed import NeededResult
 from common.domain.task import Task
 from common.executors.containment.enclosure import Enclosures
@@ -44,5 +45,7 @@ class ExecutorContext:
     """Tracks the processes of each attempt."""
     needed: Callable[[Task], Sequence[NeededResult]] = granted_results
     """Internal. Returns the results for a task's $TASK_NEEDS; may raise Unavailable."""
+    needed_files: Callable[[Task, Path, Cancellation], Sequence[str]] = lambda *_: ()
+    """Internal. Stage 5 adds files to a filled $TASK_NEEDS. Returns warnings; may raise OSError."""
     user: TaskUser | None = None
     """Internal. The user of all its tasks, if that is not the agent's."""

@@ -37,6 +37,17 @@ POINTS = {
     "updates-acknowledged": "a task-manager has acknowledged them",
     "notification-sent": "a receiver has answered a notification, and that is not stored",
     "apply-step-done": "a task-manager has made one of the changes of `dts apply`",
+    "artifact-piece-written": "a piece of a task's files is in the object store, and Redis does not know it",
+    "archive-read": "a task-manager has read ended tasks from Redis to archive them",
+    "archive-output-written": "their output is in the object store",
+    "archive-rows-written": "their rows are in the database",
+    "archive-marked": "Redis knows that they are archived",
+    "archive-output-dropped": "the output of archived tasks has left Redis",
+    "archive-evicted": "archived tasks have been replaced by stubs",
+    "archive-restored": "archived tasks are back in Redis for a retry, and not yet retried",
+    "archive-audit-written": "entries of the audit log are in the database, and Redis does not know it",
+    "archive-delete-noted": "Redis no longer counts expired tasks of the archive, which are not yet deleted",
+    "archive-rows-deleted": "expired tasks are deleted from the archive, and Redis does not know it",
 }
 """Name of each point -> what has just happened there."""
 

@@ -128,12 +128,41 @@ class Settings(BaseModel):
     )
     drain: float = Field(60.0, ge=0, description="how long a stopping agent waits for its running tasks")
     grace: float = Field(5.0, ge=0, le=300, description="the time between SIGTERM and SIGKILL when a task is stopped")
-    retention: float = Field(7 * 86_400.0, ge=86_400, description="how long ended tasks are kept; at least a day")
+    retention: float = Field(
+        7 * 86_400.0, ge=1, description="how long ended tasks are kept in Redis; at least a day without an archive"
+    )
     audit_retention: float = Field(
         90 * 86_400.0, ge=86_400, description="how long entries of the audit log are kept; at least a day"
     )
     audit_entries: int = Field(
         1_000_000, ge=1000, description="how many entries of the audit log are kept; the oldest are deleted first"
+    )
+    archive_url: str = Field(
+        "",
+        description="stage 5: the task-managers' database for ended tasks, like sqlite:////var/lib/dts/archive.db or "
+        "postgresql://dts:password@db.internal/dts; `dts server` makes its own",
+    )
+    archive_files: str = Field(
+        "", description="where the archive keeps output and files: a folder, or s3://bucket/prefix"
+    )
+    archive_retention: float = Field(
+        400 * 86_400.0, ge=86_400, description="how long the archive keeps ended tasks; at least a day"
+    )
+    archive_s3_endpoint: str = Field(
+        "", description="the URL of the S3 server, like https://s3.eu-west-1.amazonaws.com"
+    )
+    archive_s3_region: str = Field("us-east-1", description="the region of the bucket")
+    archive_s3_access_key: str = Field("", description="the id of the access key for the bucket")
+    archive_s3_secret_key: str = Field("", repr=False, description="the secret of that access key")
+    artifacts_size: ByteSize = Field(
+        ByteSize(2**30), ge=1, description="how many bytes of $TASK_ARTIFACTS the server keeps for one attempt"
+    )
+    artifacts_files: int = Field(1000, ge=1, le=5000, description="how many files it keeps for one attempt")
+    artifacts_wait: float = Field(
+        240.0, ge=1, le=3600, description="files count as lost if their agent has sent nothing for so long"
+    )
+    artifacts_spool: ByteSize = Field(
+        ByteSize(10 * 2**30), ge=1, description="how many bytes of files may wait on an agent's disk for their upload"
     )
     pending_bound: int = Field(1_000_000, ge=1, description="how many tasks may wait; above that, new ones are refused")
     max_lost: int = Field(3, ge=1, description="a task fails after this many agents were lost while running it")
@@ -291,7 +320,9 @@ class Settings(BaseModel):
         description="text for people, json for programs; if unset, text up to stage 4, then chosen automatically",
     )
 
-    @field_validator("redis_url", "api_url", "maven_url", "prometheus_url", "grafana_url", mode="before")
+    @field_validator(
+        "redis_url", "archive_s3_endpoint", "api_url", "maven_url", "prometheus_url", "grafana_url", mode="before"
+    )
     @classmethod
     def _scheme_in_lower_case(cls, url: Any) -> Any:
         """Schemes ignore case, but some libraries know only the lower case."""
@@ -366,6 +397,17 @@ def check_access(settings: Settings) -> None:
     if any(not character.isprintable() or character > "\xff" for character in settings.api_token):
         raise BadSetting("DTS_API_TOKEN: has characters that tokens can't have; does it have more than one line?")
     _check_kafka(settings)
+    _check_archive(settings)
+
+
+def _check_archive(settings: Settings) -> None:
+    if settings.archive_url and not settings.archive_files:
+        raise BadSetting("DTS_ARCHIVE_URL: needs DTS_ARCHIVE_FILES too, a folder or s3://bucket/prefix")
+    if settings.archive_files and not settings.archive_url:
+        raise BadSetting("DTS_ARCHIVE_FILES: needs DTS_ARCHIVE_URL too, like sqlite:////var/lib/dts/archive.db")
+    # A repeated submission is recognized only as long as Redis has the task, or the archive's stub of it.
+    if settings.retention < 86_400 and not settings.archive_url:
+        raise BadSetting("DTS_RETENTION: input should be greater than or equal to 86400, unless there is an archive")
 
 
 def _check_kafka(settings: Settings) -> None:

@@ -185,11 +185,8 @@ class StoreSchedules(Operations):
         if not done.answer.done or not done.taken:
             return ChangeResult(Answer.CONFLICT if done.answer.done else done.answer, self.schedule(schedule_id))
         run_id = turn.run_of(schedule_id)
-        if is_workflow:
-            waits = self._store.workflow_status(run_id) is None
-            return ChangeResult(Answer.OK, {"workflowId": run_id, "waits": waits})
-        (progress,) = self._store.progress([run_id])
-        return ChangeResult(Answer.OK, {"taskId": run_id, "waits": progress is None})
+        waits = self._store.run_states([run_id])[run_id].status is None
+        return ChangeResult(Answer.OK, {"workflowId" if is_workflow else "taskId": run_id, "waits": waits})
 
     @changes("schedule.backfill", Role.OPERATOR, f"POST {PATH}/backfill", first="id", result=CHANGED)
     def backfill_schedule(self, schedule_id: str, first: str, last: str, by: str) -> ChangeResult:

@@ -44,11 +44,10 @@ def store_workflow(store: TaskStore, workflow_id: str, workflow: Workflow, by: s
     """Like TaskStore.put_workflow, with the newest revision of each job that a task names. Raises InvalidWorkflow."""
     if not workflow.jobs:
         return store.put_workflow(workflow_id, workflow, by)
-    (stored,) = store.workflows([workflow_id])
-    if stored:
+    if digest := store.workflow_digest(workflow_id):
         # The answer to a repeated request must not depend on what has happened to the jobs since.
         store.await_replicas()
-        return Submitted(workflow_id, Answer.SAME if stored.fields["digest"] == workflow.digest() else Answer.CONFLICT)
+        return Submitted(workflow_id, Answer.SAME if digest == workflow.digest() else Answer.CONFLICT)
     for _ in range(JOB_CHANGES):
         submitted = store.put_workflow(workflow_id, job_references(store).resolve(workflow, by), by)
         if submitted.answer is not Answer.STALE_STATE:
@@ -87,10 +86,8 @@ class StoreWorkflows(Operations):
 
         Returns up to `limit` of them without their tasks, and the next cursor ('' at the end).
         """
-        ids = self._store.workflow_ids(limit + 1, cursor)
-        found = [stored for stored in self._store.workflows(ids[:limit]) if stored]
-        documents = [workflow_document(stored, self._store.members(stored), whole=False) for stored in found]
-        return documents, ids[limit - 1] if len(ids) > limit else ""
+        found, following = self._store.workflow_page(limit, cursor)
+        return [workflow_document(stored, self._store.members(stored), whole=False) for stored in found], following
 
     @changes("workflow.cancel", Role.OPERATOR, f"DELETE {PATH}", first="id", result=ANSWER)
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
@@ -139,6 +136,9 @@ class StoreWorkflows(Operations):
         if not (number.isdecimal() and first and self._store.workflows([first])[0]):
             first, number = workflow_id, "1"
         for following in range(int(number) + 1, int(number) + 1 + TRIES):
+            # A workflow in the archive keeps its id, too.
+            if self._store.workflows([f"{first}-{following}"])[0]:
+                continue
             submitted = store_workflow(self._store, check_id(f"{first}-{following}"), workflow, by)
             if submitted.answer is Answer.OK:
                 return f"{first}-{following}"

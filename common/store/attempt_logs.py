@@ -1,8 +1,8 @@
 """Reads the output of attempts in parts, and determines whether it is complete."""
 
 import json
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
 from redis import Redis
 
@@ -12,6 +12,8 @@ from common.domain.status import IN_PROGRESS, Status
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 
+STATE = ("status", "attempt", "logBytes", "outputLimit", "outputEncoding")
+"""The fields of a task that are needed to read its log."""
 _CONTINUATION = bytes(range(0x80, 0xC0))
 """UTF-8 continuation bytes."""
 
@@ -33,6 +35,20 @@ def full_output(read: Callable[[int], LogPage], encoding: str = "") -> str | Non
     return None
 
 
+class Log(Protocol):
+    """The log of one attempt, wherever it is stored."""
+
+    def size(self) -> int: ...
+
+    def read(self, start: int, end: int) -> tuple[Sequence[str | None], bytes]:
+        """Return the task's STATE fields, and the bytes [start:end]."""
+        ...
+
+    def history(self) -> Sequence[str]:
+        """Return the task's history."""
+        ...
+
+
 class LogReader:
     """Reads logs from a Redis server. Thread-safe; raises Unavailable."""
 
@@ -41,51 +57,64 @@ class LogReader:
 
     def read(self, task_id: str, attempt: int, offset: int, limit: int) -> LogPage:
         """See TaskReader.read_log."""
-        key, tail = self._keys.log(task_id, attempt), offset < 0
-        # At least the longest character, so that every page makes progress.
-        limit = max(limit, 4)
         with redis_errors():
-            offset = max(0, self._redis.strlen(key) + offset) if tail else offset
-            with self._redis.pipeline(transaction=False) as pipe:
-                # Read the task before its log: if the attempt has ended by then, the log is complete.
-                pipe.hmget(self._keys.task(task_id), "status", "attempt", "logBytes", "outputLimit", "outputEncoding")
-                pipe.getrange(key, offset, offset + limit - 1)
-                state, found = pipe.execute()
-        raw = as_bytes(str(found))
-        if tail and offset:
-            # The offset may be inside a character.
-            begun = raw.lstrip(_CONTINUATION)
-            offset, raw = offset + len(raw) - len(begun), begun
-        at_end = len(as_bytes(str(found))) < limit
-        length = self._length(task_id, attempt, state) if at_end else None
-        complete = length is not None and offset + len(raw) >= length
-        text, size = decoded_part(raw, last=complete)
-        lost = self._lost(key, int(state[3] or 0)) if complete else 0
-        same = len(text.encode()) == size and "\ufffd" not in text
-        encoding = str(state[4] or "")
-        return LogPage(text, offset, offset + size, None if same else raw[:size], complete, lost, encoding)
+            return read_page(_RedisLog(self._redis, self._keys, task_id, attempt), attempt, offset, limit)
 
-    def _length(self, task_id: str, attempt: int, state: list[Any]) -> int | None:
-        """Return the least length of the attempt's complete log; None if the attempt has not ended."""
-        status, latest, length, *_ = state
-        if not (latest and str(latest).isdecimal()):
-            return 0
-        if attempt >= int(latest):
-            # A PENDING task waits for its next attempt, or for its first.
-            goes_on = status in IN_PROGRESS or (attempt > int(latest) and status == Status.PENDING)
-            return None if goes_on else int(length or 0)
-        with redis_errors():
-            entries = self._redis.lrange(self._keys.history(task_id), 0, -1)
-        for entry in map(json.loads, reversed(entries)):
-            if entry.get("verb") == "report" and entry.get("attempt") == attempt:
-                return int(entry.get("logBytes", 0))
+
+class _RedisLog:
+    def __init__(self, redis: Redis, keys: Keys, task_id: str, attempt: int) -> None:
+        self._redis, self._keys, self._task_id, self._key = redis, keys, task_id, keys.log(task_id, attempt)
+
+    def size(self) -> int:
+        return int(self._redis.strlen(self._key))
+
+    def read(self, start: int, end: int) -> tuple[Sequence[str | None], bytes]:
+        with self._redis.pipeline(transaction=False) as pipe:
+            # Read the task before its log: if the attempt has ended by then, the log is complete.
+            pipe.hmget(self._keys.task(self._task_id), *STATE)
+            pipe.getrange(self._key, start, end - 1)
+            state, found = pipe.execute()
+        return state, as_bytes(str(found))
+
+    def history(self) -> Sequence[str]:
+        return list(map(str, self._redis.lrange(self._keys.history(self._task_id), 0, -1)))
+
+
+def read_page(log: Log, attempt: int, offset: int, limit: int) -> LogPage:
+    """See TaskReader.read_log."""
+    # At least the longest character, so that every page makes progress.
+    limit, tail = max(limit, 4), offset < 0
+    offset = max(0, log.size() + offset) if tail else offset
+    state, raw = log.read(offset, offset + limit)
+    at_end = len(raw) < limit
+    if tail and offset:
+        # The offset may be inside a character.
+        begun = raw.lstrip(_CONTINUATION)
+        offset, raw = offset + len(raw) - len(begun), begun
+    length = _length(log, attempt, state) if at_end else None
+    complete = length is not None and offset + len(raw) >= length
+    text, size = decoded_part(raw, last=complete)
+    lost = _lost(log, int(state[3] or 0)) if complete else 0
+    same = len(text.encode()) == size and "\ufffd" not in text
+    return LogPage(text, offset, offset + size, None if same else raw[:size], complete, lost, str(state[4] or ""))
+
+
+def _length(log: Log, attempt: int, state: Sequence[str | None]) -> int | None:
+    """Return the least length of the attempt's complete log; None if the attempt has not ended."""
+    status, latest, length, *_ = state
+    if not (latest and str(latest).isdecimal()):
         return 0
+    if attempt >= int(latest):
+        # A PENDING task waits for its next attempt, or for its first.
+        goes_on = status in IN_PROGRESS or (attempt > int(latest) and status == Status.PENDING)
+        return None if goes_on else int(length or 0)
+    for entry in map(json.loads, reversed(log.history())):
+        if entry.get("verb") == "report" and entry.get("attempt") == attempt:
+            return int(entry.get("logBytes", 0))
+    return 0
 
-    def _lost(self, key: str, limit: int) -> int:
-        """Return how many bytes were cut. Only a cut log is longer than its limit, because of the mark at the cut."""
-        place = marker_offset(limit)
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            pipe.strlen(key)
-            pipe.getrange(key, place, place + MARK_WITHIN)
-            length, piece = pipe.execute()
-        return truncated_bytes(as_bytes(str(piece))) if length > limit else 0
+
+def _lost(log: Log, limit: int) -> int:
+    """Return how many bytes were cut. Only a cut log is longer than its limit, because of the mark at the cut."""
+    place = marker_offset(limit)
+    return truncated_bytes(log.read(place, place + MARK_WITHIN + 1)[1]) if log.size() > limit else 0

@@ -367,6 +367,7 @@ class AttemptOperations(TaskWriter):
                 ran,
                 result.background_ended or "",
                 result.returned_json,
+                "1" if result.has_artifacts else "",
             ],
         )  # fmt: skip
 

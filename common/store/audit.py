@@ -42,7 +42,7 @@ class AuditLog(TaskWriter):
             for entry_id, fields in rows:
                 last = f"({entry_id}"
                 if _matches(query, fields):
-                    found.append(_document(entry_id, fields))
+                    found.append(entry_document(entry_id, fields))
                 if len(found) == limit:
                     return found, str(entry_id)
             if len(rows) < BATCH_SIZE:
@@ -50,8 +50,13 @@ class AuditLog(TaskWriter):
         return found, last[1:]
 
     def trim_audit(self) -> int:
-        """Delete a part of the entries that are too old or too many. Returns how many."""
+        """Delete a part of the entries that are too old or too many. Returns how many.
+
+        With an archive it deletes nothing: the archiver does, once it has them.
+        """
         with redis_errors():
+            if self._limits.archived or self._redis.exists(self.keys.archive_id):
+                return 0
             seconds, _ = self._redis.time()
             before = int((seconds - self._limits.audit_retention) * 1000)
             gone = self._redis.xtrim(self.keys.audit, minid=str(max(0, before)), approximate=True)
@@ -72,7 +77,8 @@ def _fields(entry: AuditEntry) -> dict[Any, Any]:
     return {**usual, **{name: value for name, value in rest.items() if value}, **count}
 
 
-def _document(entry_id: str, fields: Mapping[str, str]) -> Document:
+def entry_document(entry_id: str, fields: Mapping[str, str]) -> Document:
+    """Return an entry of the stream as a JSON object."""
     via, _, user = fields.get("by", "").partition("/")
     return {
         "entryId": entry_id,

@@ -108,6 +108,8 @@ class Keys:
         self.schedule_prefix = f"{namespace}schedule:"
         self.notable = f"{namespace}notifications:ended"
         self.audit = f"{namespace}audit"
+        self.archive_id = f"{namespace}archive:id"
+        """Exists if stage 5 archives ended tasks (stage5_ops.archive.keys). Only it deletes them then."""
         self.hold = f"{namespace}restore:hold"
         self.past_holds = f"{namespace}restore:holds"
         self.epoch = f"{namespace}leader:epoch"

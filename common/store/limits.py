@@ -14,4 +14,5 @@ def limits_of(settings: Settings) -> Limits:
         notified_of_success="succeeded" in settings.notify_on,
         audit_retention=settings.audit_retention,
         audit_entries=settings.audit_entries,
+        archived=bool(settings.archive_url),
     )

@@ -53,11 +53,12 @@ class MaintenanceOperations(TaskWriter):
     def purge(self, by: str, limit: int = BATCH) -> int:
         """Delete up to `limit` ended tasks of each status that are older than the retention. Returns how many.
 
-        A system on hold keeps them, so that an old backup can be inspected.
+        A system on hold keeps them, so that an old backup can be inspected. With an archive, the archiver
+        removes them instead.
         """
-        if self.hold():
-            return 0
         with redis_errors():
+            if self._limits.archived or self._redis.exists(self.keys.hold, self.keys.archive_id):
+                return 0
             seconds, _ = self._redis.time()
         before = int((seconds - self._limits.retention) * 1000)
         return sum(self._purge(by, status, before, limit) for status in Status if status.final)

@@ -18,6 +18,7 @@ PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
 AT_ONCE = 50
 """How many tasks to read with one request. Each may have returned 64 KiB."""
+_FIELDS = ("status", "exitCode", "returned", "attempt", "reason", "stub")
 
 
 class NeededResults:
@@ -37,15 +38,16 @@ class NeededResults:
             task_ids = needs[first : first + AT_ONCE]
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
                 for task_id in task_ids:
-                    pipe.hmget(self._keys.task(task_id), "status", "exitCode", "returned", "attempt", "reason")
+                    pipe.hmget(self._keys.task(task_id), *_FIELDS)
                 answers = pipe.execute()
             results += map(partial(self._result, workflow_id), task_ids, answers)
         return results
 
     def _result(self, workflow_id: str, task_id: str, fields: list[str | None]) -> NeededResult:
-        status, exit_code, returned, attempt, reason = fields
+        status, exit_code, returned, attempt, reason, stub = fields
         name = name_of(task_id, workflow_id)
-        if not status:
+        # What the archive still has was brought back before the task became ready.
+        if not status or stub:
             return NeededResult(name, None)
         # A task that was skipped after a retry still has the log of its earlier run.
         ran = Status(status).final and reason != Reason.SKIPPED

@@ -67,7 +67,7 @@ class TaskReader:
 
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
         """Return the tasks in the given order, in one round trip."""
-        return [_task(fields) for fields in self._hashes(task_ids)]
+        return [decode_hash(fields) for fields in self._hashes(task_ids)]
 
     def with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
         """Return those of these tasks that somebody has cancelled. Other fields are not read, and may be invalid."""
@@ -82,7 +82,7 @@ class TaskReader:
         found: list[Task | CorruptTask | None] = []
         for fields in self._hashes(task_ids):
             try:
-                found.append(_task(fields))
+                found.append(decode_hash(fields))
             except CorruptTask as error:
                 found.append(error)
         return found
@@ -122,7 +122,7 @@ class TaskReader:
             for task_id in task_ids:
                 pipe.hmget(self.keys.task(task_id), "status", "updatedAt", "attempt")
             found = pipe.execute()
-        return [_progress(task_id, *values) for task_id, values in zip(task_ids, found, strict=True)]
+        return [decode_progress(task_id, *values) for task_id, values in zip(task_ids, found, strict=True)]
 
     def counts(self) -> dict[Status, int]:
         """Return the number of tasks in each status."""
@@ -383,7 +383,8 @@ class TaskReader:
         return read_hashes(self._redis, [self.keys.task(task_id) for task_id in task_ids])
 
 
-def _progress(task_id: str, status: str | None, updated: str | None, attempt: str | None) -> Progress | None:
+def decode_progress(task_id: str, status: str | None, updated: str | None, attempt: str | None) -> Progress | None:
+    """Read the fields of a task that `progress` returns. Raises CorruptTask."""
     if status is None and updated is None and attempt is None:
         return None
     try:
@@ -397,7 +398,7 @@ def decode_valid_tasks(hashes: Iterable[Hash]) -> list[Task]:
     tasks = []
     for fields in hashes:
         try:
-            task = _task(fields)
+            task = decode_hash(fields)
         except CorruptTask as error:
             log.warning("left out: %s", error)
         else:
@@ -413,11 +414,13 @@ def _seconds(stamp: str) -> float:
         return float("inf")
 
 
-def _task(fields: Hash) -> Task | None:
+def decode_hash(fields: Hash) -> Task | None:
+    """Read a task from its hash; None if there is none. Raises CorruptTask."""
     if isinstance(fields, Exception):
         with redis_errors():
             raise fields
-    return decode_task(fields) if fields else None
+    # A stub is what remains of a task that is only in the archive.
+    return decode_task(fields) if fields and "stub" not in fields else None
 
 
 def _pairs(reply: Iterable[Sequence[Any]]) -> list[tuple[str, float]]:

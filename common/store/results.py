@@ -16,6 +16,7 @@ DEPTHS = (3, 50, 1000)
 """How many entries of a history to read. The next number is used only where the last result was not among them."""
 FAILURES = 5000
 """The most failed tasks to read."""
+_OF_A_MEMBER = ("status", "startedAt", "cause", "finishedAt")
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,8 +74,8 @@ class ResultReader(WorkflowOperations):
     def run_states(self, run_ids: Iterable[str]) -> dict[str, RunState]:
         """Return the state of each task or workflow by its id."""
         ids = list(set(run_ids))
-        tasks = self._fields_of(map(self.keys.task, ids), "status", "finishedAt", "reason", "exitCode")
-        states = {one: _task_state(*fields) for one, fields in zip(ids, tasks, strict=True)}
+        tasks = self._hash_parts(map(self.keys.task, ids), "status", "finishedAt", "reason", "exitCode")
+        states = {one: decode_run_state(fields) for one, fields in zip(ids, tasks, strict=True)}
         return states | self._workflow_states([one for one in ids if one and states[one].status is None])
 
     def failures(self, since: float) -> tuple[list[FailureGroup], int]:
@@ -95,18 +96,16 @@ class ResultReader(WorkflowOperations):
     def _workflow_states(self, ids: Sequence[str]) -> dict[str, RunState]:
         listed = self._fields_of(map(self.keys.workflow, ids), "tasks")
         members = [(one, name) for one, (names,) in zip(ids, listed, strict=True) for name in (names or "").split()]
-        keys = (self.keys.task(task_id_of(*member)) for member in members)
-        found = self._fields_of(keys, "status", "startedAt", "cause", "finishedAt")
-        tasks: dict[str, list[WorkflowTaskState]] = {}
-        for (one, name), (status, started, cause, finished) in zip(members, found, strict=True):
-            if status in Status.__members__:
-                task = WorkflowTaskState(
-                    name, Status(status), int(bool(started)), cause or "", finished_at=finished or ""
-                )
-                tasks.setdefault(one, []).append(task)
-        return {
-            one: RunState(workflow_status(own), max(task.finished_at for task in own)) for one, own in tasks.items()
-        }
+        found = self._hash_parts((self.keys.task(task_id_of(*member)) for member in members), *_OF_A_MEMBER)
+        tasks: dict[str, list[Mapping[str, str]]] = {}
+        for (one, _), fields in zip(members, found, strict=True):
+            tasks.setdefault(one, []).append(fields)
+        return {one: workflow_run_state(own) for one, own in tasks.items()}
+
+    def _hash_parts(self, keys: Iterable[str], *names: str) -> list[Mapping[str, str]]:
+        """Like `_fields_of`, by name. Missing fields are left out."""
+        answers = self._fields_of(keys, *names)
+        return [{name: value for name, value in zip(names, one, strict=True) if value is not None} for one in answers]
 
     def _fields_of(self, keys: Iterable[str], *names: str) -> list[list[Any]]:
         """Read fields of many hashes in one round trip. A key of another type counts as missing."""
@@ -140,11 +139,24 @@ def _candidates(tail: Sequence[str], under_way: Sequence[str]) -> list[dict[str,
     return found
 
 
-def _task_state(status: str | None, finished_at: str | None, reason: str | None, code: str | None) -> RunState:
-    if status is None or status not in Status.__members__:
+def decode_run_state(fields: Mapping[str, str]) -> RunState:
+    """Return the state of a run that is a task, given its hash."""
+    status, code = fields.get("status", ""), fields.get("exitCode", "")
+    if status not in Status.__members__:
         return RunState()
-    exit_code = int(code) if code and code.removeprefix("-").isdecimal() else None
-    return RunState(Status(status), finished_at or None, reason or None, exit_code)
+    exit_code = int(code) if code.removeprefix("-").isdecimal() else None
+    return RunState(Status(status), fields.get("finishedAt") or None, fields.get("reason") or None, exit_code)
+
+
+def workflow_run_state(hashes: Iterable[Mapping[str, str]]) -> RunState:
+    """Return the state of a run that is a workflow, given the hashes of its tasks."""
+    found = [[fields.get(name, "") for name in _OF_A_MEMBER] for fields in hashes]
+    tasks = [
+        WorkflowTaskState("", Status(status), int(bool(started)), cause, finished_at=finished)
+        for status, started, cause, finished in found
+        if status in Status.__members__
+    ]
+    return RunState(workflow_status(tasks), max(task.finished_at for task in tasks)) if tasks else RunState()
 
 
 def _schedule_in(tags: str | None) -> str | None:

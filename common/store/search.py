@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from redis import Redis
@@ -53,6 +53,8 @@ class SearchResult:
 
     task_ids: list[str]
     next_cursor: str
+    entries: Sequence[IndexEntry] = field(default=(), compare=False)
+    """The positions of these tasks."""
 
 
 class TaskFinder:
@@ -71,7 +73,7 @@ class TaskFinder:
         A page can have fewer ids than `limit`, or none, and not be the last: each call reads only MAX_SCANNED
         tasks.
         """
-        entry, found = _entry_of(cursor) if cursor else None, list[IndexEntry]()
+        entry, found = entry_of(cursor) if cursor else None, list[IndexEntry]()
         filtered = _has_field_filters(query)
         looked, looks = 0, MAX_SCANNED if filtered else limit + 1
         while looked < looks:
@@ -79,11 +81,11 @@ class TaskFinder:
             part = self._walk(query, entry, size)
             found += self._matching(query, part) if filtered else part
             if len(found) > limit:
-                return SearchResult(_ids(found[:limit]), str(found[limit - 1]))
+                return _result(found[:limit], str(found[limit - 1]))
             if len(part) < size:
-                return SearchResult(_ids(found), "")
+                return _result(found, "")
             looked, entry = looked + len(part), part[-1]
-        return SearchResult(_ids(found), str(entry))
+        return _result(found, str(entry))
 
     def count(self, query: Query) -> tuple[int, bool]:
         """Return how many tasks match the query, and whether all were counted: it reads at most COUNTED tasks."""
@@ -203,12 +205,17 @@ def _after(at: IndexEntry, entry: IndexEntry, *, rising: bool) -> bool:
     return at > entry if rising else at < entry
 
 
-def _entry_of(cursor: str) -> IndexEntry:
+def entry_of(cursor: str) -> IndexEntry:
+    """Return the position in a cursor. Raises InvalidTask."""
     score, _, task_id = cursor.partition(":")
     if not (score.isascii() and score.isdigit() and task_id):
         raise InvalidTask(f"not a cursor: {cursor!r}")
     return IndexEntry(float(score), task_id)
 
 
-def _ids(entries: Iterable[IndexEntry]) -> list[str]:
-    return list(dict.fromkeys(entry.task_id for entry in entries))
+def _result(entries: Iterable[IndexEntry], next_cursor: str) -> SearchResult:
+    # A task that changed its status during the search can be there twice.
+    first: dict[str, IndexEntry] = {}
+    for entry in entries:
+        first.setdefault(entry.task_id, entry)
+    return SearchResult(list(first), next_cursor, list(first.values()))

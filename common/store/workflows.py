@@ -17,6 +17,12 @@ from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
 
+MEMBER_FIELDS = (
+    *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
+    *("error", "reason", "exitCode", "expiresAt"),
+)
+"""The fields of its tasks that a workflow shows."""
+
 
 @dataclass(frozen=True, slots=True)
 class StoredWorkflow:
@@ -108,7 +114,7 @@ class WorkflowOperations(TaskWriter):
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for one in workflow_ids:
                 pipe.hgetall(self.keys.workflow(one))
-            return [StoredWorkflow(fields) if fields else None for fields in pipe.execute()]
+            return [StoredWorkflow(one) if one and "stub" not in one else None for one in pipe.execute()]
 
     def workflow_ids(self, limit: int, before: str = "") -> list[str]:
         """Return the ids of the newest workflows, or of those that are older than `before`."""
@@ -119,29 +125,24 @@ class WorkflowOperations(TaskWriter):
                 first = 0 if rank is None else rank + 1
             return [str(one) for one in self._redis.zrange(self.keys.workflows, first, first + limit - 1, desc=True)]
 
+    def workflow_page(self, limit: int, cursor: str = "") -> tuple[list[StoredWorkflow], str]:
+        """Return up to `limit` workflows, newest first, and the next cursor ('' at the end)."""
+        ids = self.workflow_ids(limit + 1, cursor)
+        return [stored for stored in self.workflows(ids[:limit]) if stored], ids[limit - 1] if len(ids) > limit else ""
+
+    def workflow_digest(self, workflow_id: str) -> str:
+        """Return the digest with which `put_workflow` compares a workflow of this id; '' if the id is free."""
+        with redis_errors():
+            return str(self._redis.hget(self.keys.workflow(workflow_id), "digest") or "")
+
     def members(self, kept: StoredWorkflow) -> list[WorkflowTaskState]:
         """Return how the tasks of a workflow stand. Those that were deleted are left out."""
-        names: tuple[str, ...] = (
-            "status",
-            "attempt",
-            "cause",
-            "when",
-            "needs",
-            "agent",
-            "startedAt",
-            "finishedAt",
-            "waitsFor",
-        )
-        names += ("error", "reason", "exitCode", "expiresAt")
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for task_id in kept.task_ids:
-                pipe.hmget(self.keys.task(task_id), *names)
+                pipe.hmget(self.keys.task(task_id), *MEMBER_FIELDS)
             answers = pipe.execute(raise_on_error=False)
-        return [
-            _task_state(name, kept.workflow_id, dict(zip(names, values, strict=True)))
-            for name, values in zip(kept.names, answers, strict=True)
-            if isinstance(values, list) and values[0]
-        ]
+        hashes = [dict(zip(MEMBER_FIELDS, one, strict=True)) if isinstance(one, list) else {} for one in answers]
+        return decode_members(kept, hashes)
 
     def workflow_status(self, workflow_id: str) -> Status | None:
         """Return the status of a workflow, or None if it does not exist."""
@@ -177,7 +178,7 @@ class WorkflowOperations(TaskWriter):
         """Like `retry`, but in one step, however many tasks there are. If one has to wait, all are STALE_STATE."""
         keys = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
-        return decode_answers(self._scripts.call("retry", by, keys, [*task_ids, "together"]))
+        return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, [*task_ids, "together"]))
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:
         """Remember whether somebody cancelled the workflow: cancelling it again ends more of its tasks."""
@@ -188,9 +189,15 @@ class WorkflowOperations(TaskWriter):
                 self._redis.hdel(self.keys.workflow(workflow_id), "cancelled")
 
 
-def _task_state(name: str, workflow_id: str, fields: dict[str, str | None]) -> WorkflowTaskState:
+def decode_members(kept: StoredWorkflow, hashes: Sequence[Mapping[str, str]]) -> list[WorkflowTaskState]:
+    """Read the MEMBER_FIELDS of each task of a workflow. Those without a status are left out. Raises CorruptTask."""
+    pairs = zip(kept.names, hashes, strict=True)
+    return [_task_state(name, kept.workflow_id, fields) for name, fields in pairs if fields.get("status")]
+
+
+def _task_state(name: str, workflow_id: str, fields: Mapping[str, str]) -> WorkflowTaskState:
     """Read what another program may have overwritten."""
-    known = {key: value or "" for key, value in fields.items()}
+    known = {key: fields.get(key) or "" for key in MEMBER_FIELDS}
     try:
         needs = [name_of(str(need), workflow_id) for need in json.loads(known["needs"] or "[]")]
         status, attempt = Status(known["status"]), int(known["attempt"] or 0)

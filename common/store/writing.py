@@ -8,6 +8,7 @@ from typing import Any, Generic, TypeVar
 
 from redis import Redis
 
+from common.domain.errors import Unready
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission, Task
@@ -46,6 +47,8 @@ class Limits:
     """How many entries of the audit log are kept."""
     notified_of_success: bool = False
     """Whether the receiver of `notified` is also notified of each success."""
+    archived: bool = False
+    """Whether the settings name an archive. Nothing is purged then, even before the store knows of it."""
 
 
 class TaskWriter(TaskReader):
@@ -110,9 +113,20 @@ class TaskWriter(TaskReader):
 
     def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """FAILED or CANCELLED -> PENDING, with all retries again. The old result stays in the history (F-API-04)."""
-        items = ((self.keys.own(task_id), [task_id]) for task_id in task_ids)
         shared = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
-        return decode_answers(self._batch("retry", by, shared, [], items))
+        return self._retried(
+            task_ids, lambda ids: self._batch("retry", by, shared, [], ((self.keys.own(one), [one]) for one in ids))
+        )
+
+    def _retried(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
+        """Call the script `retry`. A store with an archive first brings the tasks back from there."""
+        answers = call(task_ids)
+        if "ARCHIVED" in answers:
+            raise Unready(
+                f"task {task_ids[answers.index('ARCHIVED')]!r} was not retried, because it is in the archive. "
+                "Retry it through the API, or set DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
+            )
+        return decode_answers(answers)
 
     def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
         """Return these ready tasks with all their fields, as in lists. Those that can't be read stay as they are."""

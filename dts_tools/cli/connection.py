@@ -4,7 +4,7 @@ import os
 import shlex
 import socket
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -77,8 +77,24 @@ def open_connection(ctx: click.Context, redis_url: str | None) -> Iterator[Conne
     from common.domain.tracing import called_by
     from common.service.store_service import StoreService
 
-    with backend(ctx, redis_url) as found, called_by(current_caller()):
-        yield Connection(StoreService(found.store, IdGenerator(found.clock)), found.clock)
+    with backend(ctx, redis_url) as found, with_archive(found) as store, called_by(current_caller()):
+        yield Connection(StoreService(store, IdGenerator(found.clock)), found.clock)
+
+
+@contextmanager
+def with_archive(place: Backend) -> Iterator["TaskStore"]:
+    """Yield the store. If it has an archive, the one that stage 5 offers for that. Raises Unavailable."""
+    from common.process.plugins import plugin_modules
+    from common.process.settings import Settings
+    from common.transports.redis.client import redis_errors
+
+    with redis_errors():
+        archived = place.redis.exists(place.store.keys.archive_id)
+    store = place.store
+    with ExitStack() as opened:
+        for module in plugin_modules("command_store") if archived else ():
+            store = opened.enter_context(module.command_store(store, Settings.load(), print_note))
+        yield store
 
 
 @contextmanager
@@ -89,8 +105,9 @@ def _api_connection(settings: "Settings") -> Iterator[Connection]:
         try:
             yield Connection(client, SystemClock(), client.http)
         except Unavailable as error:
-            # Its subclasses have advice of their own.
-            if type(error) is Unavailable and _login_url() == settings.api_url:
+            # Its subclasses have advice of their own, and so has an API that answers with 503.
+            unreached = type(error) is Unavailable and "can't reach the API" in str(error)
+            if unreached and _login_url() == settings.api_url:
                 advice = "Check that this server runs, or choose another one with `dts login URL`"
                 raise Unreachable(f"{error}. The address is that of your saved login. {advice}") from error
             raise

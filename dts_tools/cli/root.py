@@ -34,7 +34,7 @@ COMPLETE = "_DTS_COMPLETE"
 SECTIONS = {
     "Tasks": ("submit", "get", "list", "logs", "cancel", "retry", "schedule", "workflow", "notify", "dlq"),
     "Jobs": ("run", "job", "apply", "secret"),
-    "Run a server": ("server", "service", "login", "logout", "token", "backup", "restore"),
+    "Run a server": ("server", "service", "login", "logout", "token", "backup", "restore", "archive"),
     "Run a stage": ("up", "ps", "env", "fault", "down", "infra"),
     "Learn and look": ("demo", "learn", "verify", "look", "diff", "doctor"),
 }

@@ -25,6 +25,9 @@ def count_findings(redis: Redis, keys: Keys, retention: float) -> Iterator[Findi
         if count:
             yield Finding(rule, key, f"{count} {what}")
     with redis_errors():
+        if redis.exists(keys.archive_id):
+            # Tasks then stay until they are archived, and the archive has its own checks.
+            return
         now, _ = redis.time()
         for status in sorted(FINAL):
             before = (now - retention - LATE) * 1000

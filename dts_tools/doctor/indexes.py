@@ -18,6 +18,11 @@ def check_indexes(facts: TaskData, keys: Keys) -> Iterator[Finding]:
         yield Finding(HASHES, facts.task_id, f"its key holds a {facts.type}, not a hash")
     elif facts.status is None:
         yield Finding(HASHES, facts.task_id, f"its status {facts.fields.status!r} is invalid")
+    elif facts.fields.stub:
+        if facts.places:
+            yield Finding(
+                INDEXES, facts.task_id, f"has left for the archive, but is in {_list(facts.places)}; ZREM it there"
+            )
     else:
         yield from _in_indexes(facts, facts.status, keys)
         yield from _in_queues(facts, facts.status, keys)

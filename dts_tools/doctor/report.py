@@ -1,7 +1,7 @@
 """The report of `dts doctor`: all checks, and the findings in the store."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from dts_tools.doctor.roles import NAMES as ROLES
 from dts_tools.doctor.rules import AGENTS, HASHES, HISTORIES, RULES, Finding, FindingGroup, Rule
@@ -23,14 +23,16 @@ class Report:
     roles: Sequence[CheckResult] = ()
     examination: StoreCheck | None = None
     why: str = "not checked"
+    more: dict[str, Sequence[CheckResult]] = field(default_factory=dict)
+    """The sections of plug-ins."""
 
     @property
     def sections(self) -> Mapping[str, Sequence[CheckResult]]:
-        """The checks of each section: machine, redis, processes, store."""
+        """The checks of each section: machine, redis, processes, store, and those of plug-ins."""
         server = self.server or [unknown(name, self.why) for name in NAMES]
         roles = self.roles or [unknown(name, self.why) for name in ROLES]
         store = [self._store_check(group) for group in self._groups]
-        return {"machine": self.machine, "redis": server, "processes": roles, "store": store}
+        return {"machine": self.machine, "redis": server, "processes": roles, "store": store, **self.more}
 
     @property
     def verdict(self) -> Verdict:

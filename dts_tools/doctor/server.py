@@ -100,15 +100,17 @@ def _contents(redis: Redis, keys: Keys) -> CheckResult:
         with redis_errors():
             tasks, schedules, workflows = map(redis.zcard, (keys.all, keys.schedules, keys.workflows))
             newest: Any = redis.zrange(keys.all, -1, -1, withscores=True)
+            archived = redis.exists(keys.archive_id)
     except (Unavailable, CorruptTask, ResponseError) as error:
         return unknown("contents", str(error))
-    if not (tasks or schedules):
+    if not (tasks or schedules or archived):
         advice = (
             "that is right for a new system. Otherwise check the database in DTS_REDIS_URL, and DTS_NAMESPACE. "
             "After a restore, Redis has not loaded the backup: keep that file, and follow `dts docs deployment`"
         )
         return warn("contents", "the store is empty: no tasks and no schedules", advice)
     seen = f"tasks: {tasks}, schedules: {schedules}, workflows: {workflows}"
+    seen += ", besides those in the archive" if archived else ""
     # Another program may have written any score.
     with suppress(IndexError, OverflowError, ValueError, OSError):
         seen += f"; the newest task is from {datetime.fromtimestamp(newest[0][1] / 1000, UTC):%Y-%m-%dT%H:%M:%SZ}"

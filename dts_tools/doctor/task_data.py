@@ -30,6 +30,8 @@ class Fields(NamedTuple):
     cancel_requested: str
     started_at: str
     expires_at: str
+    stub: str = ""
+    """Not empty if the task is in the archive of stage 5, and only a few of its fields are left."""
 
 
 @dataclass(frozen=True, slots=True)

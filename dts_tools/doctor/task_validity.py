@@ -16,8 +16,8 @@ Read = Sequence[str] | Exception
 
 def validate_task(task_id: str, fields: dict[str, str] | Exception, history: Read) -> Iterator[Finding]:
     """Yield what is wrong with the task: the first error of each kind."""
-    if isinstance(fields, Exception) or not fields:
-        # It was deleted meanwhile, or replaced by another type, which the next check finds.
+    if isinstance(fields, Exception) or not fields or fields.get("stub"):
+        # It was deleted or archived meanwhile, or replaced by another type, which the next check finds.
         return
     try:
         task = decode_task(fields)

@@ -44,7 +44,7 @@ class TaskCheck:
         if not task_ids:
             return
         facts, found = self._look(task_ids, self._in_sample)
-        self.looked += sum(one.there for one in facts)
+        self.looked += sum(one.there and not one.fields.stub for one in facts)
         suspects = list(dict.fromkeys(finding.subject for finding in found))
         for part in batches(suspects, BATCH):
             _, found = self._look(part, _always)
@@ -57,7 +57,11 @@ class TaskCheck:
         # run twice at once.
         doubtful = {finding.subject for finding in findings if finding.rule in (HASHES, HISTORIES)}
         suspects = {finding.subject for finding in findings} - doubtful
-        done = self._apply_repairs([one for one in facts if one.task_id in suspects]) if self._repair else {}
+        done = (
+            self._apply_repairs([one for one in facts if one.task_id in suspects and not one.fields.stub])
+            if self._repair
+            else {}
+        )
         left = self._left(done)
         for finding in findings:
             if done.get(finding.subject) and finding.place not in left:
@@ -81,7 +85,7 @@ class TaskCheck:
         facts = self._inspector.look(task_ids)
         found = [finding for one in facts for finding in check_indexes(one, self._keys)]
         found += self._belongings.requests_of(facts)
-        found += self._flaws([one.task_id for one in facts if one.type == "hash" and read(one)])
+        found += self._flaws([one.task_id for one in facts if one.type == "hash" and not one.fields.stub and read(one)])
         return facts, found
 
     def _flaws(self, task_ids: Sequence[str]) -> Iterator[Finding]:

@@ -21,7 +21,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from dts_tools.lab.errors import AlreadyUp, NoSuchMember, NotUp, UnusableHome
-from dts_tools.lab.processes import Process, fenced_child, find
+from dts_tools.lab.processes import Process, children, fenced_child, find
 
 STATE, OWNER, ENV = "state.json", "owner", "env"
 MARK = "DTS_CLUSTER"
@@ -62,6 +62,11 @@ class ClusterMember:
     def body(self) -> Process:
         """The process that does the work: the one behind the fence, if the member has one."""
         return fenced_child(self.process) or self.process
+
+    @property
+    def backends(self) -> list[Process]:
+        """The processes with which PostgreSQL serves connections. They go on working if only the first is frozen."""
+        return children(self.process) if self.role == "postgres" and self.process.alive() else []
 
     @property
     def state(self) -> str:

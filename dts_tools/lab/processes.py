@@ -77,11 +77,16 @@ def fenced_child(process: Process) -> Process | None:
         return _hidden_agent(process.pid)
     if _name(process.pid) != FENCE:
         return None
+    return next((child for child in children(process) if _name(child.pid) == AGENT), None)
+
+
+def children(process: Process) -> list[Process]:
+    """Return the processes that the first thread of `process` has started."""
     try:
-        children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
+        pids = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
     except OSError:
-        return None
-    return next((find(int(pid)) for pid in children if _name(int(pid)) == AGENT), None)
+        return []
+    return [child for pid in pids if (child := find(int(pid)))]
 
 
 def spawn(argv: Sequence[str], env: Mapping[str, str], cwd: Path, log: Path) -> "subprocess.Popen[bytes]":
@@ -114,6 +119,8 @@ STOP_NOW = ((signal.SIGTERM, 1.0), (signal.SIGTERM, 7.0), (signal.SIGKILL, 5.0))
 """Signals, with the seconds to wait after each. An agent finishes its tasks after the first SIGTERM, and ends them
 after the second. If a task ignores SIGTERM, that takes DTS_GRACE (5 s by default).
 """
+FAST_SHUTDOWN = ((signal.SIGINT, 30.0), (signal.SIGKILL, 5.0))
+"""For PostgreSQL, which waits for all its clients after SIGTERM."""
 KILL = ((signal.SIGKILL, 5.0),)
 GO_ON = ((signal.SIGCONT, 5.0),)
 """For processes that end by themselves unless they are frozen."""

@@ -8,10 +8,12 @@ import threading
 from collections import ChainMap
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
+from pathlib import Path
 
-from common.contracts import Inbox, Info, Report
+from common.contracts import Cancellation, Inbox, Info, Report
 from common.domain.errors import BadSetting
 from common.domain.result import Reason
+from common.domain.task import Task
 from common.domain.versions import FIELDS, USER
 from common.executors.call import CallExecutor
 from common.executors.containment.auto import AutoEnclosures
@@ -70,6 +72,8 @@ class AgentProcess:
         self.enclosures = AutoEnclosures(
             resources.boot, fence_link.fence, limits, groups=groups, adopted=fence_link.children
         )
+        self.needed_files: Callable[[Task, Path, Cancellation], Sequence[str]] = lambda *_: ()
+        """Stage 5 replaces it; see ExecutorContext."""
         context = ExecutorContext(
             work_dir=self.workplace.path,
             passthrough=settings.env_passthrough,
@@ -80,6 +84,7 @@ class AgentProcess:
             boot=resources.boot,
             enclosures=self.enclosures,
             needed=backend.needed,
+            needed_files=lambda *given: self.needed_files(*given),  # noqa: PLW0108 - it is replaced later
         )
         executors = load_executors(settings.executors, context)
         if users:

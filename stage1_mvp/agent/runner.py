@@ -210,6 +210,8 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
     result = _checked(returned, task)
     if result.status is not Status.SUCCESS:
         result = _with_reason(result, task, cancelled)
+    if type(returned) is Result and returned.has_artifacts:
+        result = replace(result, error=result.error or _text(returned.error or ""), has_artifacts=True)
     if type(returned) is not Result or not isinstance(returned.proof, TerminationProof):
         return result
     return replace(

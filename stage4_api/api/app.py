@@ -172,7 +172,7 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         name, jobs = (token.name, token.jobs or None) if token else ("", None)
         hides_urls.set(token is not None and not token.role.covers(Role.OPERATOR))
         by = f"{settings.api}/{name}" if name else settings.api
-        query = parse_query(route.query, sent.args) if sent.args else route.query()
+        query = parse_query(route.query, sent.args)
         raw = read_body(sent, largest, route.body)
         admin = token.role is Role.ADMIN if token else access.open
         ids, body = parse_path(path, route.ids), parse_body(route.body, raw)
@@ -182,7 +182,8 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
             answer = route.handler(access.context_for(token, app.context), request)
         return answer if isinstance(answer, Response) else make_response(answer)
 
-    rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path)
+    # Only a parameter named `path` can have slashes.
+    rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path.replace("{path}", "<path:path>"))
     app.add_url_rule(rule, endpoint, view, methods=[route.method], provide_automatic_options=False)
 
 

@@ -79,6 +79,9 @@ def stream_log(context: Context, request: Request, form: "Form | None" = None) -
     task_id = request.path["taskId"]
     progress = context.progress(task_id)
     position = _position(request, progress)
+    if progress.status.final and position.attempt:
+        # Once the stream has begun, it could only wait for output that can't be read, and not say why.
+        context.service.read_log(task_id, position.attempt, position.offset, 4)
     if not context.streams.acquire(blocking=False):
         raise Problem(TOO_MANY_STREAMS, "read the log in parts, or try again later")
     stream = _Stream(context, task_id, position, request.query.encoding, form or _as_text)

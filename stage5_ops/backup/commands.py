@@ -9,7 +9,7 @@ import click
 from click.core import ParameterSource
 
 from dts_tools.cli.options import json_option, server_option
-from stage5_ops.server.options import data_option
+from stage5_ops.server.options import data_option, directory_of_socket
 
 if TYPE_CHECKING:
     from stage5_ops.backup.reports import Report
@@ -22,6 +22,7 @@ file_argument = click.argument("file", type=click.Path(path_type=Path, readable=
 @file_argument
 @data_option
 @click.option("--with-keys", is_flag=True, help="Include the secret keys of the data directory.")
+@click.option("--without-archive", is_flag=True, help="Leave the archive out, because you back it up by other means.")
 @click.option("--force", is_flag=True, help="Replace FILE if it exists.")
 @json_option
 @server_option
@@ -31,6 +32,7 @@ def backup(
     file: Path,
     data: Path | None,
     with_keys: bool,
+    without_archive: bool,
     force: bool,
     as_json: bool,
     redis_url: str | None,
@@ -38,7 +40,8 @@ def backup(
     """Write everything that dts has stored to FILE, as it was at one moment. The system goes on working.
 
     It reads the data directory in --data, else the Redis in DTS_REDIS_URL, that of `dts up`, or the default data
-    directory. FILE contains the commands, environment and output of tasks, so only you can read it.
+    directory. The archive is that of the directory, or the one in DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES. FILE contains
+    the commands, environment, output and files of tasks, so only you can read it.
 
     \b
     Examples:
@@ -49,17 +52,19 @@ def backup(
     Exit codes: 0 written · 2 not written; the message says why · 4 FILE exists · 5 no server
     """
     from dts_tools.cli.views.console import waiting
+    from stage5_ops.backup.archive.choice import archive_to_save
     from stage5_ops.backup.reports import saved_report
     from stage5_ops.backup.saving import save
     from stage5_ops.backup.secret_keys import read_secret_keys
     from stage5_ops.secrets.store import SecretStore
 
     _refuse_dash(file)
-    with _exit_codes(), _open(ctx, data, redis_url) as target, waiting("connecting …") as progress:
+    with _exit_codes(), open_target(ctx, data, redis_url) as target, waiting("connecting …") as progress:
         if with_keys and not target.directory:
             raise click.UsageError("--with-keys needs --data DIR, because the keys are in the server's data directory.")
         secret_keys = read_secret_keys(target.directory) if with_keys and target.directory else {}
-        saved = save(target.store, file, progress, secret_keys=secret_keys, replace=force)
+        with archive_to_save(target, without=without_archive) as archived:
+            saved = save(target.store, file, progress, secret_keys=secret_keys, replace=force, archived=archived)
         secrets = len(SecretStore(target.store).all())
     _print(saved_report(file, target, saved, list(secret_keys), secrets), as_json=as_json)
 
@@ -68,16 +73,25 @@ def backup(
 @file_argument
 @data_option
 @click.option("--check", is_flag=True, help="Only check FILE, and show what it contains.")
+@click.option("--without-archive", is_flag=True, help="Restore only Redis, for the archive that it had before.")
 @json_option
 @server_option
 @click.pass_context
 def restore(
-    ctx: click.Context, file: Path, data: Path | None, check: bool, as_json: bool, redis_url: str | None
+    ctx: click.Context,
+    file: Path,
+    data: Path | None,
+    check: bool,
+    without_archive: bool,
+    as_json: bool,
+    redis_url: str | None,
 ) -> None:
     """Restore FILE into the new data directory in --data, or into the empty Redis in DTS_REDIS_URL.
 
     Without both, it creates the default data directory. A damaged file and a target that has data are refused before
     anything is written. If a restore is interrupted, run it again.
+
+    The archive goes to DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES, which must be empty, or else into the data directory.
 
     The restored system starts no task, schedule or notification until `dts server resume`.
 
@@ -91,6 +105,7 @@ def restore(
     Exit codes: 0 restored · 1 FILE is damaged or no backup · 2 wrong usage · 4 the target has data · 5 no server
     """
     from dts_tools.cli.views.console import waiting
+    from stage5_ops.backup.archive.choice import archive_to_restore
     from stage5_ops.backup.file import open_backup
     from stage5_ops.backup.reports import checked_report, restored_report
     from stage5_ops.backup.restoring import Restore
@@ -102,12 +117,17 @@ def restore(
     with _exit_codes(), waiting("checking the file …") as progress, open_backup(file, progress) as found:
         secret_keys = found.secret_keys()
         if not check:
-            with _open(ctx, data, redis_url, create=True) as target:
-                work = Restore(found, target.store, target.client, progress)
+            with (
+                open_target(ctx, data, redis_url, create=True) as target,
+                archive_to_restore(target, found.manifest, progress, without=without_archive) as archive,
+            ):
+                work = Restore(found, target.store, target.client, progress, archive)
                 if target.directory:
                     check_secret_keys(target.directory, secret_keys)
                 work.begin(target.name)
                 with _noting_interruption():
+                    if target.directory and found.manifest.archive_id:
+                        target.directory.record_archive(target.settings if target.settings.archive_url else None)
                     work.write()
                     if target.directory:
                         write_secret_keys(target.directory, secret_keys)
@@ -145,7 +165,7 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
     from dts_tools.cli.views.console import print_json, print_note
     from stage5_ops.backup.hold import HoldControl
 
-    with _open(ctx, data, redis_url) as target:
+    with open_target(ctx, data, redis_url) as target:
         hold, answer = target.store.hold(), HoldControl(target.store).resume()
         if answer is Answer.STALE_STATE:
             raise Refused(
@@ -162,7 +182,7 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
         print_note(f"{target.name} is not on hold; nothing was changed.")
 
 
-def _open(
+def open_target(
     ctx: click.Context, data: Path | None, url: str | None, *, create: bool = False
 ) -> "AbstractContextManager[Target]":
     """Open the first of: --data, --redis-url or DTS_REDIS_URL, the stage of `dts up`, the default data directory.
@@ -180,6 +200,7 @@ def _open(
         raise click.UsageError("--redis-url is empty; name a Redis.")
     warn_of_settings()
     known = Settings.load(redis_url=url)
+    data = data or (None if create else directory_of_socket(known.redis_url))
     if not data and (known.redis_url or (not create and "DTS_REDIS_URL" in local_cluster_env(known.home))):
         return redis_target(settings_for(url), " --redis-url URL" if in_command else "")
     return directory_target(data, create=create)

@@ -1,7 +1,7 @@
 """The backup file: a ZIP archive whose comment has the format number and the SHA-256 of all bytes before the digest.
 
-Its members are STORE, MANIFEST, and the secret keys below KEYS. Readers ignore members that they don't know; one that
-must not be ignored needs a new FORMAT. Internal.
+Its members are STORE, MANIFEST, the archive's ROWS and OBJECTS, and the secret keys below KEYS. Readers ignore members
+that they don't know; one that must not be ignored needs a new FORMAT. Internal.
 """
 
 import errno
@@ -20,7 +20,10 @@ from typing import IO
 from stage5_ops.backup.errors import BackupError, BadBackup, TargetInUse
 from stage5_ops.server.files import PARTIAL, sync
 
-FORMAT = 1
+FORMAT = 2
+PLAIN_FORMAT = 1
+"""The format for a store without an archive, which 0.3.0 can restore."""
+ROWS, OBJECTS = "archive/rows.jsonl", "archive/objects.tar"
 STORE, MANIFEST, KEYS = "store.jsonl", "manifest.json", "keys/"
 DIGEST_LENGTH = 64
 BLOCK = 1_048_576
@@ -31,6 +34,22 @@ _FIRST_NAME_AT = 30
 
 Progress = Callable[[str], object]
 """Takes a line that says how far the work is."""
+
+
+@dataclass(frozen=True, slots=True)
+class ArchiveContents:
+    """What a backup contains of the archive."""
+
+    tasks: int
+    audit_entries: int
+    files: int
+    bytes: int
+    """The size of the files."""
+    missing: list[str]
+    """The tasks whose output the object store did not have."""
+    last_audit_id: str
+    directory: str
+    """The data directory that the archive was in; '' if it was elsewhere."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +67,14 @@ class Manifest:
     tasks: int
     schedules: int
     workflows: int
+    archive_id: str = ""
+    """The id of the store's archive, if it had one."""
+    archive: ArchiveContents | None = None
+    """None if there was no archive, or it was left out."""
+
+    @property
+    def format(self) -> int:
+        return FORMAT if self.archive_id else PLAIN_FORMAT
 
 
 @contextmanager
@@ -65,7 +92,7 @@ def new_backup(path: Path, *, replace: bool = False) -> Iterator[zipfile.ZipFile
         try:
             with os.fdopen(handle, "w+b") as file:
                 with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
-                    archive.comment = f"dts-backup {FORMAT} sha256:{'0' * DIGEST_LENGTH}".encode()
+                    archive.comment = _comment(PLAIN_FORMAT)
                     yield archive
                 digest = _digest(file, lambda _: None)
                 file.write(digest.encode())
@@ -82,6 +109,7 @@ def new_backup(path: Path, *, replace: bool = False) -> Iterator[zipfile.ZipFile
 def write_manifest(archive: zipfile.ZipFile, manifest: Manifest) -> None:
     """Add the manifest to a new archive."""
     archive.writestr(MANIFEST, json.dumps(asdict(manifest), indent=2) + "\n")
+    archive.comment = _comment(manifest.format)
 
 
 class BackupFile:
@@ -90,7 +118,13 @@ class BackupFile:
     def __init__(self, archive: zipfile.ZipFile) -> None:
         self._archive = archive
         stored = json.loads(archive.read(MANIFEST))
-        self.manifest = Manifest(**{name: stored[name] for name in Manifest.__slots__})
+        if contents := stored.get("archive"):
+            stored["archive"] = ArchiveContents(**{name: contents[name] for name in ArchiveContents.__slots__})
+        self.manifest = Manifest(**{name: stored[name] for name in Manifest.__slots__ if name in stored})
+
+    def member(self, name: str) -> IO[bytes]:
+        """Open ROWS or OBJECTS."""
+        return self._archive.open(name)
 
     def store(self) -> IO[bytes]:
         """Open the lines with the Redis keys; see stage5_ops.backup.records."""
@@ -122,6 +156,10 @@ def open_backup(path: Path, progress: Progress) -> Iterator[BackupFile]:
         yield backup
 
 
+def _comment(number: int) -> bytes:
+    return f"dts-backup {number} sha256:{'0' * DIGEST_LENGTH}".encode()
+
+
 def _check(path: Path, file: IO[bytes], progress: Progress) -> None:
     start, size = file.read(_FIRST_NAME_AT + len(STORE)), file.seek(0, os.SEEK_END)
     file.seek(max(0, size - 200))
@@ -136,7 +174,7 @@ def _check(path: Path, file: IO[bytes], progress: Progress) -> None:
         raise BadBackup(f"{path} is damaged: its checksum is wrong. {OTHER_COPY}")
     if int(comment[1]) > FORMAT:
         raise BadBackup(
-            f"{path} has format {int(comment[1])}, and this dts reads only format {FORMAT}. Upgrade dts to restore it"
+            f"{path} has format {int(comment[1])}, and this dts reads up to format {FORMAT}. Upgrade dts to restore it"
         )
 
 

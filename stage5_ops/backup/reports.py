@@ -7,7 +7,7 @@ from typing import Any
 
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import Task
-from stage5_ops.backup.file import FORMAT, KEYS, Manifest
+from stage5_ops.backup.file import KEYS, ArchiveContents, Manifest
 from stage5_ops.backup.restoring import Restored
 from stage5_ops.backup.saving import Saved
 from stage5_ops.backup.target import Target
@@ -32,6 +32,7 @@ def saved_report(file: Path, target: Target, saved: Saved, secret_keys: Sequence
     """Describe what a new backup contains, and what it lacks. The store has so many `secrets`."""
     size = file.stat().st_size
     lines = [f"Backed up {target.name} to {file} ({size:,} bytes): {_contents(saved.manifest)}."]
+    lines += _archive_lines(saved.manifest)
     if secret_keys:
         lines.append(f"It contains the {SECRETS}. Keep it as safe as the server itself.")
     elif target.directory:
@@ -55,7 +56,7 @@ def checked_report(file: Path, manifest: Manifest, secret_keys: Sequence[str]) -
     """Describe what an intact backup contains."""
     keys = f"{'with' if secret_keys else 'without'} secret keys"
     line = f"{file} is intact. It is from {manifest.created_at}: {_contents(manifest)}, {keys}."
-    return Report(_document(manifest, secret_keys) | {"file": str(file)}, [line])
+    return Report(_document(manifest, secret_keys) | {"file": str(file)}, [line, *_archive_lines(manifest)])
 
 
 def restored_report(
@@ -63,6 +64,7 @@ def restored_report(
 ) -> Report:
     """Describe what was restored, which tasks were unfinished, and the next steps. `locked` secrets lack their key."""
     lines = [f"Restored the backup of {manifest.created_at} into {target.name}: {_contents(manifest)}."]
+    lines += _archive_lines(manifest) if restored.archive else _unrestored_archive_lines(target, manifest)
     if restored.updates:
         lines.append(f"Stored {_count(restored.updates, 'message')} with results and output that had waited.")
     if manifest.namespace != target.settings.namespace:
@@ -91,6 +93,7 @@ def restored_report(
         f"  3. dts server resume{target.option}",
     ]
     more = {"target": target.name, "counts": restored.counts, "storedUpdates": restored.updates, "hold": True}
+    more["archiveRestored"] = restored.archive
     more["secretsWithoutKey"] = list(locked)
     unfinished = {"unfinished": [_unfinished(task) for task in restored.unfinished]}
     return Report(_document(manifest, secret_keys if target.directory else []) | more | unfinished, lines, rows, notes)
@@ -102,7 +105,7 @@ def _unfinished(task: Task) -> dict[str, Any]:
 
 def _document(manifest: Manifest, secret_keys: Sequence[str]) -> dict[str, Any]:
     return {
-        "format": FORMAT,
+        "format": manifest.format,
         "createdAt": manifest.created_at,
         "version": manifest.version,
         "namespace": manifest.namespace,
@@ -111,7 +114,37 @@ def _document(manifest: Manifest, secret_keys: Sequence[str]) -> dict[str, Any]:
         "schedules": manifest.schedules,
         "workflows": manifest.workflows,
         "secretKeys": list(secret_keys),
+        "archive": _archive_document(manifest.archive) if manifest.archive else None,
     }
+
+
+def _archive_document(contents: ArchiveContents) -> dict[str, Any]:
+    counts = {"tasks": contents.tasks, "auditEntries": contents.audit_entries, "files": contents.files}
+    return counts | {"bytes": contents.bytes, "missingOutput": contents.missing}
+
+
+def _archive_lines(manifest: Manifest) -> list[str]:
+    contents = manifest.archive
+    if not contents:
+        return ["The archive is left out. A restore needs your own copy of it."] if manifest.archive_id else []
+    files = f"{_count(contents.files, 'file')} ({contents.bytes:,} bytes)"
+    lines = [f"The archive has {_count(contents.tasks, 'task')} and {files}."]
+    if missing := contents.missing:
+        some = ", ".join(missing[:3]) + (", …" if len(missing) > 3 else "")
+        lines.append(f"Warning: the archive lacked output of {_count(len(missing), 'task')}: {some}. Run `dts doctor`.")
+    return lines
+
+
+def _unrestored_archive_lines(target: Target, manifest: Manifest) -> list[str]:
+    if manifest.archive and manifest.archive.directory and not (target.directory or target.settings.archive_url):
+        line = (
+            f"The archive stays in {manifest.archive.directory}, so only the server of that directory can use this "
+            "Redis. For several servers, restore with DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES set."
+        )
+        return [line]
+    if manifest.archive_id:
+        return ["The archive was not restored. The task-managers need the one that this store had before."]
+    return []
 
 
 def _contents(manifest: Manifest) -> str:

@@ -1,23 +1,29 @@
 """Writes a backup of a running system. Internal."""
 
+import dataclasses
 import zipfile
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from redis import exceptions
 
 from common.process.release import release
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
+from stage5_ops.archive.keys import ArchiveKeys
 from stage5_ops.backup.at_rest import store_at_rest
 from stage5_ops.backup.errors import BackupError
 from stage5_ops.backup.file import STORE, Manifest, Progress, new_backup, write_manifest
 from stage5_ops.backup.records import RecordReader
 from stage5_ops.backup.selection import KeySelection
 from stage5_ops.backup.snapshot import NoSnapshot, snapshot_of
+
+if TYPE_CHECKING:
+    from stage5_ops.backup.archive.saving import ArchiveBackup
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,23 +44,30 @@ def save(
     *,
     secret_keys: Mapping[str, bytes] | None = None,
     replace: bool = False,
+    archived: "ArchiveBackup | None" = None,
 ) -> Saved:
     """Write the state of the store at one moment to a new file. `secret_keys` are files of the data directory.
 
-    Raises BackupError and Unavailable; then no file was written or replaced.
+    `archived` is the store's archive, to include it. Raises BackupError and Unavailable;
+    then no file was written or replaced.
     """
-    with new_backup(path, replace=replace) as archive:
+    with new_backup(path, replace=replace) as archive, archived or nullcontext():
+        taken = archived.release if archived else lambda: None
         created_at = datetime.fromtimestamp(store.now(), UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         with ExitStack() as stack:
             no_snapshot = ""
             try:
-                source = stack.enter_context(snapshot_of(store.redis, path.parent, progress))
+                source = stack.enter_context(snapshot_of(store.redis, path.parent, progress, taken))
                 stack.enter_context(_private_server_errors())
             except NoSnapshot as error:
+                taken()
                 no_snapshot = str(error)
                 source, progress = stack.enter_context(store_at_rest(store.redis, no_snapshot, progress))
             reader = RecordReader(source, store.keys.namespace)
             saved = Saved(*_export(reader, store.keys, archive, created_at, progress), no_snapshot)
+        if archived:
+            contents = archived.write(archive, path.parent, progress)
+            saved = dataclasses.replace(saved, manifest=dataclasses.replace(saved.manifest, archive=contents))
         for name, content in (secret_keys or {}).items():
             archive.writestr(name, content)
         write_manifest(archive, saved.manifest)
@@ -76,13 +89,15 @@ def _export(
 ) -> tuple[Manifest, int]:
     """Write the keys of dts. Returns their manifest, and the number of foreign keys."""
     selection = KeySelection(keys)
-    total, tasks, schedules, workflows, held, restoring, fenced, current = reader.ask(
+    total, tasks, schedules, workflows, held, restoring, fenced, current, archive_id, left = reader.ask(
         [
             ("DBSIZE",),
             *(("ZCOUNT", key, "-inf", "+inf") for key in (keys.all, keys.schedules, keys.workflows)),
             ("EXISTS", keys.hold),
             ("HEXISTS", keys.hold, "restoring"),
             *(("EXISTS", key) for key in (keys.epoch, keys.current_epoch)),
+            ("GET", ArchiveKeys(keys).id),
+            ("HVALS", ArchiveKeys(keys).counts),
         ]
     )
     if restoring:
@@ -106,4 +121,5 @@ def _export(
             f"this Redis has no data of dts in the namespace {keys.namespace!r}. Check DTS_NAMESPACE and DTS_REDIS_URL"
         )
     led = bool(current if held else fenced)
-    return Manifest(created_at, release(), keys.namespace, led, written, tasks, schedules, workflows), foreign
+    counts = written, tasks + sum(map(int, left)), schedules, workflows
+    return Manifest(created_at, release(), keys.namespace, led, *counts, (archive_id or b"").decode()), foreign

@@ -2,6 +2,7 @@
 
 from common.store.keys import Keys
 from dts_tools.doctor.keyspace import KeyKind, KeySpace
+from stage5_ops.archive.keys import ArchiveKeys
 
 _OF_PROCESSES = (KeyKind.LEASE, KeyKind.MEMBERS, KeyKind.INFOS, KeyKind.OFFICE)
 _OF_DIRECTORIES = ("server:keys", "server:names", "join:server", "secrets:key", "secrets:managers")
@@ -16,7 +17,7 @@ class KeySelection:
         self.pattern = self._space.pattern
         self._transient = {
             *(keys.epoch, keys.current_epoch, keys.announced_features, keys.heartbeats, keys.hold),
-            *(keys.bell, keys.needs_bell, keys.schedules_bell),
+            *(keys.bell, keys.needs_bell, keys.schedules_bell, ArchiveKeys(keys).lock),
             *(keys.reader(keys.status_queue), keys.reader(keys.logs_queue)),
             *(keys.namespace + name for name in _OF_DIRECTORIES),
         }

@@ -9,7 +9,7 @@ import socket
 import subprocess
 import tempfile
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -40,15 +40,20 @@ class NoSnapshot(BackupError):
 
 
 @contextmanager
-def snapshot_of(redis: Redis, folder: Path, progress: Progress) -> Iterator[AbstractConnection]:
+def snapshot_of(
+    redis: Redis, folder: Path, progress: Progress, taken: Callable[[], object] = lambda: None
+) -> Iterator[AbstractConnection]:
     """Yield a connection to a copy of the client's database; see RecordReader. The snapshot needs room in `folder`.
 
+    `taken` is called as soon as its moment has passed.
     Raises NoSnapshot, Unavailable, and OSError if it can't be written.
     """
     with tempfile.TemporaryFile(dir=folder) as file:
         progress("waiting for a snapshot …")
         size = 0
         for block in _download(redis):
+            if not size:
+                taken()
             size += file.write(block)
             progress(f"receiving the snapshot: {size / 1e6:,.0f} MB …")
         file.flush()

@@ -1,8 +1,10 @@
 """The pages of agents: their load, state and tasks, with buttons to drain, resume and revoke them."""
 
+from contextlib import suppress
+
 from flask import Response, request
 
-from common.domain.errors import DtsError
+from common.domain.errors import DtsError, Unavailable
 from common.domain.query import Query
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.service.documents import task_document
@@ -44,13 +46,16 @@ def show_agent(visit: PageRequest) -> Response:
         raise Problem(NOT_FOUND, f"there has never been an agent {name!r}")
     find = visit.context.service.find
     tasks = find(Query(tuple(IN_PROGRESS), agents=(name,)), SHOWN, "").tasks
-    failures = find(Query((Status.FAILED,), agents=(name,)), FAILURES, "").tasks
+    failures = None
+    # They may be in an archive that is away.
+    with suppress(Unavailable):
+        failures = list(map(task_document, find(Query((Status.FAILED,), agents=(name,)), FAILURES, "").tasks))
     return visit.page(
         "agent.html",
         live=True,
         one=one,
         tasks=[task_document(task) for task in tasks],
-        failures=[task_document(task) for task in failures],
+        failures=failures,
         reason=reason,
         last_line=last_line,
     )

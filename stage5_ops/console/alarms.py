@@ -14,6 +14,8 @@ LOST_FOR = 3600.0
 """For how many seconds a lost agent is reported. After that, it was probably removed on purpose."""
 MOST_UNREACHABLE = 3
 """How many unreachable agents get a banner of their own. The others are reported as lost."""
+ARCHIVE_LATE = 300.0
+"""After how many seconds a task that waits for the archive is reported, as by the alert ArchiveBacklog."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +36,7 @@ def alarms(seen: Mapping[str, Any], stale: Stale | None, now: float) -> Sequence
     """Return what is wrong, according to an overview; the most important first."""
     if stale:
         return [outage(stale.why)]
-    return [*_hold(seen), *_servers(seen), *_scheduling(seen), *_agents(seen, now)]
+    return [*_hold(seen), *_servers(seen), *_scheduling(seen), *_agents(seen, now), *_archive(seen)]
 
 
 def outage(why: str) -> Alarm:
@@ -81,6 +83,19 @@ def _agents(seen: Mapping[str, Any], now: float) -> Iterator[Alarm]:
         yield Alarm("lost-agents", "agentsmissing", {"agents": _abbreviate(lost)}, "/agents")
     if unready := [one["agent"] for one in agents if one["state"] == "unready" and not is_stopping(one)]:
         yield Alarm("unready-agents", "agentsmissing", {"agents": _abbreviate(unready)}, "/agents")
+
+
+def _archive(seen: Mapping[str, Any]) -> Iterator[Alarm]:
+    if not (archive := seen.get("archive")):
+        return
+    waiting = {"n": archive["waiting"]}
+    # A full disk still answers, but writing to it fails.
+    if not all(part["ok"] for part in archive["parts"]) or (archive["why"] and archive["waiting"]):
+        yield Alarm("no-archive", "archiveunavailable", waiting, "/system")
+    elif archive["seconds"] > ARCHIVE_LATE:
+        yield Alarm("archive-late", "archivebacklog", waiting, "/system")
+    if archive["failed"]:
+        yield Alarm("archive-failed", "archivebacklog", {"n": archive["failed"]}, "/system")
 
 
 def _abbreviate(names: Sequence[str]) -> str:

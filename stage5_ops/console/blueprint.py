@@ -182,6 +182,8 @@ def _templates() -> Environment:
         "took": seconds_between,
     }
     pages.globals |= {"command_of": command_of, "reason": reason}
+    for module in plugin_modules("pages"):
+        pages.globals |= getattr(module, "TEMPLATE_GLOBALS", {})
     return pages
 
 

@@ -24,11 +24,13 @@ from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.pairs import parse_pairs
 from stage5_ops.console.security import safe_return_path
 from stage5_ops.console.task_summary import last_line, reason
+from stage5_ops.log_search.operations import StoreSearch
+from stage5_ops.log_search.results import MatchPage
 
 AT_ONCE = 50
-RANGES = (900, 3600, 86_400)
+RANGES = (900, 3600, 86_400, 7 * 86_400, 30 * 86_400)
 """The time ranges to choose from, in seconds."""
-FILTERS = ("status", "search", "name", "type", "agent", "tag", "within", "from", "to")
+FILTERS = ("status", "search", "grep", "name", "type", "agent", "tag", "within", "from", "to")
 FIELDS = (*FILTERS, "order", "limit", "cursor", "trail")
 WAY_BACK = 10
 """How many previous pages can be opened again."""
@@ -40,12 +42,19 @@ def list_tasks(visit: PageRequest) -> Response:
     """Show a page of tasks that match the filter, or the error if the filter is invalid."""
     asked = _filter_fields(request.args)
     wrong, tasks, cursor, total = "", list[Task](), "", (0, True)
+    # Without a total, the page doesn't offer to change all tasks that match. That action knows only the other filters.
+    others, searched = asked.copy(), MatchPage()
+    text = others.pop("grep", "")
     try:
-        listing = _listing(asked, visit.context.clock.time())
+        listing = _listing(others, visit.context.clock.time())
         limit = listing.limit if "limit" in asked else AT_ONCE
-        found = visit.context.service.find(listing.query(), limit, listing.cursor)
-        tasks, cursor = found.tasks, found.next_cursor
-        total = _count(visit, listing) if cursor or listing.cursor else (len(tasks), True)
+        if text:
+            searched = StoreSearch.on(visit.context.service).search_output(text, listing.query(), limit, listing.cursor)
+            tasks, cursor = [one.task for one in searched.matches], searched.next_cursor
+        else:
+            found = visit.context.service.find(listing.query(), limit, listing.cursor)
+            tasks, cursor = found.tasks, found.next_cursor
+            total = _count(visit, listing) if cursor or listing.cursor else (len(tasks), True)
     except (InvalidTask, Problem) as error:
         wrong = str(error)
     trail = [one for one in asked.get("trail", "").split(" ") if one]
@@ -53,7 +62,9 @@ def list_tasks(visit: PageRequest) -> Response:
     return visit.page(
         "tasks.html",
         400 if wrong else 200,
-        live=not here,
+        live=not here and not text,
+        lines={one.task.task_id: one.found for one in searched.matches},
+        timed_out=searched.timed_out,
         asked=asked,
         wrong=wrong,
         tasks=[task_document(task) for task in tasks],

@@ -6,7 +6,7 @@ WORKDIR /src
 RUN pip install --no-cache-dir "uv>=0.9,<1"
 COPY pyproject.toml uv.lock README.md LICENSE ./
 # Install the versions in uv.lock, with which dts was tested.
-RUN uv export --frozen --no-dev --no-emit-project --output-file requirements.txt \
+RUN uv export --frozen --no-dev --no-emit-project --extra postgres --extra s3 --output-file requirements.txt \
     && python -m venv /opt/dts \
     && /opt/dts/bin/pip install --no-cache-dir --require-hashes -r requirements.txt
 COPY hatch_build.py ./
@@ -26,7 +26,8 @@ RUN uv build --wheel --out-dir dist && /opt/dts/bin/pip install --no-cache-dir -
 # No `dts launcher install` here: Docker blocks clone3 by default. Where it is allowed, glibc 2.39 or later is used.
 FROM python:3.12-slim
 # Tasks run as this user, too, with the same permissions.
-RUN useradd --system --uid 10001 --create-home --home-dir /var/lib/dts --shell /usr/sbin/nologin dts
+RUN useradd --system --uid 10001 --create-home --home-dir /var/lib/dts --shell /usr/sbin/nologin dts \
+    && install -d -o dts -g dts -m 0700 /var/lib/dts-archive
 COPY --from=build /opt/dts /opt/dts
 ENV PATH=/opt/dts/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 DTS_HOME=/var/lib/dts/home DTS_LOG_FORMAT=json
 USER 10001:10001

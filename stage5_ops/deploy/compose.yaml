@@ -10,6 +10,7 @@
 #   cp stage5_ops/monitoring/alertmanager.yml "$CONFIG_DIR"
 #   .venv/bin/dts token new admin --role admin --file "$CONFIG_DIR/tokens"
 #   .venv/bin/dts token new prometheus --role viewer --file "$CONFIG_DIR/tokens" >"$CONFIG_DIR/prometheus"
+#   .venv/bin/dts secret new-key "$CONFIG_DIR/secret-keys"
 #   chmod 644 "$CONFIG_DIR"/*    # for the users in the containers; here, the folder's mode protects the files
 #
 # In that folder, set the values in .env, and name your receivers in alertmanager.yml. Then, and after each update:
@@ -59,6 +60,17 @@ x-settings: &settings
   DTS_KAFKA_PASSWORD: ${DTS_KAFKA_PASSWORD:?set it in .env, see compose.env.example}
   DTS_RPC_SECRET: ${DTS_RPC_SECRET:?set it in .env, see compose.env.example}
   DTS_METRICS_LISTEN: 0.0.0.0:9464
+
+# Only task-managers open the archive and decrypt secrets. On one machine they can share a folder; several need S3.
+x-managers: &managers
+  DTS_ARCHIVE_URL: postgresql://dts:${POSTGRES_PASSWORD:?set it in .env, see compose.env.example}@postgres:5432/dts
+  DTS_ARCHIVE_FILES: /var/lib/dts-archive/files
+  DTS_RETENTION: 86400
+  DTS_SECRET_KEYS: /etc/dts/secret-keys
+
+x-manager-volumes: &manager-volumes
+  - archive-files:/var/lib/dts-archive
+  - ${CONFIG_DIR:-./secrets}/secret-keys:/etc/dts/secret-keys:ro
 
 # Docker stops resolving the name of a stopped container, and a Sentinel that waits for a lookup starts no failover.
 x-redis-hosts: &redis-hosts
@@ -193,6 +205,23 @@ services:
       timeout: 5s
       retries: 24
 
+  postgres:
+    <<: *quiet
+    image: postgres:17
+    user: postgres
+    environment:
+      POSTGRES_USER: dts
+      POSTGRES_DB: dts
+      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?set it in .env, see compose.env.example}
+    volumes: [postgres:/var/lib/postgresql/data]
+    shm_size: 256m
+    stop_grace_period: 60s
+    healthcheck:
+      test: [CMD, pg_isready, --host, 127.0.0.1, --username, dts]
+      interval: 5s
+      timeout: 3s
+      retries: 12
+
   scheduler-1:
     <<: *dts
     # For `docker compose build`. Only one service builds the image, because parallel builds of one tag can fail.
@@ -208,20 +237,22 @@ services:
     <<: *dts
     command: [manager]
     environment:
-      <<: *settings
+      <<: [*settings, *managers]
       DTS_MANAGER: manager-1
       DTS_RPC_LISTEN: 0.0.0.0:7000
       DTS_RPC_ADVERTISE: manager-1:7000
       DTS_METRICS_ADVERTISE: manager-1:9464
+    volumes: *manager-volumes
   manager-2:
     <<: *dts
     command: [manager]
     environment:
-      <<: *settings
+      <<: [*settings, *managers]
       DTS_MANAGER: manager-2
       DTS_RPC_LISTEN: 0.0.0.0:7000
       DTS_RPC_ADVERTISE: manager-2:7000
       DTS_METRICS_ADVERTISE: manager-2:9464
+    volumes: *manager-volumes
 
   api-1:
     <<: *dts
@@ -316,6 +347,8 @@ volumes:
   zookeeper-3:
   zookeeper-3-log:
   kafka:
+  postgres:
+  archive-files:
   agent-1:
   agent-2:
   agent-3:

@@ -133,6 +133,7 @@ def end_to_wire(end: FinishedAttempt) -> End:
         output_bytes=max(0, result.output_bytes),
         returned_json=result.returned_json,
         retryable=result.retryable,
+        has_artifacts=result.has_artifacts,
         background_ended=result.background_ended,
         proof=proof_to_wire(result.proof) if result.proof else None,
         seconds=round(max(0.0, end.seconds), 3),
@@ -148,6 +149,7 @@ def end_from_wire(end: End, agent: str) -> FinishedAttempt:
     result = Result(
         Status(end.status), end.reason, end.exit_code, error, end.result, end.output_bytes, proof,
         end.background_ended, returned_json=end.returned_json, retryable=end.retryable,
+        has_artifacts=end.has_artifacts,
     )  # fmt: skip
     return FinishedAttempt(log.task, result, log, end.seconds)
 

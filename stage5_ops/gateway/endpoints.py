@@ -1,9 +1,10 @@
 """Endpoints: answers the requests of joined agents through a task-manager, without HTTP or waiting. Internal."""
 
 from common.domain.errors import Rejected, Unavailable
+from stage5_ops.gateway.calls import CALLS
 from stage5_ops.gateway.operations import Gateway
 from stage5_ops.gateway.parsing import too_large
-from stage5_ops.gateway.protocol import CALLS, PREFIX, Refused
+from stage5_ops.gateway.protocol import PREFIX, Refused
 
 
 class Endpoints:

@@ -1,14 +1,16 @@
 """The operations that task-apis call for joined agents. People never call them. Internal."""
 
 from collections.abc import Callable, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 from common.process.tokens import Role
 from common.service import codecs
 from common.service.operations import Operations, changes, reads
+from stage5_ops.artifacts.manager.requests import artifact_handlers
 from stage5_ops.enrollment.identities import Identities, Identity
 from stage5_ops.gateway import protocol
+from stage5_ops.gateway.calls import CALLS
 from stage5_ops.gateway.manager.attempts import JoinedAttempts
 from stage5_ops.gateway.manager.leases import JoinedLeases
 from stage5_ops.gateway.manager.needs import JoinedNeeds
@@ -28,7 +30,7 @@ class Gateway(Operations):
         `lease` is the length of new leases, in seconds. The credential is checked each time, so revoking works at once.
         """
         try:
-            call = protocol.CALLS.get(path)
+            call = CALLS.get(path)
             if call is None:
                 raise Refused("UNAVAILABLE", "a task-manager is older than this task-api")
             who = _admitted(self._identities.whose(credential_hash))
@@ -81,7 +83,12 @@ class Gateway(Operations):
             protocol.NEEDS: needs.results,
             protocol.NEEDED_OUTPUT: needs.output,
         }
+        handlers |= {call: partial(_by_name, one) for call, one in artifact_handlers(self._store).items()}
         return {call.name: handler for call, handler in handlers.items()}
+
+
+def _by_name(handle: Callable[[str, Any], protocol.Model], who: Identity, request: Any) -> protocol.Model:
+    return handle(who.agent, request)
 
 
 def _admitted(who: Identity | None) -> Identity:

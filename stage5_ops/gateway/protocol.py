@@ -322,6 +322,7 @@ class End(Chunk):
     output_bytes: Count = 0
     returned_json: str = Field(default="", max_length=LARGEST_VALUE)
     retryable: bool = True
+    has_artifacts: bool = False
     background_ended: Count = 0
     proof: Proof | None = None
     seconds: Seconds = 0.0
@@ -423,8 +424,3 @@ OUTPUT = Call("output", OutputRequest, OutputAnswer, MAX_BODY)
 REPORT = Call("report", ReportRequest, ReportAnswer, MAX_BODY)
 NEEDS = Call("needs", NeedsRequest, NeedsAnswer)
 NEEDED_OUTPUT = Call("needs/output", NeededOutputRequest, NeededOutputAnswer)
-
-CALLS: dict[str, Call[Any, Any]] = {
-    call.path: call for call in (LEASE, RENEW, RELEASE, POLL, START, OUTPUT, REPORT, NEEDS, NEEDED_OUTPUT)
-}
-"""The requests that need a credential, by path."""

@@ -100,7 +100,7 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
     elif not as_yaml:
         _print_job(found, now)
     elif _fields(found, "task", "workflow"):
-        definition = _fields(found, "jobId", "description", "params", "task", "workflow", "schedule")
+        definition = _fields(found, "jobId", "description", "params", "task", "workflow", "schedule", "keep")
         text = yaml_text([definition])
         click.echo(many_lines(text) if on_terminal() else text, nl=False)
     else:
@@ -190,7 +190,7 @@ def _print_job(found: Mapping[str, Any], now: float) -> None:
     from stage5_ops.job_commands.values import parameters_of
     from stage5_ops.job_commands.views import job_details, parameter_row, parameter_text
 
-    parameters, definition = parameters_of(found), _fields(found, "task", "workflow", "schedule")
+    parameters, definition = parameters_of(found), _fields(found, "task", "workflow", "schedule", "keep")
     print_details(job_details(found, now))
     if not on_terminal():
         print_table((), (parameter_row(name, one) for name, one in parameters.items()))

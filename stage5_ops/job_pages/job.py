@@ -3,24 +3,30 @@
 import hashlib
 import json
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
+from datetime import date, timedelta
 from typing import Any
 
 from flask import Response, request
 
-from common.domain.errors import Rejected, Unavailable
+from common.domain.errors import DtsError, Rejected, Unavailable
 from common.domain.query import Query
+from common.domain.schedules.schedule import load_zone
 from common.domain.status import Answer
 from common.service.documents import task_document
 from common.service.operations import Document
-from stage4_api.api.problems import NOT_FOUND, REFUSED, Problem
+from stage4_api.api.problems import BAD_QUERY, NOT_FOUND, REFUSED, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
+from stage5_ops.console.formats import parse_timestamp
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.task_summary import last_line
 from stage5_ops.job_pages.form import RunForm, filled_fields, sent_fields
 from stage5_ops.job_pages.lookup import find_job, id_of, is_editable, jobs_of, unknown
+from stage5_ops.job_pages.operations import StoreJobYear, cursor_before, start_of
 from stage5_ops.job_pages.run_statistics import statistics_of
+from stage5_ops.job_pages.year import chart_of, months_of
 from stage5_ops.jobs.parameters import RELATIVE_DAYS
 
 RUNS, CALLS = 200, 5
@@ -96,15 +102,18 @@ def _first_form(visit: PageRequest, job: Document) -> RunForm:
 def _show(visit: PageRequest, job: Document | None, form: RunForm | None, status: int = 200) -> Response:
     """Show a job. The runs of a deleted one, which is None, stay visible."""
     job_id, cursor, jobs = id_of(visit), request.args.get("cursor", "")[:300], jobs_of(visit)
+    day = _asked_day()
     try:
-        newest, page = jobs.job_runs(job_id, RUNS) or {}, jobs.job_runs(job_id, LISTED, cursor) or {}
+        newest = jobs.job_runs(job_id, RUNS) or {}
+        page = _runs_of_day(visit, job, day, cursor) if day else jobs.job_runs(job_id, LISTED, cursor) or {}
     except Unavailable:
-        if request.method == "GET":
+        if request.method == "GET" and (job is None or cursor or day):
             raise
-        # What the user typed matters more than the runs.
+        # The form matters more than the runs, which may be in an archive that is away.
         newest = page = {"unknown": True}
     if job is None and not newest.get("runs"):
         raise unknown(job_id)
+    year = _year(visit)
     return _page(
         visit,
         newest.get("runs", []),
@@ -116,7 +125,37 @@ def _show(visit: PageRequest, job: Document | None, form: RunForm | None, status
         listed=None if page.get("unknown") else page.get("runs", []),
         cursor=cursor,
         older=page.get("cursor"),
+        day=day and day.isoformat(),
+        year=year,
+        months=months_of(year) if year.get("days") else [],
+        chart=chart_of(year.get("days") or []),
     )
+
+
+def _asked_day() -> date | None:
+    text = request.args.get("day", "")
+    with suppress(ValueError):
+        day = date.fromisoformat(text) if text else None
+        if day is None or 1970 < day.year < 9999:
+            return day
+    raise Problem(BAD_QUERY, f"{text[:50]!r} is not a day; write it like 2027-01-31", parameter="day")
+
+
+def _runs_of_day(visit: PageRequest, job: Document | None, day: date, cursor: str) -> Document:
+    """Return a page of the runs that were created on a day of the job's time zone."""
+    zone = load_zone(((job or {}).get("schedule") or {}).get("timezone") or "UTC").info
+    begins, cursor = start_of(day, zone), cursor or cursor_before(start_of(day + timedelta(1), zone))
+    page = jobs_of(visit).job_runs(id_of(visit), LISTED, cursor) or {}
+    runs = [one for one in page.get("runs", []) if (parse_timestamp(one["createdAt"]) or 0) >= begins]
+    return {"runs": runs, "cursor": page.get("cursor") if len(runs) == len(page.get("runs", [])) else ""}
+
+
+def _year(visit: PageRequest) -> Document:
+    """Return the job's year. The form and the newest runs are of use without it."""
+    try:
+        return StoreJobYear.on(visit.context.service).job_year(id_of(visit)) or {}
+    except DtsError:
+        return {"unknown": True}
 
 
 def _show_tasks(visit: PageRequest, name: str) -> Response:
@@ -135,7 +174,9 @@ def _show_tasks(visit: PageRequest, name: str) -> Response:
 def _page(visit: PageRequest, runs: Sequence[Document], status: int = 200, **values: Any) -> Response:
     failure = next((one for one in runs if one["status"] == "FAILED"), None)
     live = request.method == "GET"
-    task = visit.context.service.get(failure["taskId"]) if live and failure and failure.get("taskId") else None
+    task = None
+    with suppress(Unavailable):
+        task = visit.context.service.get(failure["taskId"]) if live and failure and failure.get("taskId") else None
     return visit.page(
         "job.html",
         status,

@@ -6,8 +6,10 @@ from stage5_ops.job_pages import editor
 from stage5_ops.job_pages.definition import show_definition
 from stage5_ops.job_pages.job import run_job, show_job
 from stage5_ops.job_pages.job_list import list_jobs
+from stage5_ops.job_pages.year import slowness
 from stage5_ops.jobs.operations import StoreJobs
 
+TEMPLATE_GLOBALS = {"slowness": slowness}
 PAGES = [
     PageRoute("GET", "/", role_of(StoreJobs.jobs), list_jobs),
     PageRoute("GET", "/jobs", role_of(StoreJobs.jobs), list_jobs),

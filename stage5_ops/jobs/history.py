@@ -44,8 +44,12 @@ class JobHistory:
         time, _, name = cursor.partition(":")
         if cursor and not (time.isascii() and time.isdecimal() and name):
             raise InvalidTask(f"not a cursor: {cursor[:100]!r}")
-        (found,) = self._read([job_id], "whole", limit, (time, name))
+        found = self._page(job_id, limit, (time, name))
         return RunPage([_run(run) for run in found["runs"]], found["more"])
+
+    def newest(self, job_id: str) -> list[Document]:
+        """Return the newest runs of a job."""
+        return [_run(run) for run in self._read([job_id], "whole", RUNS_SHOWN)[0]["runs"]]
 
     def last_runs(self, job_ids: Sequence[str]) -> list[list[Document]]:
         """Return the newest runs of each job, without their parameters."""
@@ -68,6 +72,10 @@ class JobHistory:
             rows = dict(zip(zones, pipe.execute(), strict=True))
         found = {job_id: _timetable(zones[job_id], *row) for job_id, row in rows.items()}
         return [found.get(job.job_id, _UNSCHEDULED) for job in jobs]
+
+    def _page(self, job_id: str, limit: int, after: Sequence[str]) -> Document:
+        found: Document = self._read([job_id], "whole", limit, after)[0]
+        return found
 
     def _read(self, job_ids: Sequence[str], detail: Detail, count: int, after: Sequence[str] = ("", "")) -> list[Any]:
         final = ",".join(status for status in Status if status.final)

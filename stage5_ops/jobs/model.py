@@ -11,6 +11,7 @@ from pydantic import BaseModel, Field, StringConstraints, field_validator, model
 from pydantic_core import to_json
 
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
+from common.domain.durations import parse_duration
 from common.domain.notify import NotifyField
 from common.domain.schedules.schedule import ID, LARGEST, Timetable
 from common.domain.syntax.json_reader import load_json
@@ -26,6 +27,8 @@ MAX_PARAMETERS = 50
 MAX_TASK_BYTES = MAX_CONTENT - 3 * MAX_BYTES
 """The largest task of a job with parameters. Their values and names must fit beside it, for a function twice."""
 MAX_VARIABLES = 900
+MIN_KEEP = 3600
+"""In seconds. It also refuses `6m`, which is meant as months."""
 JobId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
 """Like the id of a schedule, because a job's own schedule has the job's id."""
 RESPONSE_FIELDS = frozenset(
@@ -80,6 +83,17 @@ class Job(BaseModel):
     task: JobTask | None = Field(None, description="the task of each run")
     workflow: JobWorkflow | None = Field(None, description="instead of task: the workflow of each run")
     schedule: JobSchedule | None = Field(None, description="when it runs by itself")
+    keep: str | None = Field(
+        None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
+    )
+
+    @field_validator("keep", mode="before")
+    @classmethod
+    def _a_duration(cls, keep: Any) -> Any:
+        # A bare number is refused: who writes `keep: 30` may mean days or runs, and would lose both.
+        if keep is not None and not (isinstance(keep, str) and (parse_duration(keep) or 0) >= MIN_KEEP):
+            raise ValueError("must be a duration of at least one hour, like 12h, 30d or 520w")
+        return keep
 
     @field_validator("params")
     @classmethod

@@ -14,8 +14,8 @@ from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import ANSWER, CHANGED, Codec
 from common.service.operations import Document, Operations, changes, reads
 from common.store.tasks import TaskStore
+from stage5_ops.archive.reading.job_runs import job_history
 from stage5_ops.jobs.errors import InvalidJob
-from stage5_ops.jobs.history import RUNS_SHOWN, JobHistory
 from stage5_ops.jobs.model import Job, check_id
 from stage5_ops.jobs.references.checks import check_job_change
 from stage5_ops.jobs.starting import JobStarter, Start
@@ -50,7 +50,7 @@ class StoreJobs(Operations):
 
     def __init__(self, store: TaskStore, recorder: AuditRecorder | None = None) -> None:
         super().__init__(store, recorder)
-        self._jobs, self._history = JobStore(store), JobHistory(store)
+        self._jobs, self._history = JobStore(store), job_history(store)
         self._starter = JobStarter(store, self._jobs)
 
     @reads(Role.VIEWER, "GET /api/v1/jobs", fresh=0.5)
@@ -95,7 +95,7 @@ class StoreJobs(Operations):
         if current is None or stored is None:
             return None
         (timetable,) = self._history.timetables([current])
-        runs = self._history.page(job_id, RUNS_SHOWN).runs
+        runs = self._history.newest(job_id)
         return {"jobId": job_id, **_definition(stored.job), **_about(stored), **timetable, "runs": runs}
 
     @reads(Role.VIEWER, f"GET {PATH}/revisions")

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
+from common.domain.durations import parse_duration
 from common.domain.status import Answer
 from common.service.operations import Document
 from common.store.scripts import Scripts
@@ -164,6 +165,7 @@ def summary_of(job: Job) -> Document:
         "description": job.description,
         "hasParams": bool(job.params),
         "timezone": job.schedule.timezone if job.schedule else None,
+        "keep": parse_duration(job.keep) if job.keep else None,
     }
 
 

@@ -18,6 +18,7 @@ from stage1_mvp.agent.safety.fence_link import FenceLink
 from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage3_kafka.agent.heartbeat import LoadMeter
+from stage5_ops.artifacts.agent.wiring import support_artifacts
 from stage5_ops.gateway.protocol import STOPPING
 from stage5_ops.joined_agent.backend import GatewayBackend
 from stage5_ops.joined_agent.client import GatewayClient
@@ -52,6 +53,8 @@ def compose(
     backend = GatewayBackend(asking, leases, agent, boot)
     users = task_users(settings, always=True)
     process = AgentProcess(resources, signals, fence_link, backend, users=users)
+    transfers, questions = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(2))
+    uploader = support_artifacts(process, users, transfers, questions)
     support_secrets(process, users)
     assigned = AssignedAttempts(agent, boot)
     orders = Orders(assigned, process.runs, report, signals.stop)
@@ -65,6 +68,7 @@ def compose(
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
     # results are reported, and newly assigned tasks are returned.
     return process.serve(
+        uploader,
         *wait.services,
         process.lease(on_deadline=wait.on_deadline),
         *process.reporting(report),

@@ -4,6 +4,7 @@ identity/credential      the agent's only secret
 identity/server.json     its server, its id, and the CA that it trusts; written after it has joined
 identity/lock            locked while an agent uses the directory
 spool/, work/            as for every agent
+artifacts/               files of tasks, until they are uploaded
 """
 
 import fcntl

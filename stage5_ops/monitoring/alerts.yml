@@ -248,6 +248,28 @@ groups:
           description: A process works on tasks that it no longer owns, or clients repeat invalid requests.
           runbook_url: docs/runbooks.md#refusedwrites
 
+  - name: dts-archive
+    rules:
+      - alert: ArchiveBacklog
+        expr: >-
+          max(dts_archive_waiting + dts_archive_failed) > 0
+          and (max(dts_archive_wait_seconds) > 300 or max(dts_archive_failed) > 0)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ printf "%.0f" $value }} ended tasks are waiting for the archive'
+          description: Its database or object store is away, slow or full. Tasks go on, but nothing leaves the memory of Redis.
+          runbook_url: docs/runbooks.md#archivebacklog
+
+      - alert: ArchiveUnavailable
+        expr: min by (part) (dts_archive_up) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A task-manager can't use the archive's {{ $labels.part }}"
+          description: Tasks go on. Requests for older tasks, their output and their files get 503.
+          runbook_url: docs/runbooks.md#archiveunavailable
+
   - name: dts-door
     rules:
       - alert: ApiErrors

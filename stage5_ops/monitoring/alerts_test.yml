@@ -665,3 +665,47 @@ tests:
       - expr: count by (alertname) (ALERTS{alertname="FilesRunOut", alertstate="firing"})
         eval_time: 13m
         exp_samples: []
+
+  - name: The archive is busy but keeps up, and is then away for ten minutes
+    interval: 15s
+    input_series:
+      - {series: 'dts_archive_waiting{member="manager-1"}', values: '5000x32 1234567x40 0x12'}
+      - {series: 'dts_archive_waiting{member="manager-2"}', values: '5000x32 1234567x40 0x12'}
+      - {series: 'dts_archive_failed{member="manager-1"}', values: '0x90'}
+      - {series: 'dts_archive_wait_seconds{member="manager-1"}', values: '5x32 15+15x40 0x12'}
+      - {series: 'dts_archive_up{part="database", member="manager-1"}', values: '1x32 0x40 1x12'}
+      - {series: 'dts_archive_up{part="files", member="manager-1"}', values: '1x4 0x8 1x80'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="ArchiveBacklog", alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="ArchiveBacklog", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="ArchiveBacklog", alertstate="firing"})
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="ArchiveBacklog"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname="ArchiveBacklog", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="ArchiveUnavailable", alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="ArchiveUnavailable", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="ArchiveUnavailable", alertstate="firing"})
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="ArchiveUnavailable"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname="ArchiveUnavailable", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: ArchiveBacklog
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: 1234567 ended tasks are waiting for the archive
+              description: Its database or object store is away, slow or full. Tasks go on, but nothing leaves the memory of Redis.
+              runbook_url: docs/runbooks.md#archivebacklog

@@ -10,6 +10,7 @@ from common.process.tokens import Role
 from common.service import codecs
 from common.service.operations import Operations, reads
 from common.transports.redis.client import redis_errors
+from stage5_ops.archive.reading.workflows import WorkflowReads
 from stage5_ops.jobs.keys import JobKeys
 from stage5_ops.runners.run_finder import RunFinder
 
@@ -20,6 +21,8 @@ class StoreRuns(Operations):
     @reads(Role.VIEWER)
     def jobs_of_run(self, kind: str, run_id: str) -> list[str]:
         """Return the job of a "workflow", or those of a "task" and of its workflow. Empty if there are none."""
+        if isinstance(self._store, WorkflowReads):
+            return self._store.owners(kind, run_id)
         keys = self._store.keys
         with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
             pipe.hmget(keys.task(run_id) if kind == "task" else keys.workflow(run_id), "job", "workflow")

@@ -19,6 +19,7 @@ class RunFinder(TaskFinder):
 
     def __init__(self, store: TaskStore, job_ids: Sequence[str]) -> None:
         super().__init__(store.redis, store.keys)
+        self.job_ids = job_ids
         self._indexes = [JobKeys(store.keys).runs(one) for one in job_ids]
 
     def _sources(self, query: Query) -> list[str]:

@@ -23,7 +23,11 @@ from common.service.operations import Document
 from common.service.tasks import TaskService
 from common.store.reading import Progress
 from stage4_api.api.problems import FORBIDDEN, Problem, task_not_found
+from stage5_ops.artifacts.operations import StoreArtifacts
+from stage5_ops.job_pages.operations import StoreJobYear
 from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.log_search.operations import StoreSearch
+from stage5_ops.log_search.results import MatchPage
 from stage5_ops.runners import views
 from stage5_ops.runners.operations import StoreRuns
 
@@ -36,6 +40,7 @@ class RunnerService:
     def __init__(self, service: TaskService, name: str, patterns: Sequence[str]) -> None:
         self._service, self._name, self._patterns = service, name, list(patterns)
         self._jobs, self._runs = StoreJobs.on(service), StoreRuns.on(service)
+        self._files = StoreArtifacts.on(service)
         self._own: dict[tuple[str, str], bool] = {}
         """The runs that were checked, so that a stream does not ask again for each part."""
 
@@ -59,6 +64,13 @@ class RunnerService:
     def job_runs(self, job_id: str, limit: int, cursor: str = "") -> Document | None:
         return self._jobs.job_runs(job_id, limit, cursor) if matches(self._patterns, job_id) else None
 
+    def job_year(self, job_id: str) -> Document | None:
+        with self._without_reasons(job_id):
+            return StoreJobYear.on(self._service).job_year(job_id) if matches(self._patterns, job_id) else None
+
+    def usual_seconds(self, job_id: str, before: str) -> float | None:
+        return StoreJobYear.on(self._service).usual_seconds(job_id, before) if matches(self._patterns, job_id) else None
+
     def run_job(
         self, job_id: str, params: Mapping[str, Any], by: str, request_id: str = "", run_id: str = ""
     ) -> Document:
@@ -72,6 +84,12 @@ class RunnerService:
     def find(self, query: Query, limit: int, cursor: str = "") -> Page:
         page = self._runs.find_runs(query, self._patterns, limit, cursor)
         return Page([self._view(task) for task in page.tasks], page.next_cursor)
+
+    def search_output(
+        self, text: str, query: Query, limit: int, cursor: str = "", patterns: object = None
+    ) -> MatchPage:
+        page = StoreSearch.on(self._service).search_output(text, query, limit, cursor, self._patterns)
+        return replace(page, matches=[replace(one, task=self._view(one.task)) for one in page.matches])
 
     def get(self, task_id: str) -> Task | None:
         task = self._service.get(task_id) if self._owns("task", task_id) else None
@@ -88,6 +106,18 @@ class RunnerService:
         if not self._owns("task", task_id):
             raise task_not_found(task_id)
         return self._service.read_log(task_id, attempt, offset, limit)
+
+    def artifacts(self, task_id: str, attempt: int = 0) -> Document | None:
+        return self._files.artifacts(task_id, attempt) if self._owns("task", task_id) else None
+
+    def artifacts_of(self, task_ids: Sequence[str]) -> list[Document]:
+        return [one for one in self._files.artifacts_of(task_ids) if self._owns("task", one["taskId"])]
+
+    def artifact(self, task_id: str, path: str, attempt: int = 0) -> Document | None:
+        return self._files.artifact(task_id, path, attempt) if self._owns("task", task_id) else None
+
+    def artifact_data(self, task_id: str, attempt: int, offset: int, end: int) -> bytes:
+        return self._files.artifact_data(task_id, attempt, offset, end) if self._owns("task", task_id) else b""
 
     def history(self, task_id: str) -> list[Document]:
         return views.history_view(self._service.history(task_id)) if self._owns("task", task_id) else []

@@ -19,6 +19,7 @@ PEM_FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 @click.option("--listen", metavar="HOST:PORT", help="The address of console and API.  [default: 127.0.0.1:8080]")
 @click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
 @click.option("--separate-agent", is_flag=True, help="Leave the local agent to `dts server agent`.")
+@click.option("--no-archive", is_flag=True, help="Keep ended tasks only in the store, for DTS_RETENTION.")
 @click.option("--certificate", type=PEM_FILE, help="Serve HTTPS with this certificate; it is read again if it changes.")
 @click.option("--key", type=PEM_FILE, help="The key of that certificate.")
 @click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
@@ -28,7 +29,8 @@ PEM_FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 def server(ctx: click.Context, /, data: Path | None, **given: Any) -> None:
     """Run a store, a scheduler, a task-manager, the API with the console, and an agent, until Ctrl-C or SIGTERM.
 
-    Everything is kept in the data directory. The first start writes an admin token there, and prints what to do next.
+    Everything is kept in the data directory, ended tasks in an archive for 400 days. The first start writes an admin
+    token there, and prints what to do next.
     On other addresses than loopback it speaks HTTPS, with its own CA unless you give it a certificate. If
     DTS_REDIS_URL, DTS_ZOOKEEPER or DTS_KAFKA is set, it uses those servers. `dts docs server` has the details.
 
@@ -59,18 +61,21 @@ def _run(data: Path | None, given: dict[str, Any]) -> None:
 
     load_redis_without_metrics()
 
-    from common.process.settings import Settings
+    from stage5_ops.server.archive import load_settings
     from stage5_ops.server.data_directory import DataDirectory
     from stage5_ops.server.server import Options, Server
 
-    settings = Settings.load(
+    directory, archive = DataDirectory(data), not given["no_archive"]
+    settings = load_settings(
+        directory,
+        archive=archive,
         api_listen=given["listen"],
         api_certificate=given["certificate"],
         api_key=given["key"],
         log_format="json" if given["as_json"] else None,
     )
-    options = Options(not given["no_agent"], given["behind_proxy"], given["names"], given["separate_agent"])
-    Server(DataDirectory(data), settings, options).run()
+    options = Options(not given["no_agent"], given["behind_proxy"], given["names"], given["separate_agent"], archive)
+    Server(directory, settings, options).run()
 
 
 @server.command(short_help="Run the server's agent as a process of its own.")

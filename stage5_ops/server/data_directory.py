@@ -16,13 +16,19 @@ from typing import Any
 
 from common.domain.errors import BadSetting, Unready
 from common.process.settings import Settings
+from stage5_ops.archive.parts import sqlite_file, sqlite_url
 from stage5_ops.server.files import PARTIAL, sync, write_private
 from stage5_ops.server.options import data_option, default_path
 from stage5_ops.server.valkey import Valkey
 
 __all__ = ["DataDirectory", "DirectoryInUse", "State", "data_option", "default_path"]
 
-FORMAT = 1
+FORMAT = 2
+"""The format of a directory that has had an archive. 0.3.0 would delete tasks that are not archived, so it refuses."""
+FIRST_FORMAT = 1
+ARCHIVE_SETTINGS = tuple(
+    name for name in Settings.model_fields if name.startswith("archive_") and "retention" not in name
+)
 SERVER = "dts server"
 """The name of a running server in the lock file."""
 DYING_WITHIN = 10.0
@@ -39,13 +45,15 @@ class DirectoryInUse(BadSetting):
 class State:
     """The content of server.json."""
 
-    format: int = FORMAT
+    format: int = FIRST_FORMAT
     id: str = field(default_factory=lambda: secrets.token_hex(8))
     """Tells this directory from those of other servers on the same store."""
     installation: str = ""
     """The id of the data that this server has served; '' before its first start."""
     redis_url: str = field(default="", repr=False)
     """The external Redis of the last start; '' for the embedded Valkey."""
+    archive: dict[str, str] = field(default_factory=dict, repr=False)
+    """The settings of the archive of the last start; empty for the directory's own, or none."""
     namespace: str = ""
     listen: str = ""
     """The address of the last start."""
@@ -64,6 +72,8 @@ class DataDirectory:
         self.keys = self.path / "keys"
         """The secrets that all servers of one store share."""
         self.valkey = self.path / "store"
+        self.archive = self.path / "archive"
+        self.archive_database = self.archive / "archive.db"
         self._state, self._lock = self.path / "server.json", self.path / "lock"
 
     @property
@@ -106,6 +116,27 @@ class DataDirectory:
         if (after := replace(before, **changes)) != before:
             self._write(self._read() | asdict(after))
 
+    def own_archive(self) -> dict[str, str]:
+        """Return the settings for the archive in this directory."""
+        return {"archive_url": sqlite_url(self.archive_database), "archive_files": str(self.archive / "files")}
+
+    @staticmethod
+    def archive_settings(settings: Settings) -> dict[str, str]:
+        """Return the settings that say where an archive is. Paths become absolute, for commands in other folders."""
+        found = {name: str(getattr(settings, name)) for name in ARCHIVE_SETTINGS}
+        if file := sqlite_file(settings.archive_url):
+            found["archive_url"] = sqlite_url(file)
+        if "://" not in settings.archive_files:
+            found["archive_files"] = str(Path(settings.archive_files).absolute())
+        return found
+
+    def record_archive(self, settings: Settings | None) -> None:
+        """Record, before it is used, the archive in these settings; None for its own. Raises OSError."""
+        own = settings is None or settings.archive_url == self.own_archive()["archive_url"]
+        if own:
+            self.archive.mkdir(0o700, exist_ok=True)
+        self.update(format=FORMAT, archive={} if own or not settings else self.archive_settings(settings))
+
     @contextmanager
     def lock(self, holder: str) -> Iterator[int]:
         """Lock the directory for the command `holder`, and yield the lock's descriptor. Raises DirectoryInUse."""
@@ -123,7 +154,8 @@ class DataDirectory:
         """Yield the settings for this directory's store. Their URL may be valid only in this process.
 
         That is the external Redis of the last start, or the Valkey of the running server, or else a Valkey that runs
-        for this block, under the lock. `create` makes the directory if necessary. Raises BadSetting, Unavailable.
+        for this block, under the lock. The archive is that of the last start, if it had one.
+        `create` makes the directory if necessary. Raises BadSetting, Unavailable.
         """
         if create:
             self.create()
@@ -131,7 +163,9 @@ class DataDirectory:
         with ExitStack() as stack:
             url = state.redis_url or self._embedded(stack)
             used = state.installation or state.redis_url
-            yield Settings.load(namespace=state.namespace if used else None).model_copy(update={"redis_url": url})
+            archive: dict[str, Any] = state.archive or (self.own_archive() if self.archive_database.exists() else {})
+            settings = Settings.load(namespace=state.namespace if used else None, **archive)
+            yield settings.model_copy(update={"redis_url": url})
 
     def _embedded(self, stack: ExitStack) -> str:
         try:
@@ -174,7 +208,7 @@ class DataDirectory:
             ) from None
         if newer:
             raise BadSetting(
-                f"{self.path} has format {stored['format']}, and this dts reads only format {FORMAT}. "
+                f"{self.path} has format {stored['format']}, and this dts reads only formats up to {FORMAT}. "
                 "A newer dts has used it: install that version again. Nothing was changed"
             )
         return stored

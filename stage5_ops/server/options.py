@@ -1,6 +1,7 @@
 """The option --data, for all commands that use a data directory. It loads quickly, for `dts --help`."""
 
 import os
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -13,6 +14,17 @@ def default_path() -> Path:
     state = Path(os.environ.get("XDG_STATE_HOME", ""))
     # The XDG specification says to ignore relative paths.
     return (state if state.is_absolute() else Path.home() / ".local/state") / "dts-server"
+
+
+def directory_of_socket(redis_url: str | None) -> Path | None:
+    """Return the data directory of this user whose store has this URL. Its archive is found only by the directory."""
+    url = redis_url or ""
+    if url.startswith("unix://") and url.endswith("/store/valkey.sock"):
+        path = Path(url.removeprefix("unix://")).parents[1]
+        with suppress(OSError):
+            if (path / "server.json").stat().st_uid == os.geteuid():
+                return path
+    return None
 
 
 def _path(ctx: click.Context, param: click.Parameter, value: str | None) -> Path | None:

@@ -30,6 +30,7 @@ from stage5_ops.enrollment.join_tokens import JoinTokens
 from stage5_ops.secrets.server import ensure_key_file
 from stage5_ops.server.addresses import Address, rpc_host
 from stage5_ops.server.admission import Admission, check_store_kind
+from stage5_ops.server.archive import log_archive, refuse_if_archived, with_archive
 from stage5_ops.server.cgroups import vacate_own_group
 from stage5_ops.server.data_directory import SERVER, DataDirectory
 from stage5_ops.server.endpoint import Endpoint
@@ -60,6 +61,7 @@ class Options:
     names: Sequence[str] = ()
     separate_agent: bool = False
     """Whether `dts server agent` runs the local agent."""
+    archive: bool = True
 
 
 class Server:
@@ -125,11 +127,17 @@ class Server:
         check_server_safety(redis, settings.durability, settings.namespace)
         self._check_hold(store)
         name = Admission(self._directory, settings, redis, embedded=self._embedded).admit()
+        if not self._options.archive:
+            refuse_if_archived(self._directory, store)
+        # With an external Redis there may be several servers, which can't share an archive in one data directory.
+        archived = with_archive(self._directory, settings, store, create=self._embedded and self._options.archive)
         self._first_token(store)
         if not settings.secret_keys:
             ensure_key_file(self._directory.keys / SECRET_KEYS, store, alone=self._embedded)
         _warn_unless_durable(redis)
+        self._settings = archived
         self._complete_settings(name)
+        log_archive(self._directory, archived, shared_store=not self._embedded)
 
     def _register(self, store: TaskStore) -> None:
         """Store what agents need to join, and enroll the local one."""

@@ -60,6 +60,7 @@ def install() -> None:
 @click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
 @click.option("--behind-proxy", is_flag=True, help="Allow plain HTTP, because a proxy adds TLS.")
 @click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
+@click.option("--no-archive", is_flag=True, help="Keep ended tasks only in the store, for DTS_RETENTION.")
 @click.option(
     "--separate-agent/--no-separate-agent",
     default=None,
@@ -113,6 +114,7 @@ def install_server(
         command += ["--certificate", str(files[0]), "--key", str(files[1])]
     command += [word for name in names for word in ("--name", name)]
     command += ["--behind-proxy"] * behind_proxy + ["--no-agent"] * no_agent + ["--separate-agent"] * separate
+    command += ["--no-archive"] * how.pop("no_archive")
     settings = (env_file or scope.config / "server.env").absolute()
     units = [Unit(scope, "server", tuple(command), directory, settings)]
     if separate:

@@ -12,23 +12,28 @@ import tempfile
 import time
 from contextlib import AbstractContextManager, ExitStack, closing
 from dataclasses import dataclass, replace
+from itertools import chain
 from pathlib import Path
 
 import click
 from redis import Redis
 
+from common.process.settings import Settings
 from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.cli.views.console import print_table
+from dts_tools.doctor.history.archived import ArchiveRecords, archive_records
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import LabError
-from dts_tools.lab.stages import RoleCounts, stage
+from dts_tools.lab.stages import MemberSpec, RoleCounts, stage
 from dts_tools.lab.until import WaitTimeout
+from stage5_ops.archive.reading.store import open_store
+from tests.chaos.archive import RETENTION, ArchiveLoad
 from tests.chaos.faults import FaultInjector, FaultKind, FaultLoop, kinds
 from tests.chaos.jobs import JobLoad, make_key_file
 from tests.chaos.joined import JOINED, JoinedFaults, Setting
-from tests.chaos.leaks import file_contents, find_leaks, store_contents, topic_contents
+from tests.chaos.leaks import Contents, archive_contents, file_contents, find_leaks, store_contents, topic_contents
 from tests.chaos.load import WAITING, Load, task_client
 from tests.chaos.verdict import Verdict, check_run, table_of
 from tests.chaos.witnesses import check_witnesses
@@ -62,6 +67,11 @@ class NumberRange(click.ParamType):  # type: ignore[type-arg]  # generic only si
 @click.option("--faults", "most", type=click.IntRange(1), help="Stop after this many faults, if that comes first.")
 @click.option("--every", type=NumberRange(), default="5..10", show_default=True, help="Seconds between two faults.")
 @click.option("--profile", type=click.Choice(["embedded", "real"]), default="real", show_default=True)
+@click.option(
+    "--archive",
+    type=click.Choice(["servers", "local", "none"]),
+    help="In stage 5: PostgreSQL and S3, or SQLite and a folder.  [default: servers, or local if embedded]",
+)
 @click.option("--agents", type=click.IntRange(2), default=3, show_default=True)
 @click.option("--joined", type=click.IntRange(0), default=2, show_default=True, help="Joined agents, in stage 5.")
 @click.option("--schedulers", type=click.IntRange(1), default=2, show_default=True)
@@ -79,6 +89,7 @@ def chaos(
     most: int | None,
     every: tuple[float, float],
     profile: str,
+    archive: str | None,
     agents: int,
     joined: int,
     schedulers: int,
@@ -93,7 +104,8 @@ def chaos(
     """Inject all kinds of faults under load, heal them, and check every task by the invariants.
 
     Tasks are submitted by the client library through the APIs. Some fail, take long or are cancelled. Each writes a
-    journal. The faults kill, freeze or stop an agent, the leader, a manager, an API, Redis, ZooKeeper or Kafka.
+    journal. The faults kill, freeze or stop an agent, the leader, a manager, an API, Redis, ZooKeeper, Kafka,
+    PostgreSQL or S3. With an archive, ended tasks leave Redis after seconds, while a reader pages through the list.
     Joined agents are also cut off, revoked and declared lost, while a task with `onAgentLost: wait` runs on them.
     In stage 5, a job with a secret is started and edited all the time; at the end, all data is searched for its value.
 
@@ -112,7 +124,10 @@ def chaos(
         managers=managers if number > "2" else None,
         apis=apis if number > "3" else None,
     )
-    run = Run(number, profile, sizes, lease=lease, rate=rate, seed=seed)
+    if archive not in (None, "none") and number != "5":
+        raise click.UsageError("--archive needs --stage 5.")
+    archive = archive or ("none" if number != "5" else "servers" if profile == "real" else "local")
+    run = Run(number, profile, sizes, lease=lease, rate=rate, seed=seed, archive=archive)
     records = keep or Path(tempfile.gettempdir(), f"dts-chaos-{seed}-{secrets.token_hex(4)}")
     storm, verdict, wrong = run.play(
         Plan(minutes * 60, most or sys.maxsize, every, only, joined if number == "5" else 0), records
@@ -150,7 +165,10 @@ class Plan:
 class Run:
     """One system with its load and its faults."""
 
-    def __init__(self, number: str, profile: str, sizes: RoleCounts, *, lease: float, rate: float, seed: int) -> None:
+    def __init__(
+        self, number: str, profile: str, sizes: RoleCounts, *, lease: float, rate: float, seed: int, archive: str
+    ) -> None:
+        self._archive = archive
         self._number, self._profile, self._sizes = number, profile, sizes
         self._lease, self._rate, self._seed = lease, rate, seed
 
@@ -168,6 +186,7 @@ class Run:
                 FaultInjector(cluster, redis, rng, self._lease),
             )
             cleanup.callback(_save_records, folder, keep)
+            records = self._open_archive(cluster, folder, queue_client, cleanup)
             load = Load(
                 task_client(cluster, queue_client.store), journal, folder / "calls.jsonl", self._rate, self._seed
             )
@@ -182,9 +201,9 @@ class Run:
                 if self._number == "5"
                 else None
             )
-            if jobs:
-                jobs.start()
-            load.start()
+            files = _archive_load(setting, load, cleanup) if records else None
+            for one in filter(None, (jobs, load, files)):
+                one.start()
             try:
                 storm.rage(
                     wanted,
@@ -199,15 +218,21 @@ class Run:
                 joined.heal_all()
                 if jobs:
                     jobs.stop(FaultPeriods([(one.begun, one.healed) for one in storm.blows]))
+                if files:
+                    files.stop()
                 log = load.stop()
             ended = GRACE + 4.0 + 2 * self._lease + 5.0
             verdict = check_run(
                 cluster, folder / "home", queue_client, journal, log, storm.blows,
                 gate=self._number != UNGATED, cancel_within=ended, max_lost=MAX_LOST,
                 other_tasks=jobs.run_ids if jobs else tuple,
+                archive=records, when_idle=files.wait_until_all_have_left if files else lambda: None,
             )  # fmt: skip
             if jobs:
-                verdict = _with_jobs(verdict, jobs, cluster, redis, folder)
+                archived = archive_contents(records, queue_client.store) if records else None
+                verdict = _with_jobs(verdict, jobs, _places(cluster, redis, folder, archived))
+            if files:
+                verdict = replace(verdict, archive_problems=list(files.problems(log.stored)))
             harmed = list(check_witnesses(joined.witnesses, queue_client.store, journal))
             wrong += joined.ended_agents()
         return storm, replace(verdict, witnesses=len(joined.witnesses), harmed=harmed), wrong
@@ -219,7 +244,27 @@ class Run:
         env = {name: str(value) for name, value in settings.items()}
         if self._number == "5":
             env["DTS_SECRET_KEYS"] = str(make_key_file(home.parent))
-        return Cluster.owned(home, stage(self._number), self._profile, sizes=self._sizes, env=env)
+        spec = stage(self._number)
+        if self._archive != "none":
+            env |= {"DTS_RETENTION": str(RETENTION), **self._local_archive(home.parent)}
+        if self._archive == "servers":
+            servers, members = [MemberSpec(role, role) for role in ("postgres", "s3")], spec.members
+            spec = replace(spec, members=lambda sizes: [*servers, *members(sizes)])
+        return Cluster.owned(home, spec, self._profile, sizes=self._sizes, env=env)
+
+    def _local_archive(self, folder: Path) -> dict[str, str]:
+        settings = {"DTS_ARCHIVE_URL": f"sqlite:///{folder}/archive.db", "DTS_ARCHIVE_FILES": f"{folder}/archive"}
+        return settings if self._archive == "local" else {}
+
+    def _open_archive(
+        self, cluster: Cluster, folder: Path, queue_client: QueueClient, cleanup: ExitStack
+    ) -> ArchiveRecords | None:
+        """Let the client's store read the archive too, and return the archive for the checker."""
+        if self._archive == "none":
+            return None
+        settings = Settings.load(cluster.environment | self._local_archive(folder))
+        queue_client.store = cleanup.enter_context(open_store(queue_client.redis, settings))
+        return cleanup.enter_context(archive_records(queue_client.redis, queue_client.keys, settings))
 
 
 def _api_client(cluster: Cluster) -> Client:
@@ -227,10 +272,20 @@ def _api_client(cluster: Cluster) -> Client:
     return Client(",".join(apis), cluster.environment["DTS_API_TOKEN"])
 
 
-def _with_jobs(verdict: Verdict, jobs: JobLoad, cluster: Cluster, redis: Redis, folder: Path) -> Verdict:
-    places = {"the store": store_contents(redis), "the files": file_contents(folder)}
+def _archive_load(setting: Setting, load: Load, cleanup: ExitStack) -> ArchiveLoad:
+    environment, client = setting.cluster.environment, cleanup.enter_context(_api_client(setting.cluster))
+    api = environment["DTS_API_URL"].partition(",")[0], environment["DTS_API_TOKEN"]
+    return ArchiveLoad(client, api, setting.store, load, setting.journal)
+
+
+def _places(cluster: Cluster, redis: Redis, folder: Path, archived: Contents | None) -> dict[str, Contents]:
+    places = {"the store": chain(store_contents(redis), archived or ()), "the files": file_contents(folder)}
     if kafka := cluster.environment.get("DTS_KAFKA"):
         places["Kafka"] = topic_contents(kafka)
+    return places
+
+
+def _with_jobs(verdict: Verdict, jobs: JobLoad, places: dict[str, Contents]) -> Verdict:
     problems = [*jobs.problems(), *find_leaks(places, jobs.value, jobs.marker)]
     return replace(verdict, job_runs=len(jobs.run_ids()), job_problems=problems)
 

@@ -7,19 +7,16 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
-from common.domain.errors import Unavailable
 from common.domain.status import Status
 from common.store.tasks import TaskStore
 from dts_client import Client
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.schedule_times import check_schedule_times, read_schedules
 from stage5_ops.secrets.key_file import add_keys, new_key
-from tests.chaos.load import AGAIN, WAIT_TIMEOUT
+from tests.chaos.load import WAIT_TIMEOUT, answered
 from tests.stage1.journal import Journal
 
-T = TypeVar("T")
 JOB, CHAIN, SECRET = "report", "chain", "reports-db"
 RUN_EVERY, EDIT_EVERY = 0.4, 1.5
 HOLDS = "each run of a job succeeded with its secret and parameters, and the secret's value is stored nowhere"
@@ -45,11 +42,11 @@ class JobLoad:
         self.wrong: list[str] = []
 
     def start(self) -> None:
-        _answered(lambda: self._client.put_secret(SECRET, self.value, jobs=[JOB]))
+        answered(lambda: self._client.put_secret(SECRET, self.value, jobs=[JOB]))
         self._edit(0)
         step = {"job": JOB, "params": {"marker": self.marker}}
         workflow = {"tasks": {"first": step, "second": step | {"needs": ["first"]}}}
-        _answered(lambda: self._client.apply_schedule(CHAIN, every="3s", overlap="allow", workflow=workflow))
+        answered(lambda: self._client.apply_schedule(CHAIN, every="3s", overlap="allow", workflow=workflow))
         for thread in self._threads:
             thread.start()
 
@@ -59,18 +56,18 @@ class JobLoad:
         for thread in self._threads:
             thread.join()
         # Before the pause, because only the times since a schedule's last change are checked.
-        for plan in _answered(lambda: list(read_schedules(self._store.redis, self._store.keys))):
+        for plan in answered(lambda: list(read_schedules(self._store.redis, self._store.keys))):
             self.wrong += map(str, check_schedule_times(plan, now=time.time(), quiet=quiet))
         for schedule_id in (JOB, CHAIN):
-            _answered(lambda: self._client.pause_schedule(schedule_id))  # noqa: B023
+            answered(lambda: self._client.pause_schedule(schedule_id))  # noqa: B023
 
     def run_ids(self) -> list[str]:
-        return [run.run_id for run in _answered(lambda: list(self._client.job_runs(JOB)))]
+        return [run.run_id for run in answered(lambda: list(self._client.job_runs(JOB)))]
 
     def problems(self) -> Iterator[str]:
         """Yield what is wrong with the runs, when all have ended."""
         yield from self.wrong
-        runs = _answered(lambda: list(self._client.job_runs(JOB)))
+        runs = answered(lambda: list(self._client.job_runs(JOB)))
         by_api = [run.run_id for run in runs if not run.started_by.startswith("schedule:")]
         if sorted(by_api) != sorted(self._confirmed):
             yield f"the job's list and the confirmed runs differ in {sorted({*by_api} ^ {*self._confirmed})}"
@@ -94,7 +91,7 @@ class JobLoad:
 
     def _run(self, number: int) -> None:
         params: dict[str, str | int] = {"marker": self.marker, "number": number}
-        self._confirmed.append(_answered(lambda: self._client.run_job(JOB, params, request_id=str(number))).run_id)
+        self._confirmed.append(answered(lambda: self._client.run_job(JOB, params, request_id=str(number))).run_id)
 
     def _edit(self, number: int) -> None:
         """Change the command and a default. The command fails unless the variable and the file have the value."""
@@ -113,13 +110,4 @@ class JobLoad:
         task |= {"retries": 3, "retryDelay": 0.1}
         params = {"marker": {}, "number": {"type": "integer", "default": number}}
         schedule = {"every": "2s", "overlap": "allow", "catchUp": "all", "params": {"marker": self.marker}}
-        _answered(lambda: self._client.put_job(JOB, params=params, task=task, schedule=schedule))
-
-
-def _answered(ask: Callable[[], T]) -> T:
-    """Repeat a request until it is answered, however long that takes."""
-    while True:
-        try:
-            return ask()
-        except Unavailable:
-            threading.Event().wait(AGAIN)
+        answered(lambda: self._client.put_job(JOB, params=params, task=task, schedule=schedule))

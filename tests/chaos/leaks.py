@@ -8,8 +8,10 @@ from pathlib import Path
 from kafka import TopicPartition
 from redis import Redis
 
+from common.store.tasks import TaskStore
 from common.transports.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
 from common.transports.kafka.client import KafkaConnections, end_offsets
+from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.lab.until import until
 
 Contents = Iterable[tuple[str, bytes]]
@@ -43,6 +45,13 @@ def store_contents(redis: Redis) -> Contents:
     for key in redis.scan_iter(count=1000):
         if how := _READ.get(str(redis.type(key))):
             yield key, repr((key, redis.execute_command(how[0], key, *how[1:]))).encode()  # type: ignore[no-untyped-call]
+
+
+def archive_contents(records: ArchiveRecords, store: TaskStore) -> Contents:
+    """Yield all archived tasks with their output, which is compressed in the files."""
+    for task in records.tasks():
+        attempts = range(1, int(task.fields["attempt"]) + 1) if "job" in task.fields else ()
+        yield task.task_id, repr((task, [store.read_log(task.task_id, one) for one in attempts])).encode()
 
 
 def file_contents(folder: Path) -> Contents:

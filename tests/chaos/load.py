@@ -5,7 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 from common.clock import SystemClock
 from common.domain.errors import Rejected, Unavailable
@@ -20,6 +20,7 @@ from dts_tools.doctor.history.records import ClientCall
 from dts_tools.lab.cluster.cluster import Cluster
 from tests.stage1.journal import Journal
 
+T = TypeVar("T")
 THREADS = 10
 AGAIN = 0.3
 """How long a client waits after an error before it repeats the request with the same requestId, in seconds."""
@@ -27,6 +28,16 @@ CANCELLED, FAILING, LONG = 0.04, 0.08, 0.04
 """The shares of tasks that are cancelled, fail in their first attempt, or take some seconds."""
 WAITING, WAIT_TIMEOUT = 0.2, 45
 """The share of tasks with `onAgentLost: wait`, in stage 5, and their timeout in seconds."""
+PRINT = 'echo "$TASK_ID $TASK_ATTEMPT"'
+
+
+def answered(ask: Callable[[], T]) -> T:
+    """Repeat a request until it is answered, however long that takes."""
+    while True:
+        try:
+            return ask()
+        except Unavailable:
+            threading.Event().wait(AGAIN)
 
 
 class TaskClient(Protocol):
@@ -68,6 +79,8 @@ class Load:
         self.broken: list[BaseException] = []
         self.waiting = 0.0
         """The share of `wait` tasks."""
+        self.printing_tasks: list[str] = []
+        """The ids of the load's own tasks. Each attempt runs PRINT."""
 
     def start(self) -> None:
         self._log = self._path.open("w", buffering=1)
@@ -109,14 +122,15 @@ class Load:
         fields: dict[str, Any] = {"retry_delay": 0.1}
         cancelled = chance < CANCELLED
         if cancelled:
-            content = self._journal.task(30)
+            content = self._journal.task(30, PRINT)
         elif chance < CANCELLED + FAILING:
-            content, fields["retries"] = self._journal.task(0) + "; test $TASK_ATTEMPT -gt 1", 50
+            content, fields["retries"] = self._journal.task(0, PRINT) + "; test $TASK_ATTEMPT -gt 1", 50
         else:
-            content = self._journal.task(rng.uniform(1, 4) if chance < CANCELLED + FAILING + LONG else seconds)
+            content = self._journal.task(rng.uniform(1, 4) if chance < CANCELLED + FAILING + LONG else seconds, PRINT)
         if self.waiting and rng.random() < self.waiting:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
         task_id = self.submit(request, content, fields)
+        self.printing_tasks.append(task_id)
         if cancelled:
             self._stop.wait(rng.random())
             self._told("cancel", task_id, "", lambda: (self._tasks.cancel([task_id])[0], task_id))

@@ -33,7 +33,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
 ) -> None:
     binary_of("real")
     words = ["--faults", str(len(HURT)), "--minutes", "3", "--every", "2..3", "--rate", "10", "--agents", "2"]
-    words += ["--joined", "0"]
+    words += ["--joined", "0", "--archive", "local"]
     with stage_on_shared_servers(plain_topics, "5", own="zookeeper", plain=True) as spec:
         monkeypatch.setattr("tests.chaos.__main__.stage", lambda _: spec)
         shown = CliRunner().invoke(chaos, [*words, "--seed", "5", *(word for one in HURT for word in ("--only", one))])
@@ -41,14 +41,14 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     assert {line.split("\t")[0] for line in shown.stdout.splitlines()} >= set(HURT)
     assert "0 lost, 0 violations" in shown.stdout
     assert "not checked" not in shown.stdout
-    assert "jobs\t0 of " in shown.stdout
+    assert all(f"{name}\t0 of " in shown.stdout for name in ("jobs", "archive"))
 
 
 @pytest.mark.long
 def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_a_revocation() -> None:
     faults = ["--only", "joined cut off", "--only", "joined revoked", "--faults", "2", "--every", "0", "--lease", "1.5"]
     sizes = ["--joined", "1", "--agents", "2", "--schedulers", "1", "--managers", "1", "--apis", "1", "--rate", "3"]
-    shown = CliRunner().invoke(chaos, ["--profile", "embedded", "--seed", "1", *faults, *sizes])
+    shown = CliRunner().invoke(chaos, ["--profile", "embedded", "--archive", "none", "--seed", "1", *faults, *sizes])
     assert shown.exit_code == 0, shown.output
     assert "wait\t0 of 2" in shown.stdout
 

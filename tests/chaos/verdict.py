@@ -10,6 +10,7 @@ from pathlib import Path
 from common.clock import SystemClock
 from dts_tools.demo.engine.leftovers import active_tasks, find_leftovers
 from dts_tools.demo.engine.worlds import ClusterWorld
+from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.checker import InvariantResult
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.fault_periods import FaultPeriods
@@ -17,6 +18,7 @@ from dts_tools.doctor.history.invariants import INVARIANTS
 from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import WaitTimeout, until
+from tests.chaos.archive import HOLDS as ARCHIVE_HOLDS
 from tests.chaos.faults import InjectedFault
 from tests.chaos.jobs import HOLDS as JOBS_HOLD
 from tests.chaos.witnesses import HOLDS
@@ -53,12 +55,14 @@ class Verdict:
     """What is wrong with those."""
     job_runs: int = 0
     job_problems: Sequence[str] = ()
+    archive_problems: Sequence[str] | None = None
+    """None without an archive."""
 
     @property
     def violations(self) -> list[str]:
         """The violations with their evidence."""
         found = [str(violation) for outcome in self.outcomes for violation in outcome.violations]
-        return [*found, *self.harmed, *self.job_problems]
+        return [*found, *self.harmed, *self.job_problems, *(self.archive_problems or ())]
 
 
 def check_run(
@@ -73,17 +77,20 @@ def check_run(
     cancel_within: float,
     max_lost: int,
     other_tasks: Callable[[], Sequence[str]] = tuple,
+    archive: ArchiveRecords | None = None,
+    when_idle: Callable[[], object] = lambda: None,
 ) -> Verdict:
     """Wait until the system is at rest, then compare the records. `other_tasks` are not in the client's log."""
     over = max((fault.healed for fault in faults), default=time.time())
     at_rest = _is_idle(queue_client)
+    when_idle()
     world = ClusterWorld(cluster, home)
     try:
         left = _leftovers(queue_client, world) if at_rest else None
     finally:
         world.close()
     quiet = FaultPeriods([(fault.begun, fault.healed) for fault in faults])
-    terms = {"gate": gate, "cancel_within": cancel_within, "max_lost": max_lost, "quiet": quiet}
+    terms = {"gate": gate, "cancel_within": cancel_within, "max_lost": max_lost, "quiet": quiet, "archive": archive}
     outcomes = check_history(queue_client, journal, [*log.stored, *other_tasks()], client_log=log, left=left, **terms)
     spans = list(_spans(queue_client, log.stored))
     ended = [end for _, end in spans if end]
@@ -161,3 +168,5 @@ def table_of(verdict: Verdict) -> Iterator[tuple[str, ...]]:
         yield "wait", f"{len(verdict.harmed)} of {verdict.witnesses}", HOLDS
     if verdict.job_runs:
         yield "jobs", f"{len(verdict.job_problems)} of {verdict.job_runs}", JOBS_HOLD
+    if verdict.archive_problems is not None:
+        yield "archive", f"{len(verdict.archive_problems)} of {verdict.tasks}", ARCHIVE_HOLDS

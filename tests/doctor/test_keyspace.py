@@ -31,6 +31,7 @@ KINDS = {
     "schedule:<id>": KeyKind.SCHEDULE,
     "schedule:<id>:history": KeyKind.SCHEDULE_HISTORY,
     **{name: KeyKind.PLUGIN for name in PLUGINS if "<" in name},
+    "task:<id>:late": KeyKind.LOG,
 }
 """Kinds of keys that exist many times. The others exist once."""
 

@@ -50,6 +50,9 @@ class StubServer:
     def zcard(self, _: str) -> int:
         return 1
 
+    def exists(self, _: str) -> int:
+        return 0
+
     def zrange(self, *_: object, **__: object) -> list[tuple[str, float]]:
         return [("nightly", 1_795_505_671_000.0)]
 

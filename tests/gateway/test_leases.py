@@ -7,8 +7,8 @@ import pytest
 
 from common.domain.errors import Unavailable
 from common.store.leases import Leases
+from stage5_ops.gateway.calls import CALLS
 from stage5_ops.gateway.endpoints import Endpoints
-from stage5_ops.gateway.protocol import CALLS
 from stage5_ops.gateway.scheduling.presence import Presence
 from tests.gateway.rig import INFO, Agent, Rig
 

@@ -8,7 +8,8 @@ import pytest
 
 from common.domain.versions import STORED_BY_AGENT, fields_lacking
 from stage5_ops.gateway.api.limits import LANES
-from stage5_ops.gateway.protocol import CALLS, ERRORS, JOIN, Call
+from stage5_ops.gateway.calls import CALLS
+from stage5_ops.gateway.protocol import ERRORS, JOIN, Call
 from tests.gateway.rig import INFO, Rig
 from tests.house.pages import ROOT
 

@@ -114,6 +114,9 @@ def test_a_runner_gets_the_report_and_sees_no_other_job(examples: Examples, monk
     assert examples.run("sales-report") == "product,orders,amount\ntea,2,12\ncake,1,3\n"
     assert [job["jobId"] for job in json.loads(examples.type("dts job list --json").stdout)["jobs"]] == ["sales-report"]
     assert "maria\t1\t" in examples.type("dts job history sales-report").stdout
+    (run,) = json.loads(examples.type("dts list --job sales-report --json").stdout)["tasks"]
+    assert examples.type(f"dts artifacts {run['taskId']} -o {examples.home}/saved").returncode == 0
+    assert (examples.home / "saved/sales-us-2027-01-03.csv").read_text().endswith("tea,2,12\ncake,1,3\n")
     shown = examples.type("dts job show sales-report").stdout
     assert ("param\tday" in shown, "psql" in shown) == (True, False)
     foreign = examples.type("dts run db-dump")

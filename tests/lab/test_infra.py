@@ -190,7 +190,7 @@ def test_an_unknown_server_is_refused(dts: Dts) -> None:
     for text, word in (("redis,memcached", "memcached"), (",", "nothing")):
         done = dts("up", "--only", text)
         assert done.returncode == ExitCode.USAGE
-        assert f"{word} is not one of {', '.join(ROLES)}" in done.stderr
+        assert f"{word} is not one of {', '.join(ROLES)}, postgres, s3" in done.stderr
 
 
 def test_missing_jars_are_reported_with_the_command_to_install_them(dts: Dts, home: Path, tmp_path: Path) -> None:

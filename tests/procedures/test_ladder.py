@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -10,6 +10,7 @@ import pytest
 
 from dts_tools.lab.ports import LOOPBACK
 from dts_tools.lab.until import until
+from tests.archives import on_shared_servers
 from tests.conftest import BinaryOf, OwnServers
 from tests.house.pages import ROOT
 from tests.procedures.ladder import PASSWORD, Site, site
@@ -67,7 +68,12 @@ def run_in_background(there: Site, command: str, ready: str) -> None:
 
 
 def test_from_one_machine_to_no_single_point_of_failure(
-    cleanup: ExitStack, own_servers: OwnServers, there: Site, binary_of: BinaryOf, tmp_path: Path
+    cleanup: ExitStack,
+    own_servers: OwnServers,
+    there: Site,
+    binary_of: BinaryOf,
+    server_address: Callable[[str], str],
+    tmp_path: Path,
 ) -> None:
     there.follow(1)
     assert_nothing_is_lost(there)
@@ -77,7 +83,9 @@ def test_from_one_machine_to_no_single_point_of_failure(
 
     url = start_sentinels(binary_of("real"), tmp_path, cleanup)
     addresses = own_servers("zookeeper", "kafka", zookeepers=3).environment
-    there.follow(3, {"DTS_REDIS_URL": url, **{name: addresses[name] for name in ("DTS_ZOOKEEPER", "DTS_KAFKA")}})
+    archive = cleanup.enter_context(on_shared_servers(server_address))
+    servers = {name: addresses[name] for name in ("DTS_ZOOKEEPER", "DTS_KAFKA")}
+    there.follow(3, {"DTS_REDIS_URL": url, **servers, **archive})
     # The page has killed server-1, and nothing restarts it here.
     assert "dead" in there.run("server-1", "systemctl --user show dts-server")
     assert_nothing_is_lost(there)

@@ -84,7 +84,7 @@ def test_every_route_and_page_has_a_rule(world: World) -> None:
     known, listed = {str(one) for one in endpoints(world)}, roles()
     assert known - listed.keys() == set(), "add them to tests/runners/roles.txt"
     assert listed.keys() - known == set(), "remove them from tests/runners/roles.txt"
-    for_runners = {re.sub(r"\{(\w+)\}", r"<\1>", one) for one in ROUTES | PAGES}
+    for_runners = {re.sub(r"\{(\w+)\}", r"<\1>", one.replace("{path}", "<path:path>")) for one in ROUTES | PAGES}
     assert for_runners == {name for name, who in listed.items() if "runner" in who}
 
 
@@ -125,7 +125,8 @@ def test_a_foreign_object_looks_like_none_and_is_not_changed(world: World, runne
 def test_a_runner_reads_all_its_own_objects_and_finds_no_dead_link(world: World, runner: Visitor) -> None:
     listed, links, forms = roles(), set(), set()
     for endpoint in endpoints(world):
-        if endpoint.method == "GET" and "runner" in listed[str(endpoint)]:
+        # These runs have no files; tests/artifacts downloads them as a runner.
+        if endpoint.method == "GET" and "runner" in listed[str(endpoint)] and "<path:" not in endpoint.path:
             for path, _ in endpoint.paths(world.own) if "<" in endpoint.path else [(endpoint.path, "")]:
                 seen = endpoint.ask(runner, path)
                 assert seen.status == 200, path

@@ -14,9 +14,11 @@ from typing import Self
 import psutil
 
 from common.process.environment import without_settings
+from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.lab.until import until
 from stage5_ops.server.children import die_with
+from stage5_ops.server.data_directory import DataDirectory
 
 PROGRAM = Path(sys.executable).with_name("dts")
 QUICK = {"DTS_LEASE": "3", "DTS_SESSION": "3", "DTS_JOINED_LEASE": "3"}
@@ -113,6 +115,11 @@ class ServerProcess:
         return subprocess.run(
             [PROGRAM, *words], env=self.env, cwd=self.home, input=given, capture_output=True, text=True, check=False
         )
+
+    def is_stub(self, task_id: str) -> bool:
+        """Return whether a task has left the running server's store for the archive."""
+        with DataDirectory(self.data).store() as settings, connect(settings.redis_url) as redis:
+            return bool(redis.hget(f"task:{task_id}", "stub"))
 
     @property
     def token(self) -> str:

@@ -4,6 +4,7 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
+from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker, InvariantResult
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.leftovers import Leftovers
@@ -19,15 +20,19 @@ def check_history(
     *,
     client_log: ClientLog | None = None,
     left: Leftovers | None = None,
+    archive: ArchiveRecords | None = None,
     **terms: Any,
 ) -> Sequence[InvariantResult]:
     """Return the outcome for each invariant. All tasks wrote the journal. `terms` are fields of CheckSettings."""
     now = time.time()
-    lives, lines = TaskRecordsReader(queue_client.redis, queue_client.keys), journal.by_task()
+    lives, lines = TaskRecordsReader(queue_client.redis, queue_client.keys, archive), journal.by_task()
+    terms["archived"] = archive is not None
     checker = HistoryChecker(CheckSettings(now, all_journaled=True, agents=lives.agents(), **terms), lines, client_log)
     for driver in lives.of(dict.fromkeys([*task_ids, *checker.missing])):
         checker.look(driver)
-    checker.look_at_jobs(queue_client.redis, queue_client.keys)
+    if archive:
+        checker.look_at_archive(archive, (queue_client.redis, queue_client.keys))
+    checker.look_at_jobs(queue_client.redis, queue_client.keys, archive)
     return checker.finish(left)
 
 

@@ -15,6 +15,7 @@ from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
 from stage5_ops.metrics.agent import AgentMetrics
 from stage5_ops.metrics.api import RequestMetrics
+from stage5_ops.metrics.archive import ArchiveMonitor
 from stage5_ops.metrics.base import LogMetrics, create_registry
 from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
 from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
@@ -67,6 +68,7 @@ def _registries() -> Mapping[str, CollectorRegistry]:
     JoinedEndMetrics(own["manager"], TaskLatencyMetrics(own["manager"], StoreMetrics(own["manager"])))
     RpcMetrics(own["manager"])
     SystemCollector(own["manager"], store, bus, clock)
+    ArchiveMonitor(own["manager"], store, [], clock)
     MeteredQueue(bus.status("manager-1"), own["manager"])
     return own
 

@@ -28,7 +28,7 @@ def test_compose_runs_the_documented_number_of_processes() -> None:
     assert {role: roles.count(role) for role in ROLES} == {"scheduler": 2, "manager": 2, "api": 2, "agent": 3}
     others = set(COMPOSE["services"]) - set(OURS)
     assert others == {
-        *("redis-1", "redis-2", "sentinel-1", "sentinel-2", "sentinel-3", "kafka"),
+        *("redis-1", "redis-2", "sentinel-1", "sentinel-2", "sentinel-3", "kafka", "postgres"),
         *("zookeeper-1", "zookeeper-2", "zookeeper-3", "prometheus", "alertmanager", "grafana"),
     }
 
@@ -45,6 +45,7 @@ def test_every_role_in_compose_has_the_settings_to_start(name: str) -> None:
     assert settings.metrics_advertise == f"{name}:9464"
     assert "9464/healthz" in service["healthcheck"]["test"][-1]
     assert set(service["depends_on"]) <= set(COMPOSE["services"])
+    assert bool(settings.archive_url) == bool(settings.secret_keys) == (role == "manager")
     if role == "agent":
         assert int(service["stop_grace_period"].rstrip("s")) > DRAINED
 
@@ -80,7 +81,7 @@ def test_the_steps_in_compose_create_its_files_outside_of_the_checkout(tmp_path:
     assert Path(given["COMPOSE_FILE"]).samefile(DEPLOY / "compose.yaml")
     mounts = [mount for one in COMPOSE["services"].values() for mount in one.get("volumes", [])]
     own = {found[1] for mount in mounts if (found := re.match(r"\$\{CONFIG_DIR[^}]*\}/([^:]+)", mount))}
-    assert own == {"tokens", "prometheus", "alertmanager.yml"}
+    assert own == {"tokens", "prometheus", "alertmanager.yml", "secret-keys"}
     assert all(Path(given["CONFIG_DIR"], name).read_text() for name in own)
 
 
@@ -161,13 +162,32 @@ def test_the_units_on_one_machine_use_different_ports() -> None:
 
 
 @pytest.mark.parametrize(
-    "path", ["systemd/dts.env.example", "kubernetes/settings.env", "kubernetes/secrets.env.example"]
+    "path",
+    [
+        *("systemd/dts.env.example", "systemd/manager.env.example"),
+        *("kubernetes/settings.env", "kubernetes/secrets.env.example", "kubernetes/archive.env.example"),
+    ],
 )
 def test_example_files_list_existing_settings_without_secrets(path: str) -> None:
     found = variables(DEPLOY / path)
     assert found
     assert set(found) <= SETTINGS
-    assert not {name for name, value in found.items() if value and re.search("PASSWORD|SECRET|AUTH|TOKEN$", name)}
+    assert not {name for name, value in found.items() if value and re.search("PASSWORD|SECRET$|AUTH|TOKEN$|KEY$", name)}
+
+
+@pytest.mark.parametrize("path", ["systemd/manager.env.example", "kubernetes/archive.env.example"])
+def test_the_examples_for_managers_are_a_whole_archive_once_they_are_filled_in(path: str) -> None:
+    settings = loaded({name: value or "filled" for name, value in variables(DEPLOY / path).items()})
+    assert settings.archive_url.startswith("postgresql://")
+    assert settings.archive_files.startswith("s3://")
+
+
+@pytest.mark.parametrize("name", WORKLOADS)
+def test_only_managers_get_the_archive_and_the_key_file_in_kubernetes(name: str) -> None:
+    steps = (DEPLOY / "kubernetes" / "kustomization.yaml").read_text()
+    for secret in ("dts-archive", "dts-secret-keys"):
+        assert f"create secret generic {secret} " in steps
+        assert (secret in str(WORKLOADS[name])) == (name == "dts-manager")
 
 
 def test_kubernetes_runs_every_role() -> None:

@@ -25,13 +25,14 @@ SHARED = {
     "due": ["run_state"],
     "workflow": ["create_task", "create_workflow"],
     "promote": ["resolve_dependencies"],
+    "purge": ["retention"],
     "start": ["wait"],
     "begun": ["wait"],
     "requeue": ["wait"],
 }
 """What scripts share with others, in addition to the prelude and dependencies.lua."""
-FOR_PLUGINS = ("write_schedule",)
-"""What the scripts of plug-ins can use, in addition to the prelude and dependencies.lua."""
+FOR_PLUGINS = ("write_schedule", "retention")
+"""What the scripts of plug-ins can use, in addition to the prelude, dependencies.lua and their own shared.lua."""
 CALLED = {"exchange": ["report", "claim"]}
 """Whole scripts that others call as functions."""
 
@@ -55,6 +56,8 @@ def source(name: str, folder: str = __name__) -> str:
     included, used = [text], _words(text)
     shared = SHARED.get(name, ()) if own else FOR_PLUGINS
     parts = [part for file in ("prelude", "dependencies", *shared) for part in _parts(file)]
+    if not own and files(folder).joinpath("shared.lua").is_file():
+        parts += _parts("shared", folder)
     # From the last part to the first, because a part can only use those before it.
     for part, defines, uses in reversed(parts):
         if defines & used:
@@ -64,11 +67,11 @@ def source(name: str, folder: str = __name__) -> str:
 
 
 @cache
-def _parts(name: str) -> list[tuple[str, set[str], set[str]]]:
+def _parts(name: str, folder: str = __name__) -> list[tuple[str, set[str], set[str]]]:
     """Return each paragraph of a shared file, with the names that it defines and the words that it uses."""
     return [
         (part, {word for names in _DEFINED.findall(part) for word in names.split(", ")}, _words(part))
-        for part in _read(name).strip().split("\n\n")
+        for part in _read(name, folder).strip().split("\n\n")
     ]
 
 

@@ -1,7 +1,6 @@
 -- Included after the prelude: what a task means for others. Tasks that need it are judged when it has ended; and under a
 -- limit, its place is free for the next one when it leaves its agent. Its field `linked` says that there may be others.
 -- Which tasks these are stands in the store, so here keys are built.
-local space = string.sub(index.PENDING, 1, -14)
 
 -- Returns whether the system was restored from a backup and not resumed yet. Nothing may start then.
 local function on_hold()
@@ -27,7 +26,9 @@ local function join(id, need)
   local status = fields(needed, 'status')[1]
   if status then
     redis.call('HSET', needed, 'linked', 1)
-    redis.call('SADD', needed .. ':needed', id)
+    if redis.call('SADD', needed .. ':needed', id) == 1 and final[status] then
+      queue_for_archive(need, needed)
+    end
   end
   return status
 end

@@ -7,7 +7,7 @@
 -- Returns per task {type of its key ('none' if it does not exist), the fields NAMES of the hash ('' if missing), the
 --         sorted sets that contain the id, its keys that have a TTL}
 local NAMES = { 'status', 'attempt', 'agent', 'boot', 'requestId', 'createdAt', 'updatedAt', 'cancelRequested',
-  'startedAt', 'expiresAt' }
+  'startedAt', 'expiresAt', 'stub' }
 local places = { KEYS[8], KEYS[9], KEYS[10], KEYS[12], KEYS[13] }
 for _, key in pairs(index) do
   places[#places + 1] = key

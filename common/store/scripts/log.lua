@@ -7,17 +7,26 @@ local answers = {}
 local k = 8
 
 local function write(task, log, attempt, agent, boot, offset, text)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot')
+  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLeft')
+  local archived = found[5] and tonumber(attempt) <= (tonumber(found[5]) or 0) and has_archive()
   if not found[1] then
     return 'NOT_FOUND'
   elseif found[2] ~= attempt then
-    if redis.call('STRLEN', log) < tonumber(offset) or tonumber(attempt) > (tonumber(found[2]) or 0) then
+    if not archived and redis.call('STRLEN', log) < tonumber(offset) or tonumber(attempt) > (tonumber(found[2]) or 0) then
       return 'STALE_ATTEMPT'
     end
   elseif found[3] ~= agent or found[4] ~= boot then
     return 'FENCED'
   end
-  append(log, tonumber(offset), text)
+  if archived then
+    -- The log has left Redis, so the archiver appends to it.
+    redis.call('RPUSH', task .. ':late', attempt .. ' ' .. offset .. ' ' .. text)
+  else
+    append(log, tonumber(offset), text)
+  end
+  if final[found[1]] then
+    queue_for_archive(string.sub(task, #space + 6), task)
+  end
   return 'OK'
 end
 

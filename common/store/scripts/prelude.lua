@@ -91,11 +91,33 @@ local function entry(verb, before, after, attempt, detail)
     .. '","attempt":' .. attempt .. ',"by":' .. by_json .. detail .. '}'
 end
 
+-- The namespace, for scripts that build keys.
+local space = string.sub(index.PENDING, 1, -14)
+
+-- Returns whether the store has an archive, which only stage 5 can set up (stage5_ops/archive/keys.py).
+local archive_exists
+local function has_archive()
+  archive_exists = archive_exists or redis.call('EXISTS', space .. 'archive:id')
+  return archive_exists == 1
+end
+
+-- Queues an ended task for the archive, if there is one. Every script that changes an ended task calls it.
+local function queue_for_archive(id, task)
+  if has_archive() then
+    local revision = tonumber(redis.call('HGET', task, 'revision') or 0) or 0
+    redis.call('HSET', task, 'revision', revision < now and now_text or string.format('%d', revision + 1))
+    redis.call('ZADD', space .. 'archive:queue', 'NX', now_text, id)
+  end
+end
+
 -- Changes a task's status in its hash and the indexes. No other code does. Each script writes its own history entries.
 local function move(id, task, before, after, ...)
   redis.call('HSET', task, 'status', after, 'updatedAt', stamp, ...)
   redis.call('ZREM', index[before], id)
   redis.call('ZADD', index[after], now_text, id)
+  if final[after] then
+    queue_for_archive(id, task)
+  end
 end
 
 -- Adds a task to its agent's list. Returns 1 if it is new there, else 0. The list limits how many tasks an agent gets,
@@ -117,7 +139,7 @@ end
 -- Removes the result of the last attempt from the hash. It is still in the history.
 local function forget_result(task)
   redis.call('HDEL', task, 'reason', 'exitCode', 'error', 'result', 'outputBytes', 'backgroundEnded', 'logBytes', 'cause',
-    'returned')
+    'returned', 'resultLeft')
 end
 
 -- Removes ids without a task from the queue, or they would be returned again and again.

@@ -1,6 +1,6 @@
 -- purge: deletes ended tasks after their retention, with all their keys.
 -- It keeps tasks that were retried in the meantime, tasks that others wait for, and the tasks of a workflow until all
--- of them can be deleted. Ids without a task are removed from the indexes.
+-- of them can be deleted. Ids without a task are removed from the indexes. With an archive, it deletes nothing.
 -- KEYS    8 tasks:all  9 tasks:expiring
 --         then per task: hash, other keys (history, logs, request)
 --         The store has the tasks that wait, and those of the workflow, so the script builds their keys, and
@@ -9,21 +9,13 @@
 --         then per task: id, how many keys of it are given, '1' if it has no others (else only the other keys given are
 --         deleted, and the task stays)
 -- Returns how many tasks were deleted
+if has_archive() then
+  return 0
+end
 local PIECE = 1000 -- Lua can unpack about 8,000 values at most.
 local KEPT_FOR = 60000
 local over = {}
 local gone = 0
-
--- Returns whether a task that needs this one has not ended. If not, deletes the list of such tasks.
-local function awaited(task)
-  for _, id in ipairs(redis.pcall('SMEMBERS', task .. ':needed')) do
-    local status = fields(space .. 'task:' .. id, 'status')[1]
-    if status and not final[status] then
-      return true
-    end
-  end
-  redis.call('UNLINK', task .. ':needed')
-end
 
 -- Returns whether `found(status, finishedAt)` is true for one of the workflow's tasks that still exist.
 local function any_member(workflow, found)
@@ -46,43 +38,6 @@ local function goes_on(workflow)
   return not over[workflow]
 end
 
--- Notes the status of the newest deleted run in its schedule or job, so that a monthly one keeps its last result.
-local function remember(owner, run, task)
-  local kept = fields(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
-  if not kept[1] then
-    return
-  end
-  local status, finished, cause = unpack(fields(task, 'status', 'finishedAt', 'cause'), 1, 3)
-  if not (status and finished) then
-    return
-  elseif string.match(cause or '', '^ok') then
-    status = 'SUCCESS' -- It was skipped because nothing had failed.
-  end
-  if kept[2] == run then
-    -- Another task of the same workflow: the worst status and the latest end count.
-    status = (kept[3] == 'FAILED' or status == 'SUCCESS') and kept[3] or status
-    finished = kept[4] > finished and kept[4] or finished
-  elseif kept[2] and kept[4] > finished then
-    return
-  end
-  redis.call('HSET', owner, 'purgedRun', run, 'purgedStatus', status, 'purgedFinishedAt', finished)
-end
-
--- Updates the schedule and the jobs of a task that is about to be deleted.
-local function leave_owners(task, id, workflow, job, workflow_job)
-  local schedule = string.match((string.gsub(workflow or id, '%.run$', '')), '^(.+)%.%d+T%d+Z$')
-  if schedule then
-    remember(space .. 'schedule:' .. schedule, workflow or id, task)
-  end
-  if job and job ~= workflow_job then
-    remember(space .. 'job:' .. job, 'task:' .. id, task)
-    redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'task:' .. id)
-  end
-  if workflow_job then
-    remember(space .. 'job:' .. workflow_job, 'workflow:' .. workflow, task)
-  end
-end
-
 local k = 10
 for at = 5, #ARGV, 3 do
   local id, count, all = ARGV[at], tonumber(ARGV[at + 1]), ARGV[at + 2] == '1'
@@ -93,6 +48,9 @@ for at = 5, #ARGV, 3 do
     redis.call('ZADD', index[ARGV[4]], ARGV[3] + KEPT_FOR, id)
   elseif due then
     local workflow_job = workflow and fields(space .. 'workflow:' .. workflow, 'job')[1]
+    if linked then
+      redis.call('UNLINK', KEYS[k] .. ':needed')
+    end
     if all then
       leave_owners(KEYS[k], id, workflow, job, workflow_job)
     end

@@ -8,11 +8,12 @@
 --         budget ('retries': uses up a retry; 'lost': counts as a lost agent; 'none': returned; '': final),
 --         jitter from 0 to 1 or '', log offset, log text, proof that its processes have ended as JSON or '',
 --         how many ms it ran, if the agent does not use the start gate, so that its start is stored now, or '',
---         how many background processes were ended with it, or '', what a function returned as JSON, or ''
+--         how many background processes were ended with it, or '', what a function returned as JSON, or '',
+--         '1' if its agent will upload files of this attempt, or ''
 -- Returns per task {answer, status, and for a final status when the task was due or created}
 --         OK; SAME: reported before; STALE_ATTEMPT; FENCED: another boot runs this attempt; STALE_STATE; TERMINAL;
 --         NOT_FOUND
-local FIELDS = 18
+local FIELDS = 19
 local answers = {}
 local k = 13
 
@@ -97,6 +98,10 @@ local function report(task, history, log, held, at)
   if ARGV[at + 17] ~= '' then
     since[#since + 1] = 'returned'
     since[#since + 1] = ARGV[at + 17]
+  end
+  if ARGV[at + 18] ~= '' and redis.call('HSETNX', task, 'artifacts:' .. attempt, '{"at":' .. now_text .. '}') == 1 then
+    -- Stored with the result, so that no task that needs the files can start without knowing of them.
+    redis.call('HSET', task, 'artifactsAt', now_text)
   end
   local detail = ''
   if have < length then

@@ -14,12 +14,17 @@ local function output_comes(id, bytes, attempt, finished)
   return type(have) == 'number' and have < tonumber(bytes)
 end
 
+-- The ended tasks whose result or last output is only in the archive, as far as `ended_as` has seen.
+local in_archive = {}
+
 -- How a task ended for those that need it: 'ok', 'failure', 'cancel' or 'gone'; and which task is the cause.
 -- Nothing while it goes on; then also after how many ms to look again.
 local function ended_as(id)
-  local found = fields(KEYS[11] .. id, 'status', 'reason', 'cause', 'logBytes', 'attempt', 'finishedAt')
+  local found = fields(KEYS[11] .. id, 'status', 'reason', 'cause', 'logBytes', 'attempt', 'finishedAt', 'stub',
+    'outputLeft', 'deleted')
   local status = found[1]
-  if not status then
+  in_archive[id] = (found[7] or found[8] == found[5] and found[5] ~= '0') and final[status] and not found[9]
+  if not status or found[9] then
     return 'gone', id
   elseif not final[status] then
     return nil, LOOK_AGAIN
@@ -94,6 +99,23 @@ local function all_ended(needs)
   return causes
 end
 
+-- Agents read what a task needs from Redis, so it can't start while some of that is only in the archive. Asks the
+-- task-managers to bring those back (stage5_ops/archive/reading/needs.py), and returns one of them.
+local function ask_archive(id, needs, workflow)
+  local missing
+  for _, need in ipairs(needs) do
+    if in_archive[need] then
+      redis.call('HSETNX', space .. 'archive:wanted', need, '')
+      missing = need
+    end
+    if in_archive[need] or not workflow then
+      -- That keeps it in Redis.
+      join(id, need)
+    end
+  end
+  return missing
+end
+
 -- Judge a task once all that it needs has ended. `hint` is the task whose end led here: it waits for one at a time.
 local function judge(id, hint)
   local task = KEYS[11] .. id
@@ -111,7 +133,10 @@ local function judge(id, hint)
   end
   local needs = decoded(found[3])
   local causes, goes_on, again = all_ended(needs)
-  if not causes then
+  if causes and has_archive() and RUNS[found[4] or 'success'](causes) then
+    goes_on, again = ask_archive(id, needs, found[7]), LOOK_AGAIN
+  end
+  if goes_on then
     if goes_on ~= found[2] then
       join(id, goes_on)
       redis.call('HSET', task, 'waitsFor', goes_on)

@@ -7,7 +7,8 @@
 -- ARGV    per task, from 3 on: id
 --         then optionally 'together': retry all of them, or none
 -- Returns per task OK; SAME: it waits already because of a retry; STALE_STATE: it has not ended, or a task that needs
---         it or a follower is ready or running; TERMINAL: it succeeded; NOT_FOUND
+--         it or a follower is ready or running; TERMINAL: it succeeded; NOT_FOUND;
+--         ARCHIVED: it or a follower must come back from the archive first
 local count = (#KEYS - 11) / 2
 local together = ARGV[count + 3] == 'together'
 
@@ -70,8 +71,9 @@ local function followers_of(ids)
   while queue[at] do
     for _, list in ipairs(dependents_of(queue[at])) do
       for _, id in ipairs(seen[list] and {} or list) do
-        local status, waits, reason, when = unpack(fields(key_of(id), 'status', 'waitsFor', 'reason', 'when'), 1, 4)
-        if status and not seen[id] then
+        local status, waits, reason, when, deleted =
+          unpack(fields(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted'), 1, 5)
+        if status and not deleted and not seen[id] then
           if final[status] and (reason == 'SKIPPED' or when == 'always' or when == 'failure') then
             followers[#followers + 1], queue[#queue + 1] = { id, queue[at] }, id
           elseif status == 'PENDING' and waits then
@@ -122,11 +124,22 @@ local function reopen(id, follows)
   end
 end
 
--- Retries these ended tasks with their followers, or changes nothing. Returns whether it did.
+-- Returns whether a part of the task that a retry needs is only in the archive.
+local function in_archive(id)
+  local stub, result_left = unpack(fields(key_of(id), 'stub', 'resultLeft'), 1, 2)
+  return stub or result_left and has_archive()
+end
+
+-- Retries these ended tasks with their followers, or changes nothing. Returns the answer.
 local function retry(ids)
   local followers = followers_of(ids)
   if not followers then
-    return false
+    return 'STALE_STATE'
+  end
+  for i = 1, #ids + #followers do
+    if in_archive(ids[i] or followers[i - #ids][1]) then
+      return 'ARCHIVED'
+    end
   end
   for _, id in ipairs(ids) do
     reopen(id)
@@ -134,13 +147,13 @@ local function retry(ids)
   for _, follower in ipairs(followers) do
     reopen(follower[1], follower[2])
   end
-  return true
+  return 'OK'
 end
 
 -- Returns OK if the task's own status allows a retry.
 local function check(task, history)
-  local status = fields(task, 'status')[1]
-  if not status then
+  local status, deleted = unpack(fields(task, 'status', 'deleted'), 1, 2)
+  if not status or deleted then
     return 'NOT_FOUND'
   elseif status == 'PENDING' and string.find(redis.call('LINDEX', history, -1) or '', '"verb":"retry"', 1, true) then
     return 'SAME'
@@ -158,13 +171,14 @@ for i = 1, count do
   asked[id] = true
   if answers[i] == 'OK' and together then
     wanted[#wanted + 1] = id
-  elseif answers[i] == 'OK' and not reopened[id] and not retry({ id }) then
-    answers[i] = 'STALE_STATE'
+  elseif answers[i] == 'OK' and not reopened[id] then
+    answers[i] = retry({ id })
   end
 end
-if together and not retry(wanted) then
+local outcome = together and retry(wanted) or 'OK'
+if outcome ~= 'OK' then
   for i = 1, count do
-    answers[i] = 'STALE_STATE'
+    answers[i] = outcome
   end
 end
 return answers

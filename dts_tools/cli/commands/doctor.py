@@ -1,11 +1,14 @@
 """`dts doctor`: checks this machine, Redis and the stored data."""
 
+import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from types import ModuleType
 from typing import TYPE_CHECKING
 
 import click
+from click.core import ParameterSource
 
 from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.options import json_option, server_option
@@ -23,9 +26,10 @@ RECORD = click.Path(exists=True, path_type=Path)
 @click.command(short_help="Check this machine, Redis and the stored data.")
 @click.option("--repair", is_flag=True, help="Repair what can be repaired safely, and list the repairs.")
 @click.option("--all", "everything", is_flag=True, help="Read every task with its history, not only a sample.")
-@click.option("--history", is_flag=True, help="Check the histories of all tasks against the invariants I1 to I23.")
+@click.option("--history", is_flag=True, help="Check the histories of all tasks against the invariants I1 to I24.")
 @click.option("--journal", type=RECORD, metavar="PATH", help="With --history: a record written by the tasks.")
 @click.option("--client-log", type=RECORD, metavar="FILE", help="With --history: a client's record of its calls.")
+@click.option("--data", type=RECORD, metavar="DIR", help="Check the data directory of `dts server`, as its owner.")
 @json_option
 @server_option
 @click.pass_context
@@ -36,11 +40,12 @@ def doctor(
     history: bool,
     journal: Path | None,
     client_log: Path | None,
+    data: Path | None,
     as_json: bool,
     redis_url: str | None,
 ) -> None:
     """Check that this machine can run an agent, that Redis is configured for dts, and that the stored data is
-    consistent: hashes, histories, indexes, queues, leases.
+    consistent: hashes, histories, indexes, queues, leases, and the archive.
 
     It is safe on a running system, and changes nothing without --repair. That repairs only data that can be derived
     from the tasks' hashes; for other problems it says what to do. In a pipe the columns are: verdict (ok, warn, bad,
@@ -53,6 +58,7 @@ def doctor(
     \b
     Examples:
       dts doctor
+      dts doctor --data ~/.local/state/dts-server
       dts doctor --repair --redis-url redis://10.0.0.7:6379/0
       dts doctor --all --json | jq -r '.findings[] | select(.repaired == null).subject'
       dts doctor --history --journal /var/log/tasks --client-log calls.jsonl
@@ -64,12 +70,38 @@ def doctor(
         raise click.UsageError("--journal and --client-log need --history.")
     if history and (repair or everything):
         raise click.UsageError("--history can't be combined with --all or --repair: it reads every task anyway.")
+    if data and ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE:
+        raise click.UsageError("--data and --redis-url can't be combined: name one store.")
+    if data := data or _server_plugin().directory_of_socket(redis_url):
+        redis_url = ctx.with_resource(_data_directory(data))
     if history:
         from dts_tools.cli.commands.histories import check_histories
         from dts_tools.doctor.history.store_scan import RecordPaths
 
         ctx.exit(check_histories(ctx, redis_url, RecordPaths(journal, client_log), as_json=as_json))
     ctx.exit(_run_checks(ctx, redis_url, repair=repair, everything=everything, as_json=as_json))
+
+
+def _server_plugin() -> ModuleType:
+    from common.process.plugins import plugin_modules
+
+    return next(module for module in plugin_modules("doctor") if hasattr(module, "directory_variables"))
+
+
+@contextmanager
+def _data_directory(path: Path) -> Iterator[str]:
+    """Yield the URL of its store. Meanwhile the environment has its settings, where all checks read them."""
+    with _server_plugin().directory_variables(path) as variables:
+        before = dict(os.environ)
+        for name, value in variables.items():
+            os.environ.pop(f"{name}_FILE", None)
+            os.environ[name] = value
+        try:
+            yield variables["DTS_REDIS_URL"]
+        finally:
+            for name in variables:
+                del os.environ[name]
+            os.environ.update(before)
 
 
 def _run_checks(
@@ -140,10 +172,12 @@ def _check_store(
     from redis.exceptions import ResponseError
 
     from common.domain.errors import DtsError
+    from common.process.plugins import plugin_modules
     from dts_tools.cli.connection import record_audit
     from dts_tools.doctor.roles import role_checks
     from dts_tools.doctor.server import server_checks
     from dts_tools.doctor.store_check import StoreCheck
+    from dts_tools.doctor.verdicts import unknown
 
     progress("checking Redis …")
     report.server = list(server_checks(place.redis, settings, place.clock))
@@ -152,6 +186,12 @@ def _check_store(
     report.examination = StoreCheck(place.store, place.redis, place.clock, options, progress)
     try:
         report.examination.run()
+        for module in (module for module in plugin_modules("doctor") if hasattr(module, "checks")):
+            progress(f"checking the {module.SECTION} …")
+            if found := list(module.checks(place.store, settings)):
+                report.more[module.SECTION] = found
     except (DtsError, ResponseError) as error:
         report.why = str(error)
+        if report.examination.finished:
+            report.more["plug-ins"] = [unknown("plug-ins", str(error))]
     record_audit(place, "store.repair", [finding.subject for finding in report.findings if finding.done])

@@ -46,14 +46,17 @@ def _check_all(
 ) -> "HistoryReport":
     from common.process.settings import Settings
     from dts_tools.cli.connection import backend, settings_for
+    from dts_tools.doctor.history.archived import archive_records
     from dts_tools.doctor.history.store_scan import check_all_histories
 
     with backend(ctx, redis_url) as place, _world(ctx, redis_url) as there:
         settings = settings_for(redis_url) if there else Settings.load()
         terms = _check_settings(there.stage if there else None, settings)
-        return check_all_histories(
-            (place.redis, place.store.keys), terms, records, lambda: _leftovers(place, there, settings), progress
-        )
+        store = place.redis, place.store.keys
+        with archive_records(*store, settings) as archive:
+            return check_all_histories(
+                store, terms, records, lambda: _leftovers(place, there, settings), progress, archive=archive
+            )
 
 
 @contextmanager

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from dts_tools.lab.cluster.cluster import Cluster
 
 ROLES = ("redis", "zookeeper", "kafka")
+ARCHIVE = ("postgres", "s3")
 
 
 class RolesType(click.ParamType):  # type: ignore[type-arg]  # generic only since click 8.4
@@ -36,10 +37,19 @@ class RolesType(click.ParamType):  # type: ignore[type-arg]  # generic only sinc
         if isinstance(value, tuple):
             return value
         named = [name.strip() for name in value.split(",") if name.strip()]
-        unknown = [name for name in named if name not in ROLES]
+        unknown = [name for name in named if name not in (*ROLES, *ARCHIVE)]
         if unknown or not named:
-            self.fail(f"{', '.join(unknown) or 'nothing'} is not one of {', '.join(ROLES)}.", param, ctx)
+            self.fail(f"{', '.join(unknown) or 'nothing'} is not one of {', '.join((*ROLES, *ARCHIVE))}.", param, ctx)
         return tuple(named)
+
+
+only_option = click.option(
+    "--only",
+    type=RolesType(),
+    default=ROLES,
+    metavar="LIST",
+    help="Some of redis,zookeeper,kafka,postgres,s3; the first three if not given.",
+)
 
 
 class OrderedGroup(click.Group):
@@ -54,7 +64,8 @@ def infra() -> None:
     """Run real Redis, ZooKeeper and Kafka servers on this machine, on free ports of the loopback address.
 
     They are configured to be small and to start quickly, for learning, development and tests. `dts up --profile real`
-    uses the same servers. Their state is stored in $DTS_HOME/infra (.dts/infra).
+    uses the same servers. Their state is stored in $DTS_HOME/infra (.dts/infra). PostgreSQL and an S3 server, for the
+    archive, run only if --only names them.
 
     \b
     Examples:
@@ -65,8 +76,9 @@ def infra() -> None:
 
 
 @infra.command(short_help="Download ZooKeeper and Kafka, once.")
+@only_option
 @json_option
-def install(as_json: bool) -> None:
+def install(only: tuple[str, ...], as_json: bool) -> None:
     """Download the jars of ZooKeeper and Kafka, and check that Java and redis-server are installed.
 
     Each jar is checked against the SHA-256 that dts was tested with. Jars in Maven's local repository are copied; the
@@ -75,15 +87,19 @@ def install(as_json: bool) -> None:
     (~/.cache/dts/jars), for all of this user's clusters. An interrupted download continues the next time. Then each
     server is started once, so that Java can note which classes it loads: later starts are faster.
 
+    For s3, micromamba installs SeaweedFS from conda-forge beside the jars, unless `weed` is on PATH. For postgres, it
+    checks that PostgreSQL is installed.
+
     \b
       dts infra install
+      dts infra install --only postgres,s3
       DTS_MAVEN_URL=https://user:password@maven.example.com/central dts infra install
 
     Exit codes: 0 everything is installed · 1 a file has a wrong checksum · 2 a setting is wrong, or a directory can't
-    be written · 5 a file can't be downloaded, or Java or redis-server is missing (the jars are still installed).
+    be written · 5 a file can't be downloaded, or a program is missing (the rest is still installed).
     """
     from common.process.settings import Settings
-    from dts_tools.cli.views.infra import downloading, prepare, show_installed
+    from dts_tools.cli.views.infra import downloading, install_programs, prepare, show_installed, show_programs
     from dts_tools.lab.servers.java.install import install as install_jars
     from dts_tools.lab.servers.java.jars import all_jars, default_folder
     from dts_tools.lab.servers.java.maven import Maven
@@ -92,15 +108,18 @@ def install(as_json: bool) -> None:
     folder = (settings.jars or default_folder()).absolute()
     maven = Maven.load(settings.maven_url)
     with translating_errors():
-        with downloading() as (received, total):
-            done = install_jars(all_jars(), folder, maven, received, total)
-        prepare(folder)
-        show_installed(done, folder, maven.remote.url, as_json=as_json)
+        found: dict[str, Any] = {}
+        if {"zookeeper", "kafka"} & set(only):
+            with downloading() as (received, total):
+                done = install_jars(all_jars(), folder, maven, received, total)
+            prepare(folder)
+            found = show_installed(done, folder, maven.remote.url, as_json=as_json)
+        show_programs(found | install_programs(only, folder), as_json=as_json)
 
 
 @infra.command(short_help="Start real servers.")
 @click.option("-d", "--detach", is_flag=True, help="Run in the background; return when all servers answer.")
-@click.option("--only", type=RolesType(), default=ROLES, metavar="LIST", help="Some of redis,zookeeper,kafka.")
+@only_option
 @click.option(
     "--zookeepers",
     type=click.Choice(["1", "3"]),
@@ -118,6 +137,7 @@ def up(detach: bool, only: tuple[str, ...], zookeepers: str) -> None:
 
     \b
       dts infra up --only redis,zookeeper --zookeepers 3
+      dts infra up --only redis,postgres,s3
       eval "$(dts infra up -d)" && redis-cli -p $REDISCLI_PORT ping
       DTS_HOME=.dts/infra dts fault kill zookeeper-2
 
@@ -178,7 +198,8 @@ def status(as_json: bool) -> None:
 def env(as_json: bool) -> None:
     """Print the servers' addresses as shell variables: DTS_REDIS_URL, DTS_ZOOKEEPER, DTS_KAFKA.
 
-    The password of Redis is in its URL, and in REDISCLI_AUTH for `redis-cli -p $REDISCLI_PORT`.
+    The password of Redis is in its URL, and in REDISCLI_AUTH for `redis-cli -p $REDISCLI_PORT`. With postgres
+    or s3, it also prints the settings of the archive, DTS_ARCHIVE_*.
 
     \b
       eval "$(dts infra env)"

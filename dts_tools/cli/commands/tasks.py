@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from dts_tools.cli.commands.audit import MOMENT
 from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.options import STATUS, TASK_ID, PairType, json_option, tasks_option
 
@@ -115,6 +116,9 @@ def get(
 @click.option(
     "-j", "--job", "jobs", metavar="JOB", multiple=True, help="Only tasks of this job; * is any text (repeatable)."
 )
+@click.option("--since", type=MOMENT, help="Only tasks from this time on: 30d, 12h, 30m or 2026-11-07T03:00.")
+@click.option("--until", type=MOMENT, help="Only tasks up to this time.")
+@click.option("--grep", metavar="TEXT", help="Only tasks with this text in their output; not a pattern, in any case.")
 @click.option("--oldest-first", is_flag=True, help="Oldest first instead of newest first.")
 @click.option("-l", "--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, help="At most so many.")
 @click.option("--cursor", default="", help="Continue a list; the last page printed this value.")
@@ -126,17 +130,21 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
     In a pipe the columns are: id, status, name, type, attempt, agent, created, run time in seconds.
 
+    --grep searches the first 512 bytes and the last 2 KiB of each attempt's output, and adds the matching line as the
+    last column. A search that takes more than a second prints what it has found, and a cursor to continue it.
+
     \b
     Examples:
       dts list --status FAILED --status CANCELLED
       dts list --status PENDING --oldest-first --limit 10
       dts list --tag team=a --tag stage=nightly --type python --name backup-
       dts list --job 'report*' --status FAILED
+      dts list --grep 'connection refused' --since 30d
       dts list --limit 1000 | cut -f1,2
       dts list --json | jq -r '.tasks[].taskId'
 
     \b
-    Exit codes: 0 listed, even if there is none · 2 invalid cursor · 5 no server
+    Exit codes: 0 listed, even if there is none · 2 invalid cursor or text · 5 no server
     """
     from common.service.documents import task_document
     from dts_tools.cli.connection import open_connection
@@ -144,6 +152,11 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
     from dts_tools.cli.views.task import ROW, task_row
 
     with open_connection(ctx, options["redis_url"]) as place:
+        if options["grep"] is not None:
+            from dts_tools.cli.commands.grep import list_matches
+
+            list_matches(place, options["grep"], _query(options), options)
+            return
         page = _list_page(place, _query(options), options["limit"], options["cursor"])
         if options["as_json"]:
             tasks = [task_document(task) for task in page.tasks]
@@ -174,6 +187,8 @@ def _query(options: Mapping[str, Any]) -> "Query":
         agents=tuple(options["agents"]),
         tags=dict(options["tags"]),
         jobs=patterns,
+        since=options["since"],
+        until=options["until"],
         oldest_first=options["oldest_first"],
     )
 

@@ -39,7 +39,7 @@ def show(report: Report) -> None:
         print_table(("verdict", "check", "subject", "seen", "advice"), _rows(report))
         return
     for section, checks in report.sections.items():
-        print_line(_TITLES[section])
+        print_line(_TITLES.get(section, section.capitalize()))
         _show_checks(checks)
         print_line("")
     _show_findings(list(report.findings))

@@ -50,11 +50,9 @@ def prepare(jars: Path) -> None:
                 print_note(f"{role} will work, but not start faster: Java wrote no class archive.")
 
 
-def show_installed(done: "Installed", folder: Path, source: str, *, as_json: bool) -> None:
-    """Print what was installed, and from where. Raises MissingServer if Java or redis-server is missing."""
-    from dts_tools.lab.profile import Profile
+def show_installed(done: "Installed", folder: Path, source: str, *, as_json: bool) -> dict[str, Any]:
+    """Print which jars were installed, unless `as_json`. Returns them and Java. Raises MissingServer without Java."""
     from dts_tools.lab.servers.java.runtime import find_java
-    from dts_tools.lab.servers.redis import redis_binary
 
     ways = {
         "were installed before": done.were_there,
@@ -66,13 +64,38 @@ def show_installed(done: "Installed", folder: Path, source: str, *, as_json: boo
         print_line(
             f"{sum(ways.values())} jars in {folder}: {'nothing to do' if not (done.copied or done.downloaded) else how}"
         )
-    java, redis = find_java(), redis_binary(Profile.REAL)
+    java = find_java()
+    counts = {"present": done.were_there, "copied": done.copied, "downloaded": done.downloaded}
+    return {
+        "jars": {"folder": str(folder), "source": source, **counts},
+        "java": {"path": str(java.binary), "version": java.version},
+    }
+
+
+def install_programs(roles: Sequence[str], jars: Path) -> dict[str, Any]:
+    """Install SeaweedFS if it is asked for, and return the paths of these servers. Raises MissingServer."""
+    from dts_tools.lab.profile import Profile
+    from dts_tools.lab.servers.postgres import postgres_programs
+    from dts_tools.lab.servers.redis import redis_binary
+    from dts_tools.lab.servers.s3 import install_weed
+
+    ways: dict[str, Callable[[], Path]] = {
+        "s3": lambda: install_weed(jars, lambda: print_note("Installing SeaweedFS with micromamba ...")),
+        "redis": lambda: redis_binary(Profile.REAL),
+        "postgres": lambda: postgres_programs() / "postgres",
+    }
+    return {role: {"path": str(find())} for role, find in ways.items() if role in roles}
+
+
+def show_programs(found: Mapping[str, Any], *, as_json: bool) -> None:
+    """Print where the programs are."""
     if as_json:
-        counts = {"present": done.were_there, "copied": done.copied, "downloaded": done.downloaded}
-        binaries = {"java": {"path": str(java.binary), "version": java.version}, "redis": {"path": str(redis)}}
-        print_json({"jars": {"folder": str(folder), "source": source, **counts}, **binaries})
+        print_json(found)
         return
-    print_line(f"Java {java.version} at {java.binary}, redis-server at {redis}")
+    titles = {"redis": "redis-server", "postgres": "PostgreSQL", "s3": "SeaweedFS"}
+    if "java" in found:
+        titles = {"java": f"Java {found['java']['version']}", **titles}
+    print_line(", ".join(f"{title} at {found[name]['path']}" for name, title in titles.items() if name in found))
 
 
 def record(cluster: "Cluster", member: "ClusterMember") -> dict[str, Any]:

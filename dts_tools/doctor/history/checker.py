@@ -1,23 +1,26 @@
 """The checker: checks each task against all invariants for which there are records."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+import math
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from redis import Redis
 
 from common.store.keys import Keys
+from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.cancellations import check_cancellations
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.concurrency_limits import ConcurrencyLimitCheck
-from dts_tools.doctor.history.cross_task import AgentConcurrency, Assignments, Requests
+from dts_tools.doctor.history.cross_task import AgentConcurrency, Assignments, Requests, TaskIds
 from dts_tools.doctor.history.dependencies import DependencyCheck
 from dts_tools.doctor.history.durability import check_durability
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.holds import HoldPeriod, check_held_schedule, check_held_task
-from dts_tools.doctor.history.invariants import INVARIANTS, Invariant, RecordKind, Violation
-from dts_tools.doctor.history.job_runs import check_job_runs
+from dts_tools.doctor.history.invariants import I24, INVARIANTS, Invariant, RecordKind, Violation
+from dts_tools.doctor.history.job_runs import check_job_runs, job_run_check
 from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
+from dts_tools.doctor.history.reader import archived_records
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
 from dts_tools.doctor.history.results import check_results
 from dts_tools.doctor.history.revocations import Revocations, check_revocations
@@ -29,6 +32,10 @@ from dts_tools.doctor.history.waiting import check_waiting
 
 KEPT = 1000
 """How many violations of each invariant to keep. Further ones are only counted."""
+STUBS = 7 * 86_400.0
+"""For how many seconds after its end an archived task keeps its requestId, and new tasks can need it."""
+FORGET_EVERY = 10_000
+"""After how many archived tasks the checks across tasks forget what no later task can conflict with."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +57,8 @@ class CheckSettings:
     holds: Sequence[HoldPeriod] = ()
     """The restores that this data has been through, oldest first."""
     revocations: Revocations = field(default_factory=dict)
+    archived: bool = False
+    """Whether the system has an archive, in which ids and requestIds can recur."""
 
 
 @dataclass(slots=True)
@@ -88,40 +97,63 @@ class HistoryChecker:
         paused = [(hold.backup_at, hold.resumed_at) for hold in terms.holds]
         terms = replace(terms, quiet=FaultPeriods(sorted([*terms.quiet.broken, *paused]))) if paused else terms
         self._terms, self._journal, self._client_log = terms, journal, client_log
-        self._assignments, self._requests, self._needs = Assignments(terms.holds), Requests(), DependencyCheck()
+        self._assignments, self._needs = Assignments(terms.holds), DependencyCheck()
+        self._requests, self._ids = Requests(STUBS if terms.archived else math.inf), TaskIds()
         self._places = ConcurrencyLimitCheck()
         self._crowds = AgentConcurrency(terms.agents.slots)
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
         self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
-        self._seen: set[str] = set()
+        self._seen: dict[str, float] = {}
+        """When each task of `look` was created."""
 
     def look(self, life: TaskRecords) -> None:
         """Check a task. `life` has its stored data; the other records are added here."""
+        if self._client_log or self._terms.archived:
+            self._seen[life.task_id] = life.created
         whole = self._whole(life)
-        self.looked += whole.stored is not None
-        if self._client_log:
-            self._seen.add(life.task_id)
-        self._note(self._wrong(whole))
-        self._note(self._needs.note(whole))
-        self._assignments.note(whole)
-        self._crowds.note(whole)
-        self._places.note(whole)
+        self._check(whole, journaled=self._journal is not None and (self._terms.all_journaled or bool(whole.lines)))
+
+    def look_at_archive(
+        self, archive: ArchiveRecords, place: tuple[Redis, Keys], progress: Callable[[], object] = lambda: None
+    ) -> None:
+        """Check the archive, and those of its tasks that `look` has not seen. Call it after the last `look`.
+
+        Its memory depends on the tasks in Redis and those of one week, not on the size of the archive.
+        Raises Unavailable.
+        """
+        check_run = job_run_check(*place)
+        for number, task in enumerate(archive.tasks(), 1):
+            life = archived_records(task)
+            self._note(Violation(I24, task.task_id, seen) for seen in task.damage)
+            if self._seen.get(task.task_id) != life.created or life.unreadable:
+                self._check(life, journaled=False)
+                progress()
+            if task.fields.get("job") and not place[0].exists(place[1].history(task.task_id)):
+                self._note(check_run(task.task_id, task.fields))
+            if number % FORGET_EVERY == 0:
+                self._forget(life.created)
+        self._note(Violation(I24, task_id, seen) for task_id, seen in archive.missing())
 
     def look_at_schedule(self, plan: ScheduleHistory) -> None:
         """Check the outcomes of a schedule's times."""
         self._note(check_schedule_times(plan, now=self._terms.now, quiet=self._terms.quiet))
         self._note(check_held_schedule(plan.history, plan.kept.fields.get("scheduleId", "?"), self._terms.holds))
 
-    def look_at_jobs(self, redis: Redis, keys: Keys) -> None:
+    def look_at_jobs(self, redis: Redis, keys: Keys, archive: ArchiveRecords | None = None) -> None:
         """Check the runs of jobs and the uses of secrets in a store. Raises Unavailable."""
         self._note(check_job_runs(redis, keys))
-        self._note(check_secret_uses(redis, keys))
+        self._note(check_secret_uses(redis, keys, archive))
 
     @property
     def missing(self) -> list[str]:
-        """The ids of tasks whose submission was confirmed, but that were not checked yet."""
-        return [one for one in self._client_log.stored if one not in self._seen] if self._client_log else []
+        """The ids of tasks whose submission was confirmed, but that were not checked yet.
+
+        With an archive, also those in the journal: only `look` compares a task with the other records.
+        """
+        confirmed = self._client_log.stored if self._client_log else ()
+        journaled = self._journal if self._journal and self._terms.archived else ()
+        return [one for one in dict.fromkeys([*confirmed, *journaled]) if one not in self._seen]
 
     def finish(self, left: Leftovers | None = None) -> Sequence[InvariantResult]:
         """Return the result for each invariant. `left` is what a system at rest still has; None if not at rest."""
@@ -134,18 +166,35 @@ class HistoryChecker:
             self._note(check_leftovers(left))
         return list(self._outcomes.values())
 
+    def _check(self, life: TaskRecords, *, journaled: bool) -> None:
+        self.looked += life.stored is not None
+        self._note(self._wrong(life, journaled=journaled))
+        self._note(self._needs.note(life))
+        if self._terms.archived:
+            self._note(self._ids.note(life))
+        self._assignments.note(life)
+        self._crowds.note(life)
+        self._places.note(life)
+
+    def _forget(self, before: float) -> None:
+        """Finish the checks across tasks up to a time. All tasks that were created earlier have been seen."""
+        self._note(self._places.violations(before))
+        self._note(self._needs.violations(self._terms.now, self._terms.quiet, before))
+        self._needs.forget(before - STUBS)
+        self._requests.forget(before)
+        self._ids.forget(before)
+
     def _whole(self, life: TaskRecords) -> TaskRecords:
         lines = self._journal.get(life.task_id, ()) if self._journal is not None else ()
         request_id = life.stored.request_id if life.stored else ""
         calls = self._client_log.of(life.task_id, request_id) if self._client_log else ()
         return replace(life, lines=[*life.lines, *lines], calls=[*life.calls, *calls])
 
-    def _wrong(self, life: TaskRecords) -> Iterator[Violation]:
+    def _wrong(self, life: TaskRecords, *, journaled: bool) -> Iterator[Violation]:
         terms = self._terms
         if life.unreadable:
             yield from check_transitions(life)
             return
-        journaled = self._journal is not None and (terms.all_journaled or bool(life.lines))
         yield from check_durability(life, retention=terms.retention, now=terms.now)
         yield from check_transitions(life, terms.holds)
         yield from check_held_task(life, terms.holds)

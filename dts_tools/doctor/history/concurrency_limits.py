@@ -1,5 +1,6 @@
 """ConcurrencyLimitCheck: a task gets an agent only while its limits allow that. I18."""
 
+import math
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -19,6 +20,9 @@ class ConcurrencyLimitCheck:
     agent, the number is 0.
     """
 
+    _with_agents: dict[str, dict[str, Entry]] = field(default_factory=dict)
+    """For each key: the tasks that had its places after the moments that are checked already."""
+
     def note(self, life: TaskRecords) -> None:
         """Remember when this task was with an agent."""
         if life.stored is None or not life.stored.limits:
@@ -32,10 +36,12 @@ class ConcurrencyLimitCheck:
                     if left:
                         self._moments[key].append((left.at, 0, life.task_id, left))
 
-    def violations(self) -> Iterator[Violation]:
-        """Yield each task that was assigned although others had all places."""
-        for key, moments in sorted(self._moments.items()):
-            with_agents: dict[str, Entry] = {}
+    def violations(self, before: float = math.inf) -> Iterator[Violation]:
+        """Yield each task that was assigned `before` a time although others had all places, and forget that period."""
+        for key, noted in sorted(self._moments.items()):
+            with_agents = self._with_agents.pop(key, {})
+            moments = [moment for moment in noted if moment[0] < before]
+            noted[:] = [moment for moment in noted if moment[0] >= before]
             # Within a millisecond, tasks that leave count first, then those with the strictest limits.
             for _, most, task_id, entry in sorted(moments, key=lambda moment: moment[:3]):
                 if not most:
@@ -46,3 +52,7 @@ class ConcurrencyLimitCheck:
                     seen = f"it was assigned while {len(with_agents)} tasks had the limit {key!r}; it allows {most}"
                     yield Violation(I18, task_id, seen, (entry.raw, *others))
                 with_agents[task_id] = entry
+            if with_agents:
+                self._with_agents[key] = with_agents
+            if not noted:
+                del self._moments[key]

@@ -1,12 +1,13 @@
-"""Checks the invariants that concern several tasks: I11, I12, I13."""
+"""Checks the invariants that concern several tasks: I11, I12, I13, and "once" of I24."""
 
+import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from common.domain.status import Verb
 from dts_tools.doctor.history.holds import HoldPeriod, restores_before
-from dts_tools.doctor.history.invariants import I11, I12, I13, Invariant, Violation
+from dts_tools.doctor.history.invariants import I11, I12, I13, I24, Invariant, Violation
 from dts_tools.doctor.history.records import Entry, JournalLine, TaskRecords
 from dts_tools.doctor.history.transitions import epoch
 
@@ -95,10 +96,11 @@ class AgentConcurrency:
 
 
 class Requests:
-    """Records the task of each requestId."""
+    """Records the tasks of each requestId. It may be used again `remembered` seconds after its task has ended."""
 
-    def __init__(self) -> None:
-        self._tasks: dict[str, str] = {}
+    def __init__(self, remembered: float = math.inf) -> None:
+        self._remembered = remembered
+        self._tasks: dict[str, list[_Lifetime]] = {}
 
     def note(self, life: TaskRecords) -> Iterator[Violation]:
         """Record a task, and yield requestIds that belong to another one, too."""
@@ -106,8 +108,54 @@ class Requests:
         if life.stored:
             asked.setdefault(life.stored.request_id, f"hash: requestId {life.stored.request_id}")
         for request_id, evidence in asked.items():
-            other = self._tasks.setdefault(request_id, life.task_id) if request_id else life.task_id
-            if other != life.task_id:
+            if not request_id:
+                continue
+            own, known = _Lifetime.of(life, self._remembered), self._tasks.setdefault(request_id, [])
+            if other := next((one.task_id for one in known if one.task_id != own.task_id and one.meets(own)), ""):
                 yield Violation(
                     I11, life.task_id, f"requestId {request_id!r} belongs to this task, and to {other}", (evidence,)
                 )
+            else:
+                known.append(own)
+
+    def forget(self, before: float) -> None:
+        """Forget what no task that is created from this time on can conflict with."""
+        self._tasks = _lasting(self._tasks, before)
+
+
+class TaskIds:
+    """Records when each id was in use. An id can recur in an archive, but only after its earlier task has ended."""
+
+    def __init__(self) -> None:
+        self._tasks: dict[str, list[_Lifetime]] = {}
+
+    def note(self, life: TaskRecords) -> Iterator[Violation]:
+        """Record a task, and yield a violation if another one had its id at the same time."""
+        if life.entries:
+            own, known = _Lifetime.of(life, 0.0), self._tasks.setdefault(life.task_id, [])
+            if any(one.meets(own) for one in known):
+                yield Violation(I24, life.task_id, "it is stored twice", (life.entries[0].raw,))
+            known.append(own)
+
+    def forget(self, before: float) -> None:
+        """Forget the tasks that ended before this time."""
+        self._tasks = _lasting(self._tasks, before)
+
+
+@dataclass(frozen=True, slots=True)
+class _Lifetime:
+    task_id: str
+    first: float
+    last: float
+
+    @classmethod
+    def of(cls, life: TaskRecords, longer: float) -> "_Lifetime":
+        ended = life.entries and life.entries[-1].after.final
+        return cls(life.task_id, life.created, life.entries[-1].at + longer if ended else math.inf)
+
+    def meets(self, other: "_Lifetime") -> bool:
+        return self.first <= other.last and other.first <= self.last
+
+
+def _lasting(known: Mapping[str, list[_Lifetime]], until: float) -> dict[str, list[_Lifetime]]:
+    return {key: kept for key, lives in known.items() if (kept := [one for one in lives if one.last >= until])}

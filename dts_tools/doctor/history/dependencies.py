@@ -3,6 +3,7 @@
 A task that succeeded is retried only together with a task that it needs. I4.
 """
 
+import math
 from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -14,37 +15,44 @@ from dts_tools.doctor.history.records import Entry, TaskRecords
 
 WITHIN = 30.0
 """Seconds after the end of the last needed task within which a task is judged."""
+_Changes = tuple[list[float], list[Status]]
+"""When a task got which status."""
 
 
 @dataclass(slots=True)
 class DependencyCheck:
     """What all tasks together show. Keeps only tasks that need others, and those that are needed."""
 
-    _judged: dict[str, tuple[tuple[str, ...], list[Entry], Status]] = field(default_factory=dict)
-    """The needs of a task, its judgements and retries, and its status."""
-    _ends: dict[str, tuple[list[float], list[Status]]] = field(default_factory=dict)
-    """When a needed task got which status."""
+    _judged: dict[tuple[str, float], tuple[tuple[str, ...], list[Entry], Status]] = field(default_factory=dict)
+    """By its id and its creation: the needs of a task, its judgements and retries, and its status."""
+    _ends: dict[str, list[_Changes]] = field(default_factory=dict)
+    """The changes of the needed tasks that have had this id."""
 
     def note(self, life: TaskRecords) -> Iterator[Violation]:
         """Remember a task. Yields what is wrong with its own history."""
         stored = life.stored
         if stored is None or life.unreadable:
             return
-        if stored.linked:
-            self._ends[life.task_id] = ([entry.at for entry in life.entries], [entry.after for entry in life.entries])
+        if stored.linked and life.entries:
+            changes = ([entry.at for entry in life.entries], [entry.after for entry in life.entries])
+            self._ends.setdefault(life.task_id, []).append(changes)
         for entry in life.entries:
             repeated = entry.verb is Verb.RETRY and entry.before is Status.SUCCESS
             if repeated and entry.more.get("follows") not in stored.needs:
                 yield Violation(I4, life.task_id, "it was retried after SUCCESS without a needed task", (entry.raw,))
         if stored.needs:
             entries = [entry for entry in life.entries if entry.verb in (Verb.JUDGE, Verb.RETRY)]
-            self._judged[life.task_id] = (stored.needs, entries, stored.status)
+            self._judged[life.task_id, life.created] = (stored.needs, entries, stored.status)
             yield from _in_order(life)
 
-    def violations(self, now: float, quiet: FaultPeriods) -> Iterator[Violation]:
-        """Yield judgements that came too early, and tasks that nobody judges."""
-        for task_id, (needs, entries, status) in self._judged.items():
-            known = [self._ends[need] for need in needs if need in self._ends]
+    def violations(self, now: float, quiet: FaultPeriods, before: float = math.inf) -> Iterator[Violation]:
+        """Yield judgements that came too early, and tasks that nobody judges.
+
+        Checks the tasks that were created `before` a time, and forgets them.
+        """
+        for task_id, created in [key for key in self._judged if key[1] < before]:
+            needs, entries, status = self._judged.pop((task_id, created))
+            known = [_meant(self._ends[need], created) for need in needs if need in self._ends]
             for entry in entries:
                 if entry.verb is Verb.JUDGE and not all(_ended_at(ends, entry.at) for ends in known):
                     yield Violation(I17, task_id, "it was judged before all that it needs had ended", (entry.raw,))
@@ -53,6 +61,21 @@ class DependencyCheck:
                 since = max([times[-1] for times, _ in known] + [entry.at for entry in entries])
                 if now > quiet.later(since, WITHIN):
                     yield Violation(I17, task_id, f"all that it needs ended {now - since:.0f} s ago; nobody judged it")
+
+    def forget(self, before: float) -> None:
+        """Forget the needed tasks that ended before this time, unless a task that is not checked yet needs them."""
+        needed = {need for needs, _, _ in self._judged.values() for need in needs}
+        self._ends = {
+            task_id: kept
+            for task_id, lives in self._ends.items()
+            if (kept := [one for one in lives if task_id in needed or one[0][-1] >= before or not one[1][-1].final])
+        }
+
+
+def _meant(lives: list[_Changes], created: float) -> _Changes:
+    """Return the task that had an id when another one was created that needs it."""
+    earlier = [one for one in lives if one[0][0] <= created]
+    return max(earlier, key=lambda one: one[0][0]) if earlier else min(lives, key=lambda one: one[0][0])
 
 
 def _in_order(life: TaskRecords) -> Iterator[Violation]:
@@ -69,7 +92,7 @@ def _in_order(life: TaskRecords) -> Iterator[Violation]:
             yield Violation(I17, life.task_id, "it was assigned before it was judged", (entry.raw,))
 
 
-def _ended_at(ends: tuple[list[float], list[Status]], at: float) -> bool:
+def _ended_at(ends: _Changes, at: float) -> bool:
     """Return whether a needed task had ended at a time. Changes in the same millisecond may be before or after it."""
     times, statuses = ends
     first, last = (max(0, bisect_right(times, at + margin) - 1) for margin in (-0.0005, 0.0005))

@@ -1,4 +1,4 @@
-"""The invariants I1 to I23, and violations of them."""
+"""The invariants I1 to I24, and violations of them."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -55,8 +55,12 @@ I20 = Invariant("I20", "only a report, a proof, its time limit or an admin ends 
 I21 = Invariant("I21", "a revoked agent starts and reports nothing")
 I22 = Invariant("I22", "a run of a job records the newest revision, and has its content and parameters")
 I23 = Invariant("I23", "by the audit log, a secret was given only to a task and an agent that may have it")
+I24 = Invariant("I24", "a confirmed task is in Redis or in the archive, once, with all its output and files")
 
-INVARIANTS = (I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12, I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23)
+INVARIANTS = (
+    *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
+    *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
+)
 """All invariants, in the order of the report."""
 
 

@@ -4,8 +4,8 @@ It reads the keys of stage5_ops.jobs itself, so that a mistake in the code that 
 """
 
 import json
-from collections.abc import Iterator, Mapping
-from functools import cache, partial
+from collections.abc import Callable, Iterator, Mapping
+from functools import lru_cache, partial
 from typing import Any
 
 from redis import Redis
@@ -24,6 +24,8 @@ _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
     *(*_TEXTS, *_JSON),
 )
+_CONTENT = _READ.index("content")
+"""A task that has just left Redis for the archive has none."""
 _TYPES = {"integer": int, "boolean": bool}
 
 
@@ -32,14 +34,24 @@ def check_job_runs(redis: Redis, keys: Keys) -> Iterator[Violation]:
     with redis_errors():
         if not redis.exists(f"{keys.namespace}jobs:all"):
             return
-    revision_of = cache(partial(_revision, redis, keys))
+    check = job_run_check(redis, keys)
     for task_id, task in _runs(redis, keys):
+        yield from check(task_id, task)
+
+
+def job_run_check(redis: Redis, keys: Keys) -> Callable[[str, Fields], Iterator[Violation]]:
+    """Return a function that checks one run, by its id and its hash."""
+    revision_of = lru_cache(maxsize=1000)(partial(_revision, redis, keys))
+
+    def check(task_id: str, task: Fields) -> Iterator[Violation]:
         try:
             wrong = list(_differences(task_id, task, revision_of(task["job"], int(task["jobRevision"]))))
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             wrong = [f"it can't be read: {error!r}"]
         for seen in wrong:
             yield Violation(I22, task_id, f"job {task['job']}, revision {task.get('jobRevision')}: {seen}")
+
+    return check
 
 
 def _runs(redis: Redis, keys: Keys) -> Iterator[tuple[str, Fields]]:
@@ -50,7 +62,7 @@ def _runs(redis: Redis, keys: Keys) -> Iterator[tuple[str, Fields]]:
                 pipe.hmget(keys.task(task_id), *_READ)
             answers = pipe.execute(raise_on_error=False)
         for task_id, values in zip(found, answers, strict=True):
-            if isinstance(values, list) and values[0] and task_id not in seen:
+            if isinstance(values, list) and values[0] and values[_CONTENT] is not None and task_id not in seen:
                 seen.add(task_id)
                 yield task_id, {name: value for name, value in zip(_READ, values, strict=True) if value is not None}
 

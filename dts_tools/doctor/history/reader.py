@@ -13,6 +13,7 @@ from common.domain.status import Status
 from common.store.keys import Keys
 from common.store.reading import TaskReader
 from common.transports.redis.client import redis_errors
+from dts_tools.doctor.history.archived import ArchivedTask, ArchiveRecords
 from dts_tools.doctor.history.liveness import AvailableAgents
 from dts_tools.doctor.history.records import StoredTask, TaskRecords, entries_of
 from dts_tools.doctor.scanning import scan_members
@@ -44,10 +45,10 @@ _WAIT = _FIELDS.index("onAgentLost")
 
 
 class TaskRecordsReader:
-    """Reads tasks. Raises Unavailable."""
+    """Reads tasks from Redis; those that are asked for and have left it, from the archive. Raises Unavailable."""
 
-    def __init__(self, redis: Redis, keys: Keys) -> None:
-        self._redis, self._keys = redis, keys
+    def __init__(self, redis: Redis, keys: Keys, archive: ArchiveRecords | None = None) -> None:
+        self._redis, self._keys, self._archive = redis, keys, archive
 
     def count(self) -> int:
         """Return about how many tasks exist."""
@@ -55,7 +56,7 @@ class TaskRecordsReader:
             return int(self._redis.zcard(self._keys.all))
 
     def all(self) -> Iterator[TaskRecords]:
-        """Yield all tasks once. New ones can be missed."""
+        """Yield all tasks in Redis once. New ones can be missed."""
         seen: set[str] = set()
         for found in scan_members(self._redis, self._keys.all, BATCH):
             fresh = [task_id for task_id in found if task_id not in seen]
@@ -93,8 +94,21 @@ class TaskRecordsReader:
                 pipe.hmget(self._keys.task(task_id), *_FIELDS)
                 pipe.lrange(self._keys.history(task_id), 0, -1)
             answers = pipe.execute(raise_on_error=False)
+        # A stub has a hash, but no history.
+        gone = [task_id for task_id, texts in zip(task_ids, answers[1::2], strict=True) if texts == []]
+        archived = self._archive.newest(gone) if self._archive and gone else {}
         for task_id, fields, texts in zip(task_ids, answers[::2], answers[1::2], strict=True):
-            yield records_of(task_id, fields, texts)
+            if task_id in archived:
+                yield archived_records(archived[task_id])
+            elif self._archive and texts == []:
+                yield TaskRecords(task_id, None)
+            else:
+                yield records_of(task_id, fields, texts)
+
+
+def archived_records(task: ArchivedTask) -> TaskRecords:
+    """Create TaskRecords from a task in the archive."""
+    return records_of(task.task_id, [task.fields.get(name) for name in _FIELDS], task.history)
 
 
 def records_of(task_id: str, fields: Sequence[str | None] | Exception, texts: Sequence[str] | Exception) -> TaskRecords:

@@ -128,6 +128,11 @@ class TaskRecords:
     calls: Sequence[ClientCall] = field(default_factory=tuple)
 
     @property
+    def created(self) -> float:
+        """When it was submitted; 0 without a history. It tells apart tasks that had the same id at different times."""
+        return self.entries[0].at if self.entries else 0.0
+
+    @property
     def starts(self) -> list[JournalLine]:
         """The starts in its journal."""
         return [line for line in self.lines if line.what == "start"]

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import datetime
+from itertools import chain
 from typing import Any
 
 from redis import Redis
@@ -14,15 +15,17 @@ from common.domain.status import Verb
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
+from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.invariants import I23, Violation
 from dts_tools.doctor.history.records import Entry, TaskRecords, entries_of
 
 USED = "secret.use"
 """The verb that the start gate of stage5_ops.secrets logs. Its ids: the task, attempt:N, and the secrets."""
 PAGE = 1000
+_FIELDS = ("job", "secrets", "secretFiles")
 
 
-def check_secret_uses(redis: Redis, keys: Keys) -> Iterator[Violation]:
+def check_secret_uses(redis: Redis, keys: Keys, archive: ArchiveRecords | None = None) -> Iterator[Violation]:
     """Yield each use that was not allowed. Raises Unavailable.
 
     Only the current rules of a secret are stored. They apply to attempts that started after their last change.
@@ -30,37 +33,40 @@ def check_secret_uses(redis: Redis, keys: Keys) -> Iterator[Violation]:
     with redis_errors():
         if not redis.exists(f"{keys.namespace}secrets", f"{keys.namespace}secrets:used"):
             return
-        for at, fields in _uses(redis, keys):
+        for entry_id, fields in chain(archive.audit() if archive else (), _audit(redis, keys)):
+            if fields.get("verb") != USED:
+                continue
+            at = int(entry_id.partition("-")[0]) / 1000
             task_id, attempt, *names = fields["ids"].split()
             agent = fields["by"].rpartition("/")[2]
             # I3 reports a task that can't be read.
             with suppress(ValueError, TypeError, AttributeError):
-                for seen in _wrong(
-                    redis, keys, at, Attempt(task_id, int(attempt.removeprefix("attempt:")), agent), names
-                ):
+                to = Attempt(task_id, int(attempt.removeprefix("attempt:")), agent)
+                for seen in _wrong((redis, keys, archive), at, to, names):
                     yield Violation(I23, task_id, seen, (f"audit: {json.dumps(fields)}",))
 
 
-def _uses(redis: Redis, keys: Keys) -> Iterator[tuple[float, Mapping[str, str]]]:
+def _audit(redis: Redis, keys: Keys) -> Iterator[tuple[str, Mapping[str, str]]]:
     first = "-"
     while True:
         rows: Any = redis.xrange(keys.audit, first, count=PAGE)
         for entry_id, fields in rows:
             first = f"({entry_id}"
-            if fields.get("verb") == USED:
-                yield int(entry_id.partition("-")[0]) / 1000, fields
+            yield entry_id, fields
         if len(rows) < PAGE:
             return
 
 
-def _wrong(redis: Redis, keys: Keys, at: float, to: Attempt, names: list[str]) -> Iterator[str]:
-    task_id, agent = to.task_id, to.agent
+def _wrong(place: tuple[Redis, Keys, ArchiveRecords | None], at: float, to: Attempt, names: list[str]) -> Iterator[str]:
+    (redis, keys, archive), task_id, agent = place, to.task_id, to.agent
     with redis.pipeline(transaction=True) as pipe:
-        pipe.hmget(keys.task(task_id), "job", "secrets", "secretFiles")
+        pipe.hmget(keys.task(task_id), *_FIELDS)
         pipe.lrange(keys.history(task_id), 0, -1)
         pipe.hmget(f"{keys.namespace}secrets", names)
         pipe.hmget(keys.agent(agent), "boot", "labels")
         (job, *mappings), history, records, (boot, labels) = pipe.execute(raise_on_error=False)
+    if archive and not history and (task := archive.newest([task_id]).get(task_id)):
+        (job, *mappings), history = map(task.fields.get, _FIELDS), task.history
     entries = [entry for entry in entries_of(history) if entry.at <= at + 0.001]
     if not entries:
         # The task was deleted after its retention.

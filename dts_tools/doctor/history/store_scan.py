@@ -8,6 +8,7 @@ from pathlib import Path
 from redis import Redis
 
 from common.store.keys import Keys
+from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker, InvariantResult
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.holds import read_holds
@@ -51,6 +52,8 @@ def check_all_histories(
     records: RecordPaths,
     left: Callable[[], Leftovers | None] = lambda: None,
     told: Callable[[str], object] = lambda _: None,
+    *,
+    archive: ArchiveRecords | None = None,
 ) -> HistoryReport:
     """Check all tasks. At the end, `left` returns what a system at rest still has; None if it is not at rest.
 
@@ -59,21 +62,30 @@ def check_all_histories(
 
     Raises Unavailable, and BadMessage or OSError if a record can't be read.
     """
-    begun, lives = time.monotonic(), TaskRecordsReader(*place)
+    begun, lives = time.monotonic(), TaskRecordsReader(*place, archive)
     terms = replace(terms, now=lives.now(), agents=lives.agents(), holds=read_holds(*place))
     terms = replace(terms, revocations=read_revocations(*place))
+    if archive:
+        terms = replace(terms, archived=True, retention=max(terms.retention, archive.retention))
     told("reading the journal and the client's log …")
     journal = read_journal(records.journal) if records.journal else None
     client_log = ClientLog.read(records.client_log) if records.client_log else None
     checker, expected = HistoryChecker(terms, journal, client_log), lives.count()
-    for life in lives.all():
-        checker.look(life)
+    expected += archive.count() if archive else 0
+
+    def progress() -> None:
         if checker.looked % EVERY == 0:
             told(f"checking histories: {checker.looked:,} of about {expected:,} tasks …")
+
+    for life in lives.all():
+        checker.look(life)
+        progress()
     for life in lives.of(checker.missing):
         checker.look(life)
+    if archive:
+        checker.look_at_archive(archive, place, progress)
     for plan in read_schedules(*place):
         checker.look_at_schedule(plan)
-    checker.look_at_jobs(*place)
+    checker.look_at_jobs(*place, archive)
     told("looking for what is left over …")
     return HistoryReport(checker.finish(left()), checker.looked, time.monotonic() - begun)

@@ -24,7 +24,7 @@ from dts_tools.lab.cluster.starter import ClusterStarter, Progress, refuse_runni
 from dts_tools.lab.cluster.teardown import TeardownResult, tear_down
 from dts_tools.lab.home import ClusterMember, Home, LocalClusterState
 from dts_tools.lab.profile import Profile
-from dts_tools.lab.servers.redis import PASSWORD
+from dts_tools.lab.servers.kinds import PASSWORDS
 from dts_tools.lab.stages import USUAL, RoleCounts, StageSpec
 
 if TYPE_CHECKING:
@@ -252,8 +252,9 @@ class Cluster:
         wanted = [spec for spec in stage.members(sizes) if profile == Profile.REAL or not spec.real]
         members = [ClusterMember(spec.name, spec.role, list(spec.argv), through=spec.through) for spec in wanted]
         hidden, borrowed = [*stage.secrets], {**stage.borrowed}
-        if any(member.role == "redis" for member in members):
-            hidden.append(PASSWORD)
+        roles = {member.role for member in members}
+        hidden += [name for role, name in PASSWORDS.items() if role in roles]
+        borrowed |= user_settings.rest_of_the_archive(roles, settings, self._home.data)
         # An empty secret counts as unset: it would leave the API open to all users of this machine.
         public = {name: value for name, value in settings.items() if name not in hidden}
         settings = public | user_settings.given_secrets(settings, stage.secrets)

@@ -7,6 +7,7 @@ from types import MappingProxyType
 
 from dts_tools.lab.errors import StopTimeout, WrongState
 from dts_tools.lab.home import ClusterMember
+from dts_tools.lab.processes import KILL, end
 from dts_tools.lab.until import WaitTimeout, until
 
 
@@ -45,7 +46,10 @@ def check(fault: Fault, member: ClusterMember) -> None:
 def inject(fault: Fault, member: ClusterMember, within: float) -> None:
     """Send the signal, and wait until the state has changed. Raises StopTimeout after `within` seconds."""
     body = member.body
-    (body if fault.inner else member.process).send(fault.sign)
+    if member.role == "postgres":
+        _signal_postgres(member, fault.sign)
+    else:
+        (body if fault.inner else member.process).send(fault.sign)
     if fault.sign is signal.SIGKILL:
         # The fence is dead. The process behind it ends itself, but only if it is not frozen.
         body.send(signal.SIGCONT)
@@ -55,3 +59,18 @@ def inject(fault: Fault, member: ClusterMember, within: float) -> None:
         raise StopTimeout(
             f"{member.name} (pid {member.pid}) is still {member.state} {within:g} s after {fault.sign.name}"
         ) from None
+
+
+def _signal_postgres(member: ClusterMember, sign: signal.Signals) -> None:
+    if sign is signal.SIGTERM:
+        # After SIGTERM it would wait for all its clients.
+        member.process.send(signal.SIGINT)
+        return
+    # Meanwhile it must not start another process.
+    member.process.send(signal.SIGSTOP)
+    until(lambda: member.state != "running")
+    processes = [*member.backends, member.process]
+    for process in processes:
+        process.send(sign)
+    if sign is signal.SIGKILL:
+        end(processes, KILL)

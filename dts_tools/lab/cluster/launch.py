@@ -15,8 +15,10 @@ from dts_tools.lab.home import MARK, ClusterMember, Home, LocalClusterState
 from dts_tools.lab.ports import LOOPBACK, is_free
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.java.jars import default_folder
-from dts_tools.lab.servers.kinds import SERVERS
+from dts_tools.lab.servers.kinds import PASSWORDS, SERVERS
+from dts_tools.lab.servers.postgres import postgres_url
 from dts_tools.lab.servers.redis import PASSWORD, PORT, redis_url
+from dts_tools.lab.servers.s3 import s3_settings
 from dts_tools.lab.servers.server import ServerConfig
 from dts_tools.lab.stages import CABLE, DOORS
 
@@ -85,6 +87,11 @@ def addresses(state: LocalClusterState, through: str = "") -> dict[str, str]:
     if PASSWORD in state.secrets:
         port = next(server.port for server in servers if server.role == "redis")
         known |= {"DTS_REDIS_URL": redis_url(port, state.environment[PASSWORD]), PORT: str(port)}
+    for server in servers:
+        if server.role == "postgres":
+            known["DTS_ARCHIVE_URL"] = postgres_url(server.port, state.environment[PASSWORDS["postgres"]])
+        elif server.role == "s3":
+            known |= s3_settings(server.port)
     return {**state.borrowed, **known, **{name: state.environment[name] for name in state.secrets}}
 
 
@@ -163,7 +170,8 @@ def _site(home: Home, state: LocalClusterState, member: ClusterMember) -> Server
     known = settings(state)
     # A relative path starts at the directory in which the cluster was started.
     folder = Path(state.cwd, known.jars or default_folder())
-    peers, data, password = _peers(state, member.role), home.data / member.name, state.environment.get(PASSWORD, "")
+    peers, data = _peers(state, member.role), home.data / member.name
+    password = state.environment.get(PASSWORDS.get(member.role, ""), "")
     return ServerConfig(member, peers, data, Profile(state.profile), folder, password, known.durability == "durable")
 
 

@@ -4,14 +4,15 @@ import contextlib
 import signal
 from dataclasses import dataclass
 from itertools import groupby
+from pathlib import Path
 
 from common.executors.containment.stale_groups import kill_recorded_groups
 from dts_tools.lab.errors import NotUp, StopTimeout, UnusableHome
 from dts_tools.lab.home import MARK, ClusterMember, Home
-from dts_tools.lab.processes import GO_ON, KILL, STOP_NOW, Process, end, marked
+from dts_tools.lab.processes import FAST_SHUTDOWN, GO_ON, KILL, STOP_NOW, Process, end, marked
 
 ROUNDS = 20
-SAVING = ("kafka", "zookeeper")
+SAVING = ("kafka", "zookeeper", "s3")
 """Servers that take up to seconds to save their data when they stop. They are killed if it is deleted anyway."""
 
 
@@ -54,15 +55,27 @@ def _end_members(home: Home, *, keep_data: bool) -> list[str]:
     """Stop the live members, those of one role together. Returns their names in the order of stopping."""
     alive = [member for member in reversed(_members(home)) if member.pid and member.process.alive()]
     bodies = {member.name: member.body for member in alive}
-    for body in bodies.values():
+    for body in [*bodies.values(), *(backend for member in alive for backend in member.backends)]:
         # A fence can't stop a frozen process.
         body.send(signal.SIGCONT)
     for role, equals in groupby(alive, key=lambda member: member.role):
         peers = list(equals)
-        end([member.process for member in peers], KILL if role in SAVING and not keep_data else STOP_NOW)
+        gently = FAST_SHUTDOWN if role == "postgres" else STOP_NOW
+        end([member.process for member in peers], KILL if role in SAVING and not keep_data else gently)
         # If a fence had to be killed, its agent ends the tasks and then itself.
         end([bodies[member.name] for member in peers], GO_ON)
+    for member in _members(home):
+        if member.role == "s3":
+            _remove_sockets(member)
     return [member.name for member in alive]
+
+
+def _remove_sockets(seaweed: ClusterMember) -> None:
+    """Remove the sockets that SeaweedFS leaves for its ports. No option moves them into its directory."""
+    for port in seaweed.ports:
+        for path in Path("/tmp").glob(f"seaweedfs-*-grpc-{port}.sock"):  # noqa: S108
+            with contextlib.suppress(OSError):
+                path.unlink()
 
 
 def _members(home: Home) -> list[ClusterMember]:

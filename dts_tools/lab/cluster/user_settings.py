@@ -2,7 +2,8 @@
 
 import os
 import socket
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from pathlib import Path
 from urllib.parse import urlsplit
 
 from common.domain.errors import BadSetting
@@ -20,6 +21,11 @@ ACCESS = {
     "kafka": ("SECURITY", "MECHANISM", "USER", "PASSWORD", "CA", "CERTIFICATE", "KEY"),
 }
 """The settings that describe the user's own servers, like DTS_REDIS_CA. They don't fit the private servers."""
+ARCHIVE = {
+    "postgres": ("DTS_ARCHIVE_URL",),
+    "s3": ("DTS_ARCHIVE_FILES", *(f"DTS_ARCHIVE_S3_{name}" for name in ("ENDPOINT", "REGION", "ACCESS_KEY"))),
+}
+"""The settings that the archive's servers replace. A cluster without these servers uses the user's archive."""
 EVERYWHERE = {"0.0.0.0": LOOPBACK, "[::]": "[::1]"}  # noqa: S104  nothing is bound here
 """Addresses that stand for all interfaces, and the address by which clients on this machine connect."""
 
@@ -35,6 +41,17 @@ def effective_environment(state: LocalClusterState) -> dict[str, str]:
 def given_secrets(settings: Mapping[str, str], names: Sequence[str]) -> dict[str, str]:
     """Return those of these secrets that the user has set, directly or in a file. Raises BadSetting."""
     return {name: value for name in names if (value := read_variable(settings, name))}
+
+
+def rest_of_the_archive(roles: Collection[str], settings: Mapping[str, str], data: Path) -> dict[str, str]:
+    """Return the setting that completes an archive if a cluster has only one of its servers: a folder, or SQLite."""
+    if ("postgres" in roles) == ("s3" in roles):
+        return {}
+    if "postgres" in roles:
+        name, local = "DTS_ARCHIVE_FILES", str(data / "archive-files")
+    else:
+        name, local = "DTS_ARCHIVE_URL", f"sqlite:///{data / 'archive.db'}"
+    return {name: read_variable(settings, name) or local}
 
 
 def warnings(state: LocalClusterState, addresses: Mapping[str, str]) -> Iterator[str]:
@@ -106,7 +123,7 @@ def _apis(state: LocalClusterState) -> list[str]:
 
 def _replaced(state: LocalClusterState) -> list[str]:
     names = [API_URL, "DTS_API_CERTIFICATE", "DTS_API_KEY"]
-    for role, server in SERVERS.items():
-        if server.setting not in state.borrowed:
-            names += [server.setting, *(f"DTS_{role.upper()}_{name}" for name in ACCESS[role])]
-    return names
+    for role, access in ACCESS.items():
+        if SERVERS[role].setting not in state.borrowed:
+            names += [SERVERS[role].setting, *(f"DTS_{role.upper()}_{name}" for name in access)]
+    return [*names, *(name for member in state.members for name in ARCHIVE.get(member.role, ()))]

@@ -22,7 +22,7 @@ class ServerConfig:
     jars: Path
     """The folder of the jars."""
     password: str = field(default="", repr=False)
-    """The password of Redis; '' in a cluster that version 0.2.0 started."""
+    """The server's password, if its kind has one; '' in a cluster that version 0.2.0 started."""
     durable: bool = False
     """Whether Redis must write each change to disk before it answers."""
 

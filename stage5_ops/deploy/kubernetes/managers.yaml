@@ -39,9 +39,12 @@ spec:
             - {name: DTS_METRICS_ADVERTISE, value: "$(POD_IP):9464"}
             - {name: DTS_RPC_LISTEN, value: "0.0.0.0:7000"}
             - {name: DTS_RPC_ADVERTISE, value: "$(POD_IP):7000"}
+            - {name: DTS_SECRET_KEYS, value: /etc/dts/keys/secret-keys}
           envFrom:
             - configMapRef: {name: dts-settings}
             - secretRef: {name: dts-secrets}
+            # Only task-managers get the archive's passwords. Without them, history is kept in Redis alone.
+            - secretRef: {name: dts-archive, optional: true}
           ports:
             - {name: figures, containerPort: 9464}
             - {name: rpc, containerPort: 7000}
@@ -69,6 +72,9 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: scratch, mountPath: /tmp}
+            - {name: keys, mountPath: /etc/dts/keys, readOnly: true}
       volumes:
         - name: scratch
           emptyDir: {}
+        - name: keys
+          secret: {secretName: dts-secret-keys, defaultMode: 0440, optional: true}

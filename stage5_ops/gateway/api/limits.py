@@ -11,6 +11,7 @@ from weakref import WeakSet
 
 from common.clock import Clock
 from common.domain.errors import Unavailable
+from stage5_ops.artifacts.protocol import ARTIFACT_CALLS, LIMITS
 from stage5_ops.gateway import protocol
 from stage5_ops.gateway.protocol import Call, Refused
 
@@ -48,7 +49,8 @@ LEASES = Lane("leases", 4, 20, 200, 16_384, 512, 32)
 POLLS = Lane("polls", 4, 500, 500, 16_384, MOST_AGENTS + 128, 12)
 TASKS = Lane("starts and reports", 8, 1000, 1000, 65_536, 256, 16)
 OUTPUT = Lane("output and needs", 8, 500, 500, 131_072, 128, 12)
-LANES = (LEASES, POLLS, TASKS, OUTPUT)
+ARTIFACTS = Lane("artifacts", 8, 1000, 1000, 262_144, 64, 8)
+LANES = (LEASES, POLLS, TASKS, OUTPUT, ARTIFACTS)
 _LANE_OF: dict[Call[Any, Any], Lane] = {
     protocol.LEASE: LEASES,
     protocol.RENEW: LEASES,
@@ -56,6 +58,9 @@ _LANE_OF: dict[Call[Any, Any], Lane] = {
     protocol.POLL: POLLS,
     protocol.START: TASKS,
     protocol.REPORT: TASKS,
+    **dict.fromkeys(ARTIFACT_CALLS, ARTIFACTS),
+    # A task may wait for this answer, so it must not queue behind uploads.
+    LIMITS: TASKS,
 }
 
 

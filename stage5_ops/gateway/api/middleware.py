@@ -20,9 +20,10 @@ from stage4_api.api.problems import CONTENT_TYPE
 from stage5_ops.gateway.api.credentials import KnownCredentials
 from stage5_ops.gateway.api.limits import AgentLimits
 from stage5_ops.gateway.api.polls import LongPolls
+from stage5_ops.gateway.calls import CALLS
 from stage5_ops.gateway.endpoints import Endpoints, unknown_path
 from stage5_ops.gateway.parsing import parse, too_large
-from stage5_ops.gateway.protocol import CALLS, ERRORS, JOIN, POLL, START, Call, Refused, credential_hash
+from stage5_ops.gateway.protocol import ERRORS, JOIN, POLL, START, Call, Refused, credential_hash
 from stage5_ops.secrets.transport import is_confidential
 
 log = logging.getLogger("dts.gateway")

@@ -23,7 +23,7 @@ class JoinedNeeds:
 
     def results(self, who: Identity, request: protocol.NeedsRequest) -> protocol.NeedsAnswer:
         """Return how the needed tasks ended, a page at a time."""
-        needs, workflow = self._needs_of(who, request)
+        needs, workflow = needs_of(self._store, who.agent, request, request.boot)
         after = request.first + NEEDS_PAGE
         page = needs[request.first : after]
         found = list(map(_needed, page, self._needed.by_id(page, workflow)))
@@ -31,7 +31,7 @@ class JoinedNeeds:
 
     def output(self, who: Identity, request: protocol.NeededOutputRequest) -> protocol.NeededOutputAnswer:
         """Return a part of a needed task's output."""
-        needs, workflow = self._needs_of(who, request)
+        needs, workflow = needs_of(self._store, who.agent, request, request.boot)
         if request.need not in needs:
             raise Refused("NOT_YOURS", "the task does not need that one; ask for a `taskId` from the answer of `needs`")
         (result,) = self._needed.by_id([request.need], workflow)
@@ -41,16 +41,15 @@ class JoinedNeeds:
         data = log_to_wire(as_text(page.data))
         return protocol.NeededOutputAnswer(**data, complete=bool(page.complete), lost=page.lost)
 
-    def _needs_of(
-        self, who: Identity, request: protocol.NeedsRequest | protocol.NeededOutputRequest
-    ) -> tuple[Sequence[str], str]:
-        """Return the ids that the attempt's task needs, and its workflow."""
-        names = ["status", "attempt", "agent", "boot", "needs", "workflow"]
-        with redis_errors():
-            *state, needs, workflow = self._store.redis.hmget(self._store.keys.task(request.task_id), names)
-        if state != [Status.RUNNING, str(request.attempt), who.agent, request.boot]:
-            raise Refused("NOT_YOURS", "the attempt does not run in this boot; don't start its command")
-        return json.loads(needs or "[]"), str(workflow or "")
+
+def needs_of(store: TaskStore, agent: str, request: protocol.AttemptId, boot: str) -> tuple[Sequence[str], str]:
+    """Return the ids that the attempt's task needs, and its workflow."""
+    names = ["status", "attempt", "agent", "boot", "needs", "workflow"]
+    with redis_errors():
+        *state, needs, workflow = store.redis.hmget(store.keys.task(request.task_id), names)
+    if state != [Status.RUNNING, str(request.attempt), agent, boot]:
+        raise Refused("NOT_YOURS", "the attempt does not run in this boot; don't start its command")
+    return json.loads(needs or "[]"), str(workflow or "")
 
 
 def _needed(task_id: str, result: NeededResult) -> protocol.Needed:

@@ -67,6 +67,31 @@ OVERVIEW = Dashboard(
             ),
             Panel("Messages waiting for task-managers", [Query("dts:bus_waiting:max", "{{destination}}")]),
         ],
+        "Archive": [
+            Panel(
+                "Tasks waiting for the archive",
+                [Query(f"max(dts_archive_{name})", name, quiet=True) for name in ("waiting", "failed")],
+            ),
+            Panel(
+                "Archived tasks",
+                [Query("max(rate(dts_archive_written[$__rate_interval]))", "tasks", quiet=True)],
+                "ops",
+            ),
+            Panel("Wait of the oldest", [Query("max(dts_archive_wait_seconds)", "wait", quiet=True)], "s"),
+            Panel(
+                "Available parts",
+                [Query("min by (part) (dts_archive_up)", "{{part}}", quiet=True)],
+                about="This row is empty if the task-managers have no archive.",
+                width=12,
+            ),
+            Panel(
+                "Free disk space",
+                [Query("min by (part) (dts_archive_free_bytes)", "{{part}}", quiet=True)],
+                "bytes",
+                about="Only for SQLite and a folder.",
+                width=12,
+            ),
+        ],
         "Components": [
             Panel("Running processes", [Query("dts:members:up", "{{role}}")]),
             Panel("Requests", [Query(_rate("dts_api_requests_total", "code"), "{{code}}")], "reqps"),

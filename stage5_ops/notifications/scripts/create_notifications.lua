@@ -21,6 +21,10 @@ for _ = 1, tonumber(ARGV[5]) do
   elseif redis.call('EXISTS', owner) == 1 then
     redis.call('HSET', owner, field, value)
   end
+  local task_id, status = unpack(fields(owner, 'taskId', 'status'), 1, 2)
+  if task_id and final[status] then
+    queue_for_archive(task_id, owner)
+  end
   at = at + 3
 end
 while at <= #ARGV do

@@ -190,8 +190,11 @@ def test_leftovers_are_found(expected: str) -> None:
 def test_there_is_a_bad_history_for_each_invariant() -> None:
     shown = {expected.split()[0].rstrip(":") for expected in (*BAD, *LEFT)}
     # Those for I16 are in tests/schedules/test_history_check.py, for I19 in test_holds.py,
-    # for I20 and I21 in tests/unreachable/test_history.py, and for I22 and I23 in tests/jobs/references/.
-    assert shown | {"I16", "I17", "I19", "I20", "I21", "I22", "I23"} == {invariant.name for invariant in INVARIANTS}
+    # for I20 and I21 in tests/unreachable/test_history.py, for I22 and I23 in tests/jobs/references/,
+    # and for I24 in tests/archive/trouble/test_history_check.py.
+    assert shown | {"I16", "I17", "I19", "I20", "I21", "I22", "I23", "I24"} == {
+        invariant.name for invariant in INVARIANTS
+    }
 
 
 def test_a_violation_shows_the_lines_that_prove_it() -> None:

@@ -132,3 +132,29 @@ def test_while_nothing_answers_pages_show_old_data_in_time_and_say_so(
 
 def test_an_unknown_runbook_is_not_found(browser: Browser) -> None:
     assert browser.get("/runbooks/nothing").status == 404
+
+
+def archive(*, up: bool = True, **backlog: Any) -> dict[str, Any]:
+    part = {"name": "files", "kind": "folder", "ok": up, "why": "" if up else "it is <away>", "took": 0.1, "free": 4096}
+    calm = {"waiting": 0, "bytes": 0, "seconds": 0, "why": "", "failed": 0, "failure": ""}
+    return CALM | {"archive": {"parts": [part], **calm, **backlog}}
+
+
+@pytest.mark.parametrize(
+    ("around", "message", "row"),
+    [
+        (archive(waiting=9, seconds=2), "", "Waiting tasks: 9,"),
+        (archive(up=False, waiting=9), "Ended tasks that wait in Redis: 9.", "it is &lt;away&gt;"),
+        (archive(waiting=9, why="the disk is full"), "The archive is unavailable.", "the disk is full"),
+        (archive(waiting=9, seconds=600), "Ended tasks that wait for the archive: 9.", "Waiting tasks: 9,"),
+        (archive(failed=1, failure="t is corrupt"), "be archived: 1.", "t is corrupt"),
+    ],
+)
+def test_the_banner_and_the_system_page_say_how_much_waits_for_the_archive(
+    browser: Browser, backend: ConsoleBackend, around: dict[str, Any], message: str, row: str
+) -> None:
+    backend.service.around = around
+    text = browser.get("/system").text
+    assert message in banner(text)
+    assert ("/runbooks/archive" in text) == bool(message)
+    assert row in text

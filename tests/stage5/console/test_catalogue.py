@@ -12,6 +12,10 @@ from stage5_ops.console.catalogue import LANGUAGES, load_catalogue
 PACKAGE = Path(catalogue.__file__).parent
 LITERAL = re.compile(r"""["']([a-z]+(?:\.[A-Za-z_-]+)+)["']""")
 MADE = (
+    "files.all.",
+    "files.why.",
+    "files.uploading",
+    "files.lost",
     "status.",
     "state.",
     "unit.",

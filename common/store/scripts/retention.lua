@@ -1,0 +1,49 @@
+-- Included after the prelude in scripts that remove ended tasks: purge, and those of the archive.
+-- Defines awaited, leave_owners
+
+-- Returns whether a task that needs this one has not ended.
+local function awaited(task)
+  for _, id in ipairs(redis.pcall('SMEMBERS', task .. ':needed')) do
+    local status = fields(space .. 'task:' .. id, 'status')[1]
+    if status and not final[status] then
+      return true
+    end
+  end
+end
+
+-- Notes the status of the newest deleted run in its schedule or job, so that a monthly one keeps its last result.
+local function remember(owner, run, task)
+  local kept = fields(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
+  if not kept[1] then
+    return
+  end
+  local status, finished, cause = unpack(fields(task, 'status', 'finishedAt', 'cause'), 1, 3)
+  if not (status and finished) then
+    return
+  elseif string.match(cause or '', '^ok') then
+    status = 'SUCCESS' -- It was skipped because nothing had failed.
+  end
+  if kept[2] == run then
+    -- Another task of the same workflow: the worst status and the latest end count.
+    status = (kept[3] == 'FAILED' or status == 'SUCCESS') and kept[3] or status
+    finished = kept[4] > finished and kept[4] or finished
+  elseif kept[2] and kept[4] > finished then
+    return
+  end
+  redis.call('HSET', owner, 'purgedRun', run, 'purgedStatus', status, 'purgedFinishedAt', finished)
+end
+
+-- Updates the schedule and the jobs of a task that is about to be deleted.
+local function leave_owners(task, id, workflow, job, workflow_job)
+  local schedule = string.match((string.gsub(workflow or id, '%.run$', '')), '^(.+)%.%d+T%d+Z$')
+  if schedule then
+    remember(space .. 'schedule:' .. schedule, workflow or id, task)
+  end
+  if job and job ~= workflow_job then
+    remember(space .. 'job:' .. job, 'task:' .. id, task)
+    redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'task:' .. id)
+  end
+  if workflow_job then
+    remember(space .. 'job:' .. workflow_job, 'workflow:' .. workflow, task)
+  end
+end

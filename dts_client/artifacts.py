@@ -1,0 +1,155 @@
+"""The files that tasks leave in $TASK_ARTIFACTS, by the REST API."""
+
+import hashlib
+import os
+import threading
+import uuid
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Protocol
+from urllib.parse import quote
+
+from dts_client.errors import Rejected, Unready
+from dts_client.http import Document, Http
+
+Progress = Callable[[str, int, int], object]
+"""Called with the current file's path, the bytes received so far, and those of all files."""
+
+
+class Artifacts:
+    """The files of tasks. An `attempt` of 0 means the latest one. Thread-safe.
+
+    Raises Refused if the task, attempt or file does not exist; NotAllowed; Unavailable.
+    """
+
+    _http: Http
+
+    def artifacts(self, task_id: str, attempt: int = 0) -> Document:
+        """Return the list of an attempt's files as in the API: `state`, `files`, `skipped` and so on.
+
+        Files arrive after the task's result. Until then, `state` is "uploading".
+        """
+        return ArtifactApi(self._http).files(task_id, attempt)
+
+    def read_artifact(self, task_id: str, path: str, attempt: int = 0) -> Iterator[bytes]:
+        """Yield the content of one file in pieces. Raises Refused with STILL_UPLOADING if it has not arrived yet."""
+        return ArtifactApi(self._http).read(task_id, path, attempt)
+
+    def download_artifacts(
+        self, task_id: str, directory: str | os.PathLike[str], *, attempt: int = 0, overwrite: bool = False
+    ) -> list[Path]:
+        """Wait until the files are uploaded, and save them in the directory. Returns their paths.
+
+        Raises FileExistsError before it writes anything if a file with other content is there, unless `overwrite` is
+        set. Raises Rejected if the agent has stopped uploading them, after it has saved those that have arrived.
+        """
+        source = ArtifactApi(self._http)
+        listed = source.files(task_id, attempt)
+        while listed["state"] == "uploading":
+            self._http.clock.wait(threading.Event(), 0.2)
+            listed = source.files(task_id, listed["attempt"])
+        saved = save_files(source, listed, Path(directory), overwrite=overwrite)
+        if listed["state"] == "lost":
+            raise Rejected(f"not all files of task {task_id} have reached dts; {len(saved)} were saved")
+        return saved
+
+
+class ArtifactSource(Protocol):
+    """Internal. Where files are read."""
+
+    def files(self, task_id: str, attempt: int) -> Document: ...
+    def read(self, task_id: str, path: str, attempt: int) -> Iterator[bytes]: ...
+
+
+class ArtifactApi:
+    """Internal. The requests."""
+
+    def __init__(self, http: Http) -> None:
+        self._http = http
+
+    def files(self, task_id: str, attempt: int) -> Document:
+        return self._http.ask("GET", _path(task_id), query=[("attempt", str(attempt))])
+
+    def read(self, task_id: str, path: str, attempt: int) -> Iterator[bytes]:
+        _names(path)
+        return self._http.download(f"{_path(task_id)}/{quote(path)}?attempt={attempt}")
+
+
+def save_files(
+    source: ArtifactSource, listed: Document, directory: Path, *, overwrite: bool, progress: Progress | None = None
+) -> list[Path]:
+    """Internal. Save the complete files of a list, and return their paths. Raises OSError, Rejected, Unavailable.
+
+    A file that is there already with the same content is not downloaded, so a second call continues the first.
+    """
+    files = {_target(directory, one["path"]): one for one in listed["files"] if one["state"] == "complete"}
+    wanted = {target: one for target, one in files.items() if not _has(target, one)}
+    if taken := [target for target in wanted if os.path.lexists(target) and (not overwrite or _is_folder(target))]:
+        more = f" (and {len(taken) - 1} more)" if len(taken) > 1 else ""
+        raise FileExistsError(f"{taken[0]}{more} exists already, with other content; nothing was written")
+    done, total = 0, sum(one["size"] for one in wanted.values())
+
+    def counted(path: str) -> Iterator[bytes]:
+        nonlocal done
+        for data in source.read(listed["taskId"], path, listed["attempt"]):
+            done += len(data)
+            if progress:
+                progress(path, done, total)
+            yield data
+
+    for target, one in wanted.items():
+        _save(counted(one["path"]), target, one["sha256"], overwrite=overwrite)
+    return list(files)
+
+
+def _path(task_id: str) -> str:
+    return f"/api/v1/tasks/{quote(task_id, safe='')}/artifacts"
+
+
+def _names(path: str) -> list[str]:
+    """The server checks paths too, but it must not be able to write anywhere on this machine."""
+    names = path.split("/")
+    if any(name in ("", ".", "..") or "\\" in name or "\0" in name or Path(name).drive for name in names):
+        raise Rejected(f"{path!r} is not a valid path of a task's file")
+    return names
+
+
+def _target(directory: Path, path: str) -> Path:
+    *folders, name = _names(path)
+    for folder in folders:
+        directory /= folder
+        if os.path.lexists(directory) and not _is_folder(directory):
+            raise NotADirectoryError(f"{directory} is a link or a file, not a folder; nothing was written")
+    return directory / name
+
+
+def _is_folder(path: Path) -> bool:
+    return path.is_dir() and not path.is_symlink()
+
+
+def _has(target: Path, file: Document) -> bool:
+    if target.is_symlink() or not target.is_file() or target.stat().st_size != file["size"]:
+        return False
+    with target.open("rb") as content:
+        return bool(hashlib.file_digest(content, "sha256").hexdigest() == file["sha256"])
+
+
+def _save(pieces: Iterable[bytes], target: Path, sha256: str, *, overwrite: bool) -> None:
+    """The file gets its name only when it is whole."""
+    target.parent.mkdir(parents=True, exist_ok=True)
+    unfinished, digest = target.with_name(f".dts-{uuid.uuid4().hex}.part"), hashlib.sha256()
+    try:
+        with unfinished.open("xb") as file:
+            for data in pieces:
+                file.write(data)
+                digest.update(data)
+        if digest.hexdigest() != sha256:
+            raise Unready(f"{target.name} has arrived with a wrong checksum, and was not saved; try again")
+        if not overwrite and os.path.lexists(target):
+            # Where file names ignore case, it may be another file of the same list.
+            raise FileExistsError(f"{target} exists already")
+        unfinished.replace(target)
+    finally:
+        with suppress(FileNotFoundError):
+            unfinished.unlink()

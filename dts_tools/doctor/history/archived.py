@@ -1,0 +1,58 @@
+"""What the checker needs from an archive. The part `history_records` of a plug-in provides it. Internal."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol
+
+from redis import Redis
+
+from common.process.plugins import plugin_modules
+from common.store.keys import Keys
+
+if TYPE_CHECKING:
+    from common.process.settings import Settings
+
+
+@dataclass(frozen=True, slots=True)
+class ArchivedTask:
+    """A task's hash and history, as Redis had them."""
+
+    task_id: str
+    fields: Mapping[str, str]
+    history: Sequence[str]
+    damage: Sequence[str] = ()
+    """What is wrong with its stored output and files."""
+
+
+class ArchiveRecords(Protocol):
+    """Reads an archive in small steps. All methods raise Unavailable."""
+
+    retention: float
+    """For how many seconds after its end a task is kept."""
+
+    def count(self) -> int:
+        """Return about how many tasks are only in the archive."""
+
+    def tasks(self) -> Iterator[ArchivedTask]:
+        """Yield all tasks in the order of their creation, with their `damage`."""
+
+    def newest(self, task_ids: Sequence[str]) -> Mapping[str, ArchivedTask]:
+        """Return the newest task with each of these ids, if there is one."""
+
+    def missing(self) -> Iterator[tuple[str, str]]:
+        """Yield what Redis counts as archived but the archive lacks: the task's id or '', and a sentence."""
+
+    def audit(self) -> Iterator[tuple[str, Mapping[str, str]]]:
+        """Yield the ids and fields of the entries of the audit log that have left Redis."""
+
+
+@contextmanager
+def archive_records(redis: Redis, keys: Keys, settings: "Settings") -> Iterator[ArchiveRecords | None]:
+    """Open the archive of this store; None if it has none. Raises BadSetting if the settings don't name it."""
+    for module in plugin_modules("history_records"):
+        with module.open_records(redis, keys, settings) as records:
+            if records is not None:
+                yield records
+                return
+    yield None

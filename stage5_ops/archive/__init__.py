@@ -1,0 +1,1 @@
+"""The archive: ended tasks in SQL, and their output in an object store."""

@@ -1,0 +1,16 @@
+-- lock: makes the caller the task-manager that archives, for a time. Two at once would be safe, but do all work twice.
+-- ARGV    4 for how many ms; 0 gives the lock back
+-- Returns {'OK', 1 if archive:counts can be trusted, 1 if the system is on hold}; {'CONFLICT'}: another one has it
+if not bound() then
+  return
+end
+if (redis.call('GET', archive .. 'lock') or by) ~= by then
+  return { 'CONFLICT' }
+end
+if ARGV[4] == '0' then
+  redis.call('DEL', archive .. 'lock')
+else
+  redis.call('SET', archive .. 'lock', by, 'PX', ARGV[4])
+end
+local counted, deleting = unpack(fields(archive .. 'state', 'counted', 'deleting'), 1, 2)
+return { 'OK', counted and not deleting and 1 or 0, on_hold() and 1 or 0 }

@@ -1,0 +1,96 @@
+-- read_queue: returns tasks that wait to be archived, each as it is at one moment. They stay in the queue.
+-- It removes those from the queue that run again, and ids without a task from the indexes.
+-- ARGV    4 how many of the oldest to skip  5 the most tasks  6 stop after so many bytes
+--         7 the longest log to return; of longer ones only the length
+-- Returns {now, 1 if more tasks follow, tasks, {{id, hash} of their workflows}}
+--         a task is {id, revision, what is wrong with it} or
+--         {id, revision, '', created (ms), ended (ms), hash, history, who needs it, late output, {{attempt, length, log}}}
+if not bound() then
+  return
+end
+for _, id in ipairs(due_in('failed', now_text, ARGV[5])) do
+  redis.call('ZREM', archive .. 'failed', id)
+  redis.call('ZADD', archive .. 'queue', 'NX', now_text, id)
+end
+local room, longest = tonumber(ARGV[6]), tonumber(ARGV[7])
+local workflows, seen = {}, {}
+
+local function counted(texts)
+  for _, text in ipairs(texts) do
+    room = room - #text
+  end
+  return texts
+end
+
+local function remove_id(id, task)
+  for status in pairs(final) do
+    if redis.call('ZREM', index[status], id) == 1 then
+      redis.call('ZREM', space .. 'tasks:all', id)
+      redis.call('UNLINK', task .. ':history', task .. ':late', task .. ':needed')
+    end
+  end
+end
+
+local function logs_of(task, first, last)
+  local logs = {}
+  for attempt = first, last do
+    local log = task .. ':log:' .. attempt
+    local length = redis.pcall('STRLEN', log)
+    if type(length) ~= 'number' then
+      return
+    elseif length > 0 then
+      logs[#logs + 1] = { attempt, length, length <= longest and redis.call('GET', log) or '' }
+      room = room - length
+    end
+  end
+  return logs
+end
+
+local function read(id, task)
+  local status, revision, created, workflow, linked, left =
+    unpack(fields(task, 'status', 'revision', 'createdAt', 'workflow', 'linked', 'outputLeft'), 1, 6)
+  if not status and redis.call('EXISTS', task) == 0 then
+    return remove_id(id, task)
+  elseif not index[status] then
+    return { id, '', 'it is not a hash with a valid status' }
+  elseif not final[status] then
+    return
+  elseif not string.match(revision or '', '^%d+$') then
+    queue_again(id, task)
+    revision = redis.call('HGET', task, 'revision')
+  end
+  created = instant(created or '')
+  local first, last = attempts_in_redis(task)
+  if not (created and first) then
+    return { id, revision, (created and 'attempt' or 'createdAt') .. ' is invalid' }
+  end
+  local history, logs = redis.pcall('LRANGE', task .. ':history', 0, -1), logs_of(task, first, last)
+  local needed = linked and redis.pcall('SMEMBERS', task .. ':needed') or {}
+  local late = left and redis.pcall('LRANGE', task .. ':late', 0, -1) or {}
+  if history.err or needed.err or late.err or not logs then
+    return { id, revision, 'one of its keys has the wrong type' }
+  end
+  if workflow and not seen[workflow] then
+    seen[workflow] = true
+    local hash = redis.pcall('HGETALL', space .. 'workflow:' .. workflow)
+    workflows[#workflows + 1] = hash[1] and { workflow, counted(hash) } or nil
+  end
+  local ended = tonumber(redis.call('ZSCORE', index[status], id) or now)
+  return { id, revision, '', created, ended, counted(redis.call('HGETALL', task)), counted(history), needed, counted(late),
+    logs }
+end
+
+local tasks = {}
+local ids = redis.call('ZRANGE', archive .. 'queue', ARGV[4], ARGV[4] + ARGV[5])
+for i, id in ipairs(ids) do
+  if room <= 0 or i > tonumber(ARGV[5]) then
+    return { now, 1, tasks, workflows }
+  end
+  local task = read(id, space .. 'task:' .. id)
+  if task then
+    tasks[#tasks + 1] = task
+  else
+    redis.call('ZREM', archive .. 'queue', id)
+  end
+end
+return { now, 0, tasks, workflows }

@@ -1,0 +1,98 @@
+-- Included after the prelude in the archive's scripts. They find their tasks in the store, so they build all keys.
+-- ARGV    3 the id of the caller's archive
+
+local archive = space .. 'archive:'
+
+-- Returns whether the caller's archive is the store's. If not, a script returns nil and changes nothing.
+local function bound()
+  return redis.call('GET', archive .. 'id') == ARGV[3]
+end
+
+-- Returns the ids in one of the archive's sorted sets whose score is at most `before`.
+local function due_in(name, before, limit)
+  return redis.call('ZRANGE', archive .. name, '-inf', before, 'BYSCORE', 'LIMIT', 0, limit)
+end
+
+-- Returns the first and last attempt whose log can be in Redis. Returns nothing if the task's number is invalid.
+local MOST_ATTEMPTS = 1000000
+local function attempts_in_redis(task)
+  local last, left = unpack(fields(task, 'attempt', 'outputLeft'), 1, 2)
+  last = string.match(last or '', '^%d+$') and tonumber(last)
+  if last and last <= MOST_ATTEMPTS then
+    return (tonumber(left or 0) or 0) + 1, last
+  end
+end
+
+-- Deletes the logs of a task, and notes that in its hash.
+local function drop_logs(task)
+  local first, last = attempts_in_redis(task)
+  for attempt = first, last do
+    redis.call('UNLINK', task .. ':log:' .. attempt)
+  end
+  redis.call('HSET', task, 'outputLeft', last)
+end
+
+-- Returns whether an ended task has changed without a new revision. Older programs do that with their own scripts.
+local function changed_unnoticed(task)
+  local revision, updated = unpack(fields(task, 'revision', 'updatedAt'), 1, 2)
+  return (instant(updated or '') or 0) > (tonumber(revision or 0) or 0)
+end
+
+-- Queues a task again, or for the first time.
+local function queue_again(id, task)
+  if changed_unnoticed(task) then
+    -- Its time can be in the future, if the clock was set back.
+    redis.call('HSET', task, 'revision', string.format('%d', instant(redis.call('HGET', task, 'updatedAt'))))
+  end
+  if redis.call('TYPE', task).ok == 'hash' then
+    queue_for_archive(id, task)
+  else
+    redis.call('ZADD', archive .. 'queue', 'NX', now_text, id)
+  end
+end
+
+-- Returns the archived revision and the creation time (ms) of a task that has ended and not changed since it was archived.
+local function archived_revision(id, task)
+  local status, revision, archived, created = unpack(fields(task, 'status', 'revision', 'archived', 'createdAt'), 1, 4)
+  if not (final[status] and revision and revision == archived) then
+    return
+  end
+  created = instant(created or '')
+  if created and attempts_in_redis(task) and not changed_unnoticed(task) then
+    return tonumber(revision), created
+  end
+  queue_again(id, task)
+end
+
+-- Returns whether the caller has just seen this revision of a task in the database: ARGV[6] on are id, revision, ...
+-- A task that the caller has not looked up is added to `unchecked`. One that the database lacks is queued again.
+local unchecked, in_database = {}, nil
+local function confirmed(id, task, revision, created)
+  if not in_database then
+    in_database = {}
+    for at = 6, #ARGV, 2 do
+      in_database[ARGV[at]] = tonumber(ARGV[at + 1])
+    end
+  end
+  if not in_database[id] then
+    unchecked[#unchecked + 1] = { id, created }
+  elseif in_database[id] < revision then
+    queue_again(id, task)
+  end
+  return in_database[id] and in_database[id] >= revision
+end
+
+-- Returns the ids of a workflow's tasks.
+local function members_of(workflow)
+  local ids = {}
+  for name in string.gmatch(fields(space .. 'workflow:' .. workflow, 'tasks')[1] or '', '%S+') do
+    ids[#ids + 1] = workflow .. '.' .. name
+  end
+  return ids
+end
+
+-- Returns the new score of a task that has to stay, with which it is due again in 20 s at most. In a full batch, it
+-- has to make room for those behind it.
+local function postponed(before, full)
+  return before + math.max(full and 1000 or 0, math.min(20000, now - before))
+end

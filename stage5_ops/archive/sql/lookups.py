@@ -1,0 +1,101 @@
+"""Internal. Reads tasks, workflows and runs by their ids, in the caller's transaction."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+import sqlalchemy as sa
+
+from stage5_ops.archive.sql import schema
+from stage5_ops.archive.sql.columns import safe_text
+from stage5_ops.archive.sql.records import (
+    ArchivedOutput,
+    ArchivedRun,
+    ArchivedTask,
+    ArchivedWorkflow,
+    TaskKey,
+)
+from stage5_ops.archive.sql.rows import unpack
+from stage5_ops.archive.sql.schema import outputs, task_bodies, tasks, workflows
+
+MAX_VALUES = 1000
+"""The most values in one IN."""
+
+
+def where_in(
+    connection: sa.Connection, select: sa.Select[*tuple[Any, ...]], column: sa.Column[Any], values: Iterable[Any]
+) -> Iterator[Any]:
+    """Yield the rows whose column has one of the values, however many those are."""
+    distinct = list(dict.fromkeys(values))
+    for first in range(0, len(distinct), MAX_VALUES):
+        yield from connection.execute(select.where(column.in_(distinct[first : first + MAX_VALUES]))).all()
+
+
+def task_rows(connection: sa.Connection, keys: Iterable[TaskKey]) -> dict[TaskKey, Any]:
+    """Return the rows of `tasks` that exist."""
+    wanted = {(safe_text(key.task_id), key.created_ms): key for key in keys}
+    rows = where_in(connection, sa.select(tasks), tasks.c.task_id, (task_id for task_id, _ in wanted))
+    return {key: row for row in rows if (key := wanted.get((row.task_id, row.created_ms)))}
+
+
+def newest_rows(connection: sa.Connection, task_ids: Sequence[str]) -> list[Any]:
+    """Return the row of `tasks` that was created last, for each id that has one."""
+    rows = where_in(connection, sa.select(tasks), tasks.c.task_id, task_ids)
+    return list({row.task_id: row for row in sorted(rows, key=lambda row: row.created_ms)}.values())
+
+
+def member_rows(connection: sa.Connection, keys: Iterable[TaskKey]) -> dict[TaskKey, list[Any]]:
+    """Return the rows of `tasks` for each of these workflows."""
+    found: dict[TaskKey, list[Any]] = {key: [] for key in keys}
+    for row in where_in(connection, sa.select(tasks), tasks.c.workflow, (key.task_id for key in found)):
+        found.get(TaskKey(row.workflow, row.created_ms), []).append(row)
+    return found
+
+
+def load_tasks(connection: sa.Connection, rows: Sequence[Any], *, with_outputs: bool = True) -> list[ArchivedTask]:
+    """Return the whole tasks for rows of `tasks`. Raises CorruptTask."""
+    ids = [row.id for row in rows]
+    bodies = {row.task: row.body for row in where_in(connection, sa.select(task_bodies), task_bodies.c.task, ids)}
+    attempts = defaultdict[int, list[ArchivedOutput]](list)
+    select = sa.select(outputs).order_by(outputs.c.task, outputs.c.attempt)
+    for one in where_in(connection, select, outputs.c.task, ids if with_outputs else ()):
+        attempts[one.task].append(ArchivedOutput(one.attempt, one.size, one.key, one.data))
+    found = []
+    for row in rows:
+        fields, history = unpack(bodies.get(row.id, b""), f"task {row.task_id!r}")
+        times = row.created_ms, row.ended_ms
+        found.append(ArchivedTask(row.task_id, *times, row.revision, fields, tuple(history), tuple(attempts[row.id])))
+    return found
+
+
+def workflow_rows(connection: sa.Connection, workflow_ids: Iterable[str]) -> dict[TaskKey, Any]:
+    """Return all rows of `workflows` with these ids."""
+    rows = where_in(connection, sa.select(workflows), workflows.c.workflow_id, workflow_ids)
+    return {TaskKey(row.workflow_id, row.created_ms): row for row in rows}
+
+
+def load_workflow(row: Any) -> ArchivedWorkflow:
+    """Return the workflow in a row of `workflows`. Raises CorruptTask."""
+    fields = unpack(row.body, f"workflow {row.workflow_id!r}")
+    return ArchivedWorkflow(row.workflow_id, row.created_ms, fields, row.revision)
+
+
+def workflow_keys(connection: sa.Connection, limit: int, before: TaskKey | None) -> list[TaskKey]:
+    """See ArchiveDatabase.workflow_keys."""
+    order = workflows.c.created_ms, workflows.c.workflow_id
+    select = sa.select(*reversed(order)).order_by(*(column.desc() for column in order)).limit(limit)
+    if before:
+        select = select.where(sa.tuple_(*order) < (before.created_ms, before.task_id))
+    return [TaskKey(*row) for row in connection.execute(select)]
+
+
+def runs(
+    connection: sa.Connection, owned: sa.ColumnElement[bool], limit: int, before: tuple[int, str] | None = None
+) -> list[ArchivedRun]:
+    """Return the newest rows of `runs` that meet a condition."""
+    run = schema.runs.c
+    select = sa.select(*(run[name] for name in ArchivedRun._fields)).where(owned)
+    if before:
+        select = select.where(sa.tuple_(run.created_ms, run.run) < tuple(before))
+    rows = connection.execute(select.order_by(run.created_ms.desc(), run.run.desc()).limit(limit))
+    return [ArchivedRun(*row) for row in rows]

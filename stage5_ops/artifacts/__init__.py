@@ -1,0 +1,1 @@
+"""Artifacts: the files that a task puts into $TASK_ARTIFACTS."""

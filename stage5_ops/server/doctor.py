@@ -1,0 +1,22 @@
+"""The part of this plug-in for `dts doctor --data`. Internal."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from common.process.environment import PREFIX
+from stage5_ops.server.data_directory import ARCHIVE_SETTINGS, DataDirectory
+from stage5_ops.server.options import directory_of_socket
+
+__all__ = ["directory_of_socket", "directory_variables"]
+
+
+@contextmanager
+def directory_variables(path: Path) -> Iterator[dict[str, str]]:
+    """Yield the DTS_* variables that lead to the data of this directory. Raises BadSetting and Unavailable."""
+    directory = DataDirectory(path)
+    with directory.store() as settings:
+        found = {name: str(getattr(settings, name)) for name in ("redis_url", "namespace", *ARCHIVE_SETTINGS)}
+        if "home" not in settings.model_fields_set:
+            found["home"] = str(directory.path / "agent")
+        yield {PREFIX + name.upper(): value for name, value in found.items()}

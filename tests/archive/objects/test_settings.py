@@ -1,0 +1,71 @@
+"""The archive's settings are checked before anything is contacted."""
+
+import sys
+
+import pytest
+
+from common.domain.errors import BadSetting
+from common.process.settings import Settings
+from stage5_ops.archive.objects import open_objects
+from stage5_ops.archive.opening import open_archive
+
+S3 = {
+    "DTS_ARCHIVE_URL": "postgresql://dts:hunter2@127.0.0.1:1/dts",
+    "DTS_ARCHIVE_FILES": "s3://bucket/a/b/",
+    "DTS_ARCHIVE_S3_ENDPOINT": "HTTP://127.0.0.1:1/",
+    "DTS_ARCHIVE_S3_ACCESS_KEY": "key",
+    "DTS_ARCHIVE_S3_SECRET_KEY": "hunter2/+",
+}
+
+
+def test_without_settings_there_is_no_archive() -> None:
+    assert open_archive(Settings.load({})) is None
+
+
+def test_an_archive_opens_while_its_servers_are_away() -> None:
+    settings = Settings.load(S3)
+    archive = open_archive(settings)
+    assert archive
+    assert archive.objects.place == "s3://bucket/a/b at http://127.0.0.1:1"
+    assert {"hunter2", "hunter2/+"} <= set(settings.secrets())
+    assert "hunter2" not in repr(archive)
+    archive.close()
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "message"),
+    [
+        ("URL", "", "needs DTS_ARCHIVE_URL too"),
+        ("FILES", "", "needs DTS_ARCHIVE_FILES too"),
+        ("FILES", "s3://key:hunter2@bucket", "is not s3://bucket/prefix"),
+        ("FILES", "s3://bucket/../x", "is not s3://bucket/prefix"),
+        ("FILES", "s3:/bucket", "is not s3://bucket/prefix"),
+        ("FILES", "gs://bucket", "must be a folder like"),
+        ("FILES", "~/archive", "write the whole path"),
+        ("RETENTION", "400", "greater than or equal to 86400"),
+        ("S3_ENDPOINT", "", "needs DTS_ARCHIVE_S3_ENDPOINT"),
+        ("S3_ENDPOINT", "127.0.0.1:1", "is not a URL"),
+        ("S3_ENDPOINT", "http://127.0.0.1:99999", "is not a URL"),
+        ("S3_ENDPOINT", "http://999.0.0.1", "is not a URL"),
+        ("S3_ENDPOINT", "http://key:hunter2@127.0.0.1:1", "without a user or password"),
+        ("S3_ACCESS_KEY", "", "needs DTS_ARCHIVE_S3_ACCESS_KEY"),
+        ("S3_SECRET_KEY", "", "needs DTS_ARCHIVE_S3_SECRET_KEY"),
+        ("S3_SECRET_KEY", "hunter2\nmore", "has blanks"),
+    ],
+)
+def test_a_wrong_setting_is_named_without_its_value(name: str, value: str, message: str) -> None:
+    with pytest.raises(BadSetting, match=message) as raised:
+        open_archive(Settings.load(S3 | {f"DTS_ARCHIVE_{name}": value}))
+    assert "hunter2" not in str(raised.value)
+
+
+def test_a_missing_extra_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "obstore", None)
+    with pytest.raises(BadSetting, match=r"pip install 'dts-scheduler\[s3\]'"):
+        open_objects(Settings.load(S3))
+
+
+def test_only_an_archive_allows_a_retention_below_a_day() -> None:
+    assert Settings.load(S3 | {"DTS_RETENTION": "60"}).retention == 60
+    with pytest.raises(BadSetting, match="unless there is an archive"):
+        Settings.load({"DTS_RETENTION": "60"})

@@ -1,0 +1,84 @@
+"""Files from the task to the download, with real servers and agents."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from dts_client import Client
+from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.stages import RoleCounts, stage
+from dts_tools.lab.until import until
+from tests.archives import local_variables
+from tests.artifacts.conftest import tree
+from tests.joined.servers import Site
+
+pytestmark = pytest.mark.long
+
+SHELL = 'cd "$TASK_ARTIFACTS"; mkdir eu; echo 1 > eu/报告.csv; head -c 2000000 /dev/urandom > large; ln -s large link'
+PYTHON = "import os; open(os.environ['TASK_ARTIFACTS'] + '/python', 'w').write('2'); raise SystemExit(3)"
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with Site(tmp_path_factory.mktemp("site"), local_variables(tmp_path_factory.mktemp("archive"))) as started:
+        yield started.start()
+
+
+def test_files_go_from_one_joined_machine_to_another_and_to_the_command(site: Site, tmp_path: Path) -> None:
+    # As root, the tasks of the first one run as a user without rights.
+    site.join("db1", "role=db", env={"DTS_TASK_USER": "", "DTS_USERS": ""})
+    site.join("web1", "role=web")
+    on_db, on_web = {"labels": {"role": "db"}}, {"labels": {"role": "web"}}
+    tasks = {
+        "shell": {"content": f"{SHELL}; sha256sum large", **on_db},
+        "script": {"type": "PYTHON", "content": PYTHON, **on_web},
+        "call": {"type": "CALL", "content": "os:system", "args": ["echo 3 > $TASK_ARTIFACTS/call"], **on_web},
+        "sum": {"content": "cd $TASK_NEEDS/shell/artifacts; sha256sum large", "needs": ["shell"], **on_web},
+        "cat": {"content": "cat $TASK_NEEDS/*/artifacts/*", "needs": ["call", "script"], "when": "always", **on_db},
+    }
+    with site.client() as client:
+        client.submit_workflow(tasks, "w")
+        client.wait_for_workflow("w", 120)
+        assert (client.log("w.sum"), client.log("w.cat")) == (client.log("w.shell"), "3\n2")
+        assert "link was not kept" in json.loads(site.dts("get", "w.shell", "--json").stdout)["error"]
+    listed = site.dts("artifacts", "w.shell")
+    assert listed.stdout == "eu/报告.csv\t2\tcomplete\nlarge\t2000000\tcomplete\n"
+    assert "link was not kept: it is a symbolic link" in listed.stderr
+    (tmp_path / "large").write_text("mine")
+    refused = site.dts("artifacts", "w.shell", "-o", tmp_path)
+    assert (refused.returncode, "--overwrite" in refused.stderr, tree(tmp_path)) == (2, True, {"large": b"mine"})
+    assert site.dts("artifacts", "w.shell", "eu", "-o", tmp_path).returncode == 0
+    assert tree(tmp_path) == {"large": b"mine", "eu/报告.csv": b"1\n"}
+    assert site.dts("artifacts", "none").returncode == 3
+
+
+def test_files_outlast_an_outage_of_the_server_and_a_crash_of_their_agent(site: Site, tmp_path: Path) -> None:
+    agent, go = site.join("db2", "role=late"), tmp_path / "go"
+    with site.client() as client:
+        wait = f"echo 1 > $TASK_ARTIFACTS/out; touch {go}; until rm {go}.now 2> /dev/null; do sleep 0.05; done"
+        client.submit(wait, task_id="late", labels={"role": "late"}, on_agent_lost="wait")
+        until(go.exists, within=60)
+        site.server.kill()
+        go.with_suffix(".now").touch()
+        until(lambda: any(b"has_artifacts" in one for one in tree(agent.data / "spool").values()), within=60)
+        agent.kill()
+        site.start()
+        agent.run()
+        assert client.wait("late", 120).attempt == 1
+        client.download_artifacts("late", tmp_path / "out")
+    assert tree(tmp_path / "out") == {"out": b"1\n"}
+    until(lambda: not any(one.is_file() for one in (agent.data / "artifacts").rglob("*")))
+
+
+def test_direct_agents_upload_through_a_manager_that_is_killed_meanwhile(tmp_path: Path) -> None:
+    killed = tmp_path / "killed"
+    env = local_variables(tmp_path) | {"DTS_FAILPOINT": f"artifact-piece-written:kill:{killed}"}
+    sizes = RoleCounts(agents=1, schedulers=1, managers=2, apis=1)
+    with Cluster.owned(tmp_path / "cluster", stage("5"), sizes=sizes, env=env) as cluster:
+        known = cluster.environment
+        with Client(known["DTS_API_URL"], known.get("DTS_API_TOKEN", "")) as client:
+            client.submit(f"{SHELL}; sha256sum large", task_id="a")
+            second = client.run("cd $TASK_NEEDS/a/artifacts; sha256sum large", needs=["a"])
+            assert (client.log(second.task_id), killed.exists()) == (client.log("a"), True)
