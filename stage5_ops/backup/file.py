@@ -22,7 +22,7 @@ from stage5_ops.server.files import PARTIAL, sync
 
 FORMAT = 2
 PLAIN_FORMAT = 1
-"""The format for a store without an archive, which 0.3.0 can restore."""
+"""The format for a store without an archive, which 0.3.0 and 0.4.0 can restore."""
 ROWS, OBJECTS = "archive/rows.jsonl", "archive/objects.tar"
 STORE, MANIFEST, KEYS = "store.jsonl", "manifest.json", "keys/"
 DIGEST_LENGTH = 64

@@ -24,7 +24,7 @@ from stage5_ops.server.valkey import Valkey
 __all__ = ["DataDirectory", "DirectoryInUse", "State", "data_option", "default_path"]
 
 FORMAT = 2
-"""The format of a directory that has had an archive. 0.3.0 would delete tasks that are not archived, so it refuses."""
+"""The format of a directory that has had an archive. 0.4.0 would delete tasks that are not archived, so it refuses."""
 FIRST_FORMAT = 1
 ARCHIVE_SETTINGS = tuple(
     name for name in Settings.model_fields if name.startswith("archive_") and "retention" not in name

@@ -70,7 +70,7 @@ def test_a_store_with_an_archive_refuses_a_server_without_it(directory: DataDire
 
 @pytest.mark.long
 def test_a_directory_of_0_3_0_is_archived_at_the_first_start_and_that_release_then_refuses_it(tmp_path: Path) -> None:
-    release = unpack("0.3.0", tmp_path)
+    release = unpack("0.4.0", tmp_path)
     with ServerProcess(tmp_path / "home", env={**QUICK, "PYTHONPATH": str(release)}) as server:
         with server.start().client() as client:
             before = client.run("echo from 0.3.0")
