@@ -50,6 +50,8 @@ class Claim:
     closes: str = ""
     """The gap of an earlier stage that this claim closes."""
     within: float = WITHIN
+    pause: bool = False
+    """Whether a demo waits after it, because the next act ends the state that it shows."""
 
 
 @dataclass(frozen=True, slots=True)
