@@ -86,8 +86,12 @@ class CourseBus:
 
     def members(self) -> Set[str]:
         """Return the ids of the members of all groups. Raises Unavailable."""
+        return {member for members in self.groups().values() for member in members}
+
+    def groups(self) -> Mapping[str, Sequence[str]]:
+        """Return the names of all groups, each with the ids of its members. Raises Unavailable."""
         with self._link.admin() as admin:
-            return {member for members in _groups(admin).values() for member in members}
+            return _groups(admin)
 
     def renew(self) -> None:
         """Create new topics. Delete all groups too: a killed consumer keeps its partitions until its session ends."""

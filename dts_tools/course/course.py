@@ -50,6 +50,11 @@ class Lesson:
         found = solutions_of(self.stage, self.number - 1)
         return {role: path for role, path in found.items() if role in self.step.roles}
 
+    def starters(self) -> Mapping[str, Path]:
+        """Return its starters, by role. A step has one if it begins a new program or a new library."""
+        found = Path(str(files(_name(self.stage)) / "starters")).glob(f"*_{self.number}.py")
+        return {path.stem.rpartition("_")[0]: path for path in sorted(found)}
+
     def texts(self, language: str) -> Texts:
         """Return the texts of its stage and of the course."""
         return Texts(read_catalogue(language, "dts_tools.course", _name(self.stage)))

@@ -29,7 +29,7 @@ def complete_step(_: click.Context, __: click.Parameter, incomplete: str) -> "li
 @click.argument(
     "what",
     nargs=-1,
-    metavar="[STEP [ANSWER] | start [LANGUAGE] | report DIR...]",
+    metavar="[STEP [ANSWER] | start [LANGUAGE | STEP] | report DIR...]",
     shell_complete=complete_step,
 )
 @click.option("--show", "mode", flag_value="show", help="Let the problem happen to a small program first.")
@@ -59,6 +59,7 @@ def learn(
     \b
     Examples:
       dts learn start             make a first agent here, in Python; `start sh` makes one in sh
+      dts learn start 2.1         make the starter of a step that begins a new program or library
       dts learn                   check the next step
       dts learn 1.6 --show        see what goes wrong without step 1.6
       dts learn --watch           check at each save

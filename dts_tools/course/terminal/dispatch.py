@@ -17,6 +17,7 @@ from dts_tools.course.course import STAGES, Lesson, lesson, lessons
 from dts_tools.course.folder import PROGRESS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.servers import Servers
 from dts_tools.course.starters import begin, languages
+from dts_tools.course.step_starters import copy_starters
 from dts_tools.course.terminal.answers import answer
 from dts_tools.course.terminal.course import CourseSession
 from dts_tools.course.terminal.page import prose
@@ -117,6 +118,8 @@ def _welcome(page: Console, texts: Texts) -> None:
 
 def _start(more: Sequence[str], texts: Texts, wanted: LearnOptions) -> ExitCode:
     language = more[0] if more else "python"
+    if language[:1].isdigit():
+        return _start_step(lesson(language), texts, wanted)
     if language not in languages():
         known = ", ".join(languages())
         raise click.UsageError(f"there is no first program in {language!r}, only in {known}; any language will do")
@@ -129,6 +132,20 @@ def _start(more: Sequence[str], texts: Texts, wanted: LearnOptions) -> ExitCode:
     CourseSession(StudentFolder(folder), page, wanted.language).announce()
     page.print()
     page.print(texts("course.first"), style="bold", soft_wrap=True)
+    return ExitCode.OK
+
+
+def _start_step(one: Lesson, texts: Texts, wanted: LearnOptions) -> ExitCode:
+    if not one.starters():
+        known = ", ".join(str(other) for other in lessons() if other.starters())
+        raise click.UsageError(texts("starter.none", number=one, known=known))
+    page, folder = console(), StudentFolder(Path.cwd())
+    try:
+        copied = copy_starters(one, folder)
+    except BadFolder as error:
+        raise error.translated(wanted.language) from error
+    for starter in copied:
+        prose(page, texts(f"starter.{starter.outcome}", file=starter.file, role=starter.role, number=one))
     return ExitCode.OK
 
 

@@ -29,6 +29,7 @@ class StepPage:
         self._console, self._lesson = console, lesson
         self._texts = lesson.texts(language)
         self._name = lesson.step.name
+        self._confirmed: set[str] = set()
 
     def title(self) -> None:
         """Print number and title."""
@@ -43,6 +44,9 @@ class StepPage:
             self._console.print()
         self._console.print(Text(self._texts("step.task"), style="bold"))
         self.prose(self._texts(f"{self._name}.write"))
+        if self._lesson.starters():
+            self._console.print()
+            self.prose(self._texts("starter.offer", number=self._lesson))
 
     def invite(self) -> None:
         """Print how to see the problem."""
@@ -72,7 +76,9 @@ class StepPage:
 
     def held(self, claim: str, values: Mapping[str, object]) -> None:
         right = self._texts.get(f"{self._name}.{claim}.right", **values)
-        if right:
+        # A check may repeat a fault until it hits, or check the same claim after each fault.
+        if right and right not in self._confirmed:
+            self._confirmed.add(right)
             self.prose(one_line(right), sign=("✓ ", "bold green"))
 
     def saw(self, command: str, seen: str) -> None:

@@ -1,0 +1,26 @@
+"""The start of an agent for step 2.1. It shows kazoo, a client for ZooKeeper (https://kazoo.readthedocs.io)."""
+
+import os
+import time
+
+from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException
+from redis import Redis
+
+me = os.environ["DTS_AGENT"]
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True)
+zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
+# Begins a session. zookeeper.stop() ends it.
+zookeeper.start()
+
+while True:
+    try:
+        # A node is like a file. This one stays for ever; with ephemeral=True it disappears with the session.
+        if not zookeeper.exists(f"/live-agents/{me}"):
+            zookeeper.create(f"/live-agents/{me}", makepath=True)
+    except KazooException as error:
+        print("ZooKeeper did not answer:", repr(error))
+    if message := redis.lindex(f"queue:agent:{me}", -1):
+        # Run the task here, as in stage 1. Then remove the message from the list.
+        print("not run:", message)
+    time.sleep(0.1)

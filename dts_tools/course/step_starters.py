@@ -1,0 +1,47 @@
+"""Internal. Copies the starter of a step into a student's folder. It never changes a student's program."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from dts_tools.course.course import Lesson
+from dts_tools.course.folder import COMMANDS, BadFolder, NoFolder, StudentFolder
+
+
+@dataclass(frozen=True, slots=True)
+class CopiedStarter:
+    """What happened to a starter. `outcome` is the id of the text that says so, under [starter] in the catalogue."""
+
+    outcome: str
+    role: str
+    file: str
+
+
+def copy_starters(lesson: Lesson, folder: StudentFolder) -> list[CopiedStarter]:
+    """Copy the starters of a step. Raises BadFolder.
+
+    A starter becomes the program of its role if the student has none. Otherwise it is written next to that program.
+    """
+    try:
+        commands = folder.commands()
+    except NoFolder:
+        commands = {}
+    try:
+        return [_copy(lesson, role, folder.path, commands) for role in lesson.starters()]
+    except OSError as error:
+        raise BadFolder("unwritable", file=error.filename, error=error.strerror) from error
+
+
+def _copy(lesson: Lesson, role: str, folder: Path, commands: Mapping[str, str]) -> CopiedStarter:
+    text, program = lesson.starters()[role].read_text(encoding="utf-8"), folder / f"{role}.py"
+    if role not in commands and not program.exists():
+        program.write_text(text, encoding="utf-8")
+        with (folder / COMMANDS).open("a", encoding="utf-8") as file:
+            # The last line may have no line break.
+            file.write(f'\n{role} = "python {program.name}"\n')
+        return CopiedStarter("made", role, program.name)
+    beside = folder / f"{role}_{lesson.stage}_{lesson.number}.py"
+    if beside.exists():
+        return CopiedStarter("kept", role, beside.name)
+    beside.write_text(text, encoding="utf-8")
+    return CopiedStarter("beside", role, beside.name)
