@@ -92,6 +92,8 @@ def demo(
     with translating_errors(), default_settings():
         spec, scenario = scenario_of(stage)
         part = _selected_steps(scenario, first, again)
+        if profile != "real" and not any(scenario.beats[place] in scenario.playable(()) for place in part):
+            raise click.UsageError(f"step {part.start + 1} needs a server that this profile lacks: add --profile real.")
         ctx.exit(_DemoRun(spec, scenario, lang or language_of(), part, web=web).run(profile, pace))
 
 
@@ -185,14 +187,12 @@ class _DemoRun:
         from dts_tools.demo.engine.scenario import Claim
         from dts_tools.demo.terminal.narrator import Narrator, SkipUntil
 
-        narrator = Narrator(self._console, self._scenario, self._texts, self._phrases, pace, look)
         playable = self._scenario.playable({member.role for member in world.members()})
+        narrator = Narrator(self._console, self._scenario, self._texts, self._phrases, pace, look, last=playable[-1])
         beats = [beat for beat in self._scenario.beats[: self._selected_steps.stop] if beat in playable]
         if self._selected_steps.start:
             self._console.print(self._phrases("demo.preparing", last=self._selected_steps.start), style="dim")
-        first = next(
-            (beat for beat in beats if self._scenario.beats.index(beat) >= self._selected_steps.start), beats[-1]
-        )
+        first = next(beat for beat in beats if self._scenario.beats.index(beat) >= self._selected_steps.start)
         listener = SkipUntil(narrator, first, *others)
         try:
             outcomes = Player(world, observer, SystemClock(), listener).play(beats)
@@ -219,6 +219,13 @@ class _DemoRun:
         self._console.print(wrapped_text(self._phrases(f"demo.{profile}"), self._console), style="dim")
         short = self._phrases("demo.settings", settings=", ".join(settings))
         self._console.print(wrapped_text(short, self._console), style="dim")
+        skipped = [
+            str(number)
+            for number, beat in enumerate(self._scenario, 1)
+            if profile != "real" and beat not in self._scenario.playable(())
+        ]
+        if skipped:
+            self._console.print(self._phrases("demo.skipped", steps=", ".join(skipped)), style="dim")
 
     def _starting(self, name: str) -> None:
         self._console.print(self._phrases("demo.starting", name=name), style="dim")

@@ -44,7 +44,8 @@ def _panel(panel: Panel, phrases: Texts, fresh: Collection[tuple[str, str]], com
         _add(grid, row, new=(panel.id, row.key) in fresh, width=len(panel.columns))
     if not panel.rows:
         grid.add_row("", Text(phrases("panel.none"), style="dim"))
-    return title, grid, Text()
+    more = f"   {phrases('panel.more', count=panel.hidden)}" if panel.hidden else ""
+    return title, grid, Text(more, style="dim")
 
 
 _ELASTIC = ("last_change", "output", "first", "boot", "process", "log")

@@ -29,6 +29,8 @@ class Row:
     cells: Sequence[Content]
     moving: Content = ""
     """A last cell that changes all the time, such as the time left. Its changes are not highlighted."""
+    notable: bool = False
+    """Whether it is among the last rows to be left out, like a dead process or a backlog."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,11 +41,14 @@ class Panel:
     commands: Sequence[str]
     columns: Sequence[str]
     rows: Sequence[Row]
+    hidden: int = 0
+    """How many more rows there are."""
 
     def brief(self, rows: int) -> "Panel":
         """Return the panel with at most `rows` rows, and without empty queues."""
         full = [row for row in self.rows if self.id != QUEUES or row == self.rows[0] or row.cells[2]]
-        return replace(self, rows=full[:rows])
+        kept = sorted(full, key=lambda row: not row.notable)[:rows]
+        return replace(self, rows=[row for row in full if row in kept], hidden=len(full) - len(kept))
 
 
 def panels(picture: SystemSnapshot, which: Sequence[str] = ALL, *, statuses: int = MANY) -> list[Panel]:
@@ -159,10 +164,10 @@ def _bus(picture: SystemSnapshot) -> Panel:
     for one in picture.traffic:
         style = "bold" if one.waiting else "dim"
         sent = "" if one.sent is None else str(one.sent)
-        rows.append(Row(one.name, (one.name, Cell(str(one.waiting), style)), moving=sent))
+        rows.append(Row(one.name, (one.name, Cell(str(one.waiting), style)), moving=sent, notable=bool(one.waiting)))
     refused = ", ".join(f"{answer} {count}" for answer, count in sorted(picture.refused.items()))
     if refused:
-        rows.append(Row("refused", (Cell("refused", "dim"), Cell(refused, "dim"))))
+        rows.append(Row("refused", (Cell("refused", "dim"), Cell(refused, "dim")), notable=True))
     return Panel(BUS, (names.waiting_for_managers(), names.heartbeats()), ("destination", "waiting", "sent"), rows)
 
 
@@ -193,7 +198,9 @@ def _agents(picture: SystemSnapshot) -> Panel:
         holds = str(picture.held.get(name, 0))
         beat = picture.beats.get(name)
         load = [f"{beat.own:.0%}" if beat else ""] if picture.beats else []
-        rows.append(Row(name, (name, *seen, state, holds, *facts), moving="  ".join([left, *load])))
+        rows.append(
+            Row(name, (name, *seen, state, holds, *facts), moving="  ".join([left, *load]), notable=not lease.fields)
+        )
     last = "left_and_load" if picture.beats else "left"
     columns = ("agent", *(["registered"] if known else []), "lease", "holds", "slots", "pid", "boot", last)
     return Panel(AGENTS, commands, columns, rows)
@@ -201,18 +208,22 @@ def _agents(picture: SystemSnapshot) -> Panel:
 
 def _processes(picture: SystemSnapshot) -> Panel:
     rows = [
-        Row(member.name, (member.name, Cell(member.state, STATE_STYLES.get(member.state, "")), str(member.pid or "")))
+        Row(
+            member.name,
+            (member.name, Cell(member.state, STATE_STYLES.get(member.state, "")), str(member.pid or "")),
+            notable=member.state != "running",
+        )
         for member in picture.members
     ]
     for process in picture.processes:
         what = f"task {process.task_id}, attempt {process.attempt}: {process.name}"
-        rows.append(Row(what, (what, Cell("running", "green"), str(process.pid))))
+        rows.append(Row(what, (what, Cell("running", "green"), str(process.pid)), notable=True))
     return Panel(PROCESSES, ("dts ps", "ps axeww | grep '[T]ASK_ID='"), ("process", "state", "pid"), rows)
 
 
 def _logs(picture: SystemSnapshot) -> Panel:
     rows = [
-        Row(f"{agent} {place}", (agent, line))
+        Row(f"{agent} {place}", (agent, line), notable=place >= min(len(lines), LOG_LINES) - 2)
         for agent, lines in picture.said.items()
         for place, line in enumerate(lines[-LOG_LINES:])
     ]

@@ -20,6 +20,7 @@ from dts_tools.demo.engine.snapshot import (
     parsed,
 )
 from dts_tools.demo.engine.task_processes import task_processes
+from dts_tools.demo.engine.topics import read_topics
 from dts_tools.demo.engine.worlds import World
 
 NEWEST = 8
@@ -52,17 +53,23 @@ class Observer:
         """Whether all keys were searched for agents at least once."""
         self._agents: set[str] = set()
         self._cursor = 0
+        self._epochs: set[int] = set()
 
     def look(self) -> SystemSnapshot:
         """Return the current state. Takes a second at most, even if Redis is unavailable."""
         members = self._world.members()
-        home = self._world.home
+        home, registry = self._world.home, self._registered()
+        if registry and registry.epoch:
+            self._epochs.add(registry.epoch)
+        agents = [member.name for member in members if member.role == "agent"]
         local: dict[str, Any] = {
             "members": members,
             # These take most of the time, and few claims need them.
             "find_processes": cache(lambda: task_processes(home) if home else []),
             "read_said": cache(partial(self._log_tails, members)),
-            "registry": self._registered(),
+            "read_topics": cache(partial(read_topics, self._world, self._keys, agents)),
+            "registry": registry,
+            "epochs": sorted(self._epochs),
             "figures": cache(partial(scrape, self._world.registry)),
         }
         if self._world.tap:

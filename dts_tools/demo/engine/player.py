@@ -19,6 +19,8 @@ from dts_tools.lab.until import WaitTimeout, until
 
 DISTURBED = 5.0
 """The time limit for a claim after somebody changed the system by hand, in seconds."""
+TERMS = ("old", "new", "term")
+"""The names of the values in a claim's text that are leaders' terms."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +37,19 @@ class ClaimOutcome:
     picture: SystemSnapshot
     about: Mapping[str, object] = field(default_factory=dict)
     """Values for its text."""
+
+    @property
+    def values(self) -> Mapping[str, object]:
+        """The same with terms counted from 1, as a demo shows them."""
+        return {
+            name: self.picture.term(value) if name in TERMS and isinstance(value, int) and value else value
+            for name, value in self.about.items()
+        }
+
+    @property
+    def pauses(self) -> bool:
+        """Whether a demo waits now."""
+        return self.held and isinstance(self.step, Claim) and self.step.pause
 
 
 class ClaimFailed(DtsError):
@@ -59,7 +74,9 @@ class ScenarioListener(Protocol):
 
     def saw(self, picture: SystemSnapshot) -> None: ...
 
-    def judged(self, outcome: ClaimOutcome) -> None: ...
+    def judged(self, outcome: ClaimOutcome) -> None:
+        """May wait for a key if the outcome `pauses`."""
+        ...
 
     def closed(self, beat: Beat) -> None:
         """Called after a beat without false claims. May wait for a key."""
@@ -122,7 +139,10 @@ class Player:
             return None
         self._audience.awaiting(beat, step)
         outcome = self._claim(beat, step) if isinstance(step, Claim) else self._gap(beat, step)
+        before = self._states() if outcome.pauses else {}
         self._audience.judged(outcome)
+        if before:
+            self._restore(before)
         if not outcome.held:
             if not self._disturbed:
                 raise ClaimFailed(outcome)

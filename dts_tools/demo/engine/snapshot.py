@@ -108,6 +108,21 @@ class RegistrySnapshot:
 
 
 @dataclass(frozen=True, slots=True)
+class TopicSnapshot:
+    """A topic in Kafka, or the key that replaces it in Redis. `kind` is orders, heartbeats, status or logs."""
+
+    kind: str
+    name: str
+    waiting: int | None = None
+    """Its backlog; None if the bus does not know it."""
+    sent: int | None = None
+    """How many messages it got so far; None if the bus does not count them."""
+    readers: Sequence[str] = ()
+    """The agent whose orders it has, or the task-managers to which the bus delivers it now."""
+    dead_letters: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class TaskProcess:
     """A live process of an attempt."""
 
@@ -144,6 +159,13 @@ class SystemSnapshot:
     """How many updates of agents were refused, by answer."""
     figures: Callable[..., Sequence[MetricSample]] = lambda *_: ()
     """Reads the metrics of all processes when it is called; with a name, only that one."""
+    read_topics: Callable[[], Sequence[TopicSnapshot]] = tuple
+    epochs: Sequence[int] = ()
+    """The numbers of all leaders' terms that the observer has seen so far, lowest first."""
+
+    def term(self, epoch: int) -> int:
+        """Count a term from the first one that was seen: in the store, its number has up to 16 digits."""
+        return 1 + sum(seen < epoch for seen in self.epochs)
 
     @property
     def processes(self) -> Sequence[TaskProcess]:

@@ -26,9 +26,11 @@ def open_projector(
     `press` gets the keys that are pressed in the page.
     """
     view = ProjectorView(scenario, {member.name: member.through for member in spec.members(USUAL)}, observe)
+    playable = scenario.playable({member.role for member in world.members()})
     about = {
         "stage": spec.number,
         "steps": [beat.id for beat in scenario],
+        "skipped": [beat.id for beat in scenario if beat not in playable],
         "language": language,
         "home": str(world.home or ""),
         "holds": list(scenario.ledger.holds),

@@ -1,7 +1,8 @@
-"""Turns pictures of the system into what the page draws: processes, leases, terms, and tasks with their way."""
+"""Turns pictures of the system into what the page draws: processes, topics, the registry, and tasks."""
 
 import time
 from collections.abc import Mapping
+from dataclasses import asdict
 from typing import Any
 
 from common.domain.status import FINAL
@@ -20,7 +21,7 @@ class SceneBuilder:
         self._through = through
         self._ends: dict[str, float] = {}
         self._renewals: dict[str, tuple[int, float]] = {}
-        self._terms: list[int] = []
+        self._topics: list[dict[str, Any]] = []
         self._tasks: list[dict[str, Any]] = []
         self._ended: dict[str, str] = {}
         self._old: dict[str, str] = {}
@@ -29,28 +30,19 @@ class SceneBuilder:
         """From now on, leave out the tasks that have ended by now, unless they change again."""
         self._old = dict(self._ended)
 
-    def term(self, epoch: int) -> int:
-        """Count terms from the first one that was seen: in the store, their numbers have up to 16 digits."""
-        if epoch not in self._terms:
-            self._terms.append(epoch)
-            self._terms.sort()
-        return 1 + self._terms.index(epoch)
-
-    def readable(self, value: object) -> object:
-        """Return the number of a term as `term` counts it, and any other value unchanged."""
-        return self._terms.index(value) + 1 if isinstance(value, int) and value in self._terms else str(value)
-
     def draw(self, picture: SystemSnapshot) -> dict[str, Any]:
-        """Return the JSON document of a picture. While Redis is away, it has the last known tasks."""
+        """Return the JSON document of a picture. While Redis is away, it has the last known tasks and topics."""
         if not picture.away:
             self._renew(picture)
             self._tasks = self._drawn_tasks(picture)
+        self._topics = [asdict(topic) for topic in picture.read_topics()] or self._topics
         dead = picture.queues.get(picture.names.keys.dead_letters(picture.names.keys.tasks_queue))
         return {
             "members": [self._member(picture, member.name) for member in picture.members],
             "tasks": self._tasks,
             "letters": dead.length if dead else 0,
-            "reports": sum(each.waiting for each in picture.traffic if "status" in each.name),
+            "topics": self._topics,
+            "registry": _registry(picture),
         }
 
     def _renew(self, picture: SystemSnapshot) -> None:
@@ -68,9 +60,9 @@ class SceneBuilder:
         if self._through.get(name):
             drawn["through"] = self._through[name]
         if known and known.leader == name:
-            drawn["term"] = self.term(known.epoch)
-        if known and (name in known.agents or name in known.schedulers):
-            drawn["registered"] = True
+            drawn["term"] = picture.term(known.epoch)
+        if name in picture.beats:
+            drawn["beat"] = picture.beats[name].number
         if name in self._renewals:
             drawn["lease"] = self._renewals[name]
         return drawn
@@ -85,6 +77,19 @@ class SceneBuilder:
         arrived = ["PENDING", "", "", 0]
         new = [{"id": name, "name": name, "trail": [arrived]} for name in messages if name and name not in known]
         return [*new, *shown][:MOST][::-1]
+
+
+def _registry(picture: SystemSnapshot) -> dict[str, list[str]] | None:
+    """The names in each group of the registry; None if there is none, or if it does not answer."""
+    known = picture.registry
+    if known is None:
+        return None
+    return {
+        "providers": sorted({str(info.get("manager", "")) for info in known.managers.values()}),
+        "schedulers": sorted(known.schedulers),
+        "election": [known.leader] if known.leader else [],
+        "agents": sorted(known.agents),
+    }
 
 
 def _task(task: TaskSnapshot) -> dict[str, Any]:

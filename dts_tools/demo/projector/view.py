@@ -18,8 +18,8 @@ EVERY = 0.1
 """The shortest time between two documents that differ only in the picture, in seconds."""
 STALE = 0.25
 """Seconds after which a new picture is taken although nobody asked for one."""
-KEPT = 2000
-"""Documents of one step that are kept, so that the page can show the step again."""
+KEPT = 300
+"""How many of a step's newest documents are kept for a page that is opened late."""
 KEEP_ALIVE = 5.0
 """Seconds after which a browser that has gone is noticed."""
 
@@ -36,7 +36,7 @@ class ProjectorView:
         self._first = 0
         self._taken = 0.0
         self._closed = threading.Event()
-        self._over = False
+        self._over = self._pausing = False
         self._acting = threading.Lock()
 
     def look(self) -> SystemSnapshot:
@@ -69,10 +69,10 @@ class ProjectorView:
 
     @contextmanager
     def waiting(self, what: str) -> Iterator[None]:
-        """Show that somebody must press a key: to begin, to see a fault, or for the next step."""
+        """Show that somebody must press a key: to begin, to see a fault, after a pause, or for the next step."""
         with self._changed:
-            hurts = bool(self._shown["lines"]) and self._shown["lines"][-1].get("kind") == "hurt"
-            self._put(waits="guess" if hurts else what)
+            last = self._shown["lines"][-1] if self._shown["lines"] else {}
+            self._put(waits="guess" if last.get("kind") == "hurt" else "pause" if self._pausing else what)
         try:
             yield
         finally:
@@ -94,8 +94,8 @@ class ProjectorView:
         with self._changed:
             self._scenes.begin()
             self._first, self._documents = self._end, []
-            hurts = any(isinstance(step, Disrupt) for step in beat.steps)
-            self._put(step=1 + self._scenario.beats.index(beat), beat=beat.id, lines=[], told=not hurts)
+            faults = sum(isinstance(step, Disrupt) for step in beat.steps)
+            self._put(step=1 + self._scenario.beats.index(beat), beat=beat.id, lines=[], told=not faults, faults=faults)
 
     def doing(self, command: str, *, hurts: bool) -> None:
         self._add({"kind": "hurt" if hurts else "do", "command": command})
@@ -119,12 +119,14 @@ class ProjectorView:
         if isinstance(outcome.step, Gap):
             found["stage"] = outcome.step.closed_by
         with self._changed:
+            self._pausing = outcome.pauses
             self._draw(outcome.picture)
-            found["about"] = {name: self._scenes.readable(value) for name, value in outcome.about.items()}
+            found["about"] = {name: str(value) for name, value in outcome.values.items()}
             self._put(lines=[*self._shown["lines"][:-1], found])
 
     def closed(self, beat: Beat) -> None:
         with self._changed:
+            self._pausing = False
             self._put(told=True)
 
     def mended(self, members: Sequence[str]) -> None:
@@ -159,9 +161,11 @@ class ProjectorView:
         if shown == self._shown and self._documents:
             return
         self._shown = shown
-        if len(self._documents) < KEPT or "lines" in changes or "waits" in changes:
-            self._documents.append(json.dumps({**shown, "at": round(time.monotonic(), 2)}, ensure_ascii=False))
-            self._changed.notify_all()
+        if len(self._documents) >= KEPT:
+            del self._documents[0]
+            self._first += 1
+        self._documents.append(json.dumps({**shown, "at": round(time.monotonic(), 2)}, ensure_ascii=False))
+        self._changed.notify_all()
 
 
 class ShownPace:

@@ -1,10 +1,11 @@
 """Shows what happens in a demo: live on a terminal, or line by line in a pipe."""
 
+import re
 import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from rich.cells import cell_len
 from rich.console import Console, Group, RenderableType
@@ -17,12 +18,13 @@ from rich.text import Text
 from common.domain.errors import DtsError
 from dts_tools.cli.views.console import one_line
 from dts_tools.cli.views.drawing import drawing
-from dts_tools.cli.views.panels import FEW, MANY, ChangeTracker, panels
+from dts_tools.cli.views.panels import FEW, MANY, ChangeTracker, Panel, panels
 from dts_tools.cli.views.values import aligned, format_value
 from dts_tools.demo.engine.player import ClaimOutcome, ScenarioListener
-from dts_tools.demo.engine.scenario import Beat, Claim, Gap, Scenario
+from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Gap, Scenario
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.engine.texts import Texts
+from dts_tools.demo.terminal.fitting import ASIDE, PROSE, ROWS, Fitting
 from dts_tools.demo.terminal.pace import Pace
 from dts_tools.demo.terminal.wrapping import paragraphs
 
@@ -36,12 +38,13 @@ STALE = 0.15
 """After how many seconds to read the state again by itself, for example during a long act."""
 FRESH = 1.2
 """For how many seconds a change is highlighted."""
-ROWS = 5
-"""The number of rows in a panel."""
-ASIDE = "dim"
-"""The style of the commands beside claims."""
 QUICK = 0.05
 """Shorter times are not shown, in seconds."""
+ENDLESS = 1000
+"""The number of free lines on a terminal that scrolls."""
+READ = 4
+"""How many of the last lines the reader gets time for, in a pause within a step."""
+_LONG_NUMBER = re.compile(r"\b\d{10,19}\b")
 
 
 @dataclass(slots=True)
@@ -49,18 +52,20 @@ class _Scene:
     """What is shown of the current beat."""
 
     beat: Beat
+    fitting: Fitting
+    questions: int
+    """How many faults are still to be asked about. The explanation gives the answers, so it follows the last one."""
     done: list[Text] = field(default_factory=list)
     awaited: Text | None = None
     picture: SystemSnapshot | None = None
     taken: float = 0.0
-    room: int = 1000
-    """The number of free lines below the text."""
-    rows: int = ROWS
-    """The number of rows that fit into a panel."""
 
 
 class Narrator:
-    """A ScenarioListener that prints to `console`. It calls `observe` if it got no picture for a while."""
+    """A ScenarioListener that prints to `console`. It calls `observe` if it got no picture for a while.
+
+    `last` is the last beat that this system can play, if that is not the last one of the scenario.
+    """
 
     def __init__(
         self,
@@ -70,7 +75,10 @@ class Narrator:
         phrases: Texts,
         pace: Pace,
         observe: Callable[[], SystemSnapshot],
+        *,
+        last: Beat | None = None,
     ) -> None:
+        self._last = last or scenario.beats[-1]
         self._console, self._scenario, self._texts, self._phrases = console, scenario, texts, phrases
         self._pace, self._observe = pace, observe
         self._lock = threading.Lock()
@@ -79,18 +87,19 @@ class Narrator:
         self._live: Live | None = None
 
     def opened(self, beat: Beat) -> None:
-        self._scene = scene = _Scene(beat)
-        number = 1 + self._scenario.beats.index(beat)
-        title = f"{number}/{len(self._scenario.beats)}  {self._texts(f'{beat.id}.title')}"
-        say = wrapped_text(self._texts(f"{beat.id}.say"), self._console)
+        questions = sum(isinstance(step, Disrupt) for step in beat.steps) if self._pace.asks else 0
+        self._scene = scene = _Scene(beat, Fitting(self._console, self._phrases, ENDLESS), questions)
+        number, last = (1 + self._scenario.beats.index(one) for one in (beat, self._last))
+        title = f"{number}/{last}  {self._texts(f'{beat.id}.title')}"
+        say = [] if questions else [self._explanation(beat), Text()]
         if self._console.is_terminal and self._pace.hint:
             self._turn_page()
-            # The title, two empty lines, and one for the hint.
-            scene.room = self._console.height - len(say.plain.splitlines()) - 4
+            # An empty line, the title, and the hint.
+            scene.fitting.room = self._console.height - len(self._console.render_lines(Group(*say))) - 3
         self._console.print()
         self._console.print(Rule(Text(title, style="bold"), align="left", style="cyan"))
-        self._console.print(say)
-        self._console.print()
+        for text in say:
+            self._console.print(text)
         if self._console.is_terminal:
             self._live = Live(
                 console=self._console, get_renderable=self._frame, refresh_per_second=FRAMES, vertical_overflow="crop"
@@ -102,20 +111,29 @@ class Narrator:
         if self._live and cell_len(line) + len("$ ") > self._console.width:
             # A shell still reads it as one command if somebody copies it.
             line = line.replace(" '", " \\\n    '", 1)
-        if hurts and self._pace.asks:
-            self._ask(line)
+        scene = self._scene if hurts and self._pace.asks else None
+        if scene:
+            self._wait(scene, Text.assemble(("? ", "bold cyan"), (line, "bold"), "  ", self._cue("demo.guess")))
         self._narrate(Text.assemble(("$ ", "dim"), (line, "bold red" if hurts else "bold")))
+        if scene:
+            scene.questions -= 1
+            if not scene.questions:
+                self._narrate(self._explanation(scene.beat))
 
-    def _ask(self, command: str) -> None:
-        """Ask what a fault will do, before it happens."""
-        if self._scene:
-            question = Text.assemble(
-                ("? ", "bold cyan"), (command, "bold"), "  ", (self._phrases("demo.guess"), "cyan")
-            )
-            self._scene.awaited = question
-            self._pace.settle()
-            self._pace.rest(command)
-            self._scene.awaited = None
+    def _explanation(self, beat: Beat) -> Text:
+        return Text(wrapped_text(self._texts(f"{beat.id}.say"), self._console).plain, style=PROSE)
+
+    def _cue(self, phrase: str) -> Text:
+        return Text(self._phrases(phrase), style="cyan")
+
+    def _wait(self, scene: _Scene, line: Text) -> None:
+        """Show a line in the middle of a step, for as long as the pace wants."""
+        scene.awaited = line
+        if not self._live:
+            self._console.print(line, soft_wrap=True)
+        self._pace.settle()
+        self._pace.rest(" ".join(one.plain for one in scene.done[-READ:]))
+        scene.awaited = None
 
     def awaiting(self, beat: Beat, step: Claim | Gap) -> None:
         if self._scene:
@@ -132,10 +150,12 @@ class Narrator:
             self._scene.awaited = None
         if outcome.held:
             self._narrate(*verdict(outcome, self._texts, self._phrases))
+        if self._scene and outcome.pauses and self._pace.hint:
+            self._wait(self._scene, Text.assemble(self._cue("demo.paused"), "  ", self._cue(self._pace.hint)))
 
     def closed(self, beat: Beat) -> None:
         self.close()
-        if beat is self._scenario.beats[-1] and not self._pace.asks:
+        if beat is self._last and not self._pace.asks:
             return
         self._pace.settle()
         if not self._pace.hint:
@@ -161,7 +181,7 @@ class Narrator:
             live, self._live = self._live, None
             live.stop()
         elif self._scene and self._scene.picture and not self._console.is_terminal:
-            show(self._console, self._panels(self._scene))
+            show(self._console, self._drawn([panel.brief(ROWS) for panel in self._panels(self._scene)]))
         self._scene = None
 
     def _narrate(self, *lines: Text) -> None:
@@ -185,50 +205,32 @@ class Narrator:
             with suppress(DtsError):
                 self.saw(self._observe())
         narration = [*scene.done, *([scene.awaited] if scene.awaited else [])]
-        return self._fitting(scene, narration) if scene.picture else Group(*narration)
+        return scene.fitting.frame(narration, self._panels(scene), self._drawn)
 
-    def _fitting(self, scene: _Scene, narration: list[Text]) -> RenderableType:
-        """Return what fits on the screen."""
-        folded = False
-        while True:
-            frame = Group(*narration, Text(), self._panels(scene))
-            if len(self._console.render_lines(frame)) <= scene.room:
-                return frame
-            if scene.rows > 1:
-                scene.rows -= 1
-                continue
-            if not folded:
-                narration, folded = self._folded(narration), True
-                continue
-            # The commands of claims are left out too, the oldest first.
-            place = next((index for index, line in enumerate(narration) if line.style == ASIDE), None)
-            if place is None:
-                return frame
-            del narration[place]
-
-    def _folded(self, lines: Sequence[Text]) -> list[Text]:
-        """Replace successive commands with the same beginning by the first one and their number."""
-        found: list[Text] = []
-        start, others = "", 0
-        for line in lines:
-            begins = line.plain.partition("'")[0] if line.plain.startswith("$ ") else ""
-            if not begins or begins != start:
-                found.append(line)
-                start, others = begins, 0
-                continue
-            others += 1
-            more = Text.assemble((f"    {self._phrases('demo.more', count=others)}", "dim"))
-            found[len(found) - (others > 1) :] = [more]
-        return found
-
-    def _panels(self, scene: _Scene) -> RenderableType:
+    def _panels(self, scene: _Scene) -> list[Panel]:
         with self._lock:
             if scene.picture is None:
-                return Group()
+                return []
             many = MANY if self._console.width >= WIDE else FEW
-            shown = [panel.brief(scene.rows) for panel in panels(scene.picture, scene.beat.look, statuses=many)]
+            return panels(_with_small_terms(scene.picture), scene.beat.look, statuses=many)
+
+    def _drawn(self, shown: Sequence[Panel]) -> RenderableType:
+        with self._lock:
             fresh = self._news.mark(shown, time.monotonic())
         return Padding(drawing(shown, self._phrases, fresh, commands=1), (0, 0, 0, 2))
+
+
+def _with_small_terms(picture: SystemSnapshot) -> SystemSnapshot:
+    """Return the picture with terms counted from 1, in the registry and in the logs."""
+
+    def small(found: re.Match[str]) -> str:
+        return str(picture.term(int(found[0]))) if int(found[0]) in picture.epochs else found[0]
+
+    def logs() -> dict[str, list[str]]:
+        return {name: [_LONG_NUMBER.sub(small, line) for line in lines] for name, lines in picture.said.items()}
+
+    known = picture.registry
+    return replace(picture, registry=known and replace(known, epoch=picture.term(known.epoch)), read_said=logs)
 
 
 class SkipUntil:
@@ -289,7 +291,7 @@ def wrapped_text(text: str, console: Console) -> Text:
 
 def verdict(outcome: ClaimOutcome, texts: Texts, phrases: Texts) -> Sequence[Text]:
     """Return the text of a claim or gap with its result and its command."""
-    narration = texts(f"{outcome.beat.id}.{outcome.step.id}", **outcome.about)
+    narration = texts(f"{outcome.beat.id}.{outcome.step.id}", **outcome.values)
     command = Text(f"    {one_line(outcome.command)}", style=ASIDE)
     if not outcome.held:
         expected, seen = aligned(phrases("demo.expected"), phrases("demo.seen"))

@@ -4,6 +4,7 @@ import contextlib
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from redis import Redis
@@ -39,6 +40,9 @@ class BusTap:
         self._reached = True
         self._traffic: Sequence[Traffic] = ()
         self._heartbeats: Mapping[str, Heartbeat] = {}
+        self._readers: Mapping[str, Sequence[str]] = {}
+        self._readers_at = 0.0
+        self._connections = contextlib.ExitStack()
 
     def look(self) -> tuple[Sequence[Traffic], Mapping[str, Heartbeat]]:
         """Return the messages under way, and each agent's newest heartbeat."""
@@ -72,6 +76,18 @@ class BusTap:
                 self._count_at = time.monotonic() + EVERY
             return self._traffic
 
+    def readers(self) -> Mapping[str, Sequence[str]]:
+        """Return the task-managers that get "status" and "logs"; the last known ones if the bus can't be reached.
+
+        One that has died is listed until its session ends.
+        """
+        with self._lock:
+            if self._reached and time.monotonic() >= self._readers_at:
+                with contextlib.suppress(Unavailable):
+                    self._readers = self._group_members() if self._settings.kafka else self._lock_holders()
+                self._readers_at = time.monotonic() + EVERY
+            return self._readers
+
     def tell(self, raw: Sequence[bytes]) -> None:
         """Send raw messages to the managers, valid or not. Raises Unavailable."""
         if self._settings.kafka:
@@ -104,6 +120,30 @@ class BusTap:
         """Close the connections."""
         self._beats.close()
         self._bus.close()
+        self._connections.close()
+
+    @cached_property
+    def _redis(self) -> Redis:
+        return self._connections.enter_context(contextlib.closing(self._client()))
+
+    @cached_property
+    def _link(self) -> "KafkaConnections":
+        return self._connections.enter_context(contextlib.closing(self._kafka()[0]))
+
+    def _lock_holders(self) -> dict[str, list[str]]:
+        queues = {"status": self._keys.status_queue, "logs": self._keys.logs_queue}
+        with redis_errors():
+            holders = self._redis.mget([self._keys.reader(queue) for queue in queues.values()])
+        return {kind: [str(holder)] if holder else [] for kind, holder in zip(queues, holders, strict=True)}
+
+    def _group_members(self) -> dict[str, list[str]]:
+        from common.transports.kafka.bus import MANAGERS, STATUS, status_topic
+
+        group = status_topic(self._settings.namespace).name.removesuffix(STATUS) + MANAGERS
+        groups = {"status": group, "logs": f"{group}-logs"}
+        with self._link.admin() as admin:
+            found = admin.describe_groups(list(groups.values()))
+        return {kind: sorted({one["client_id"] for one in found[name]["members"]}) for kind, name in groups.items()}
 
     def _kafka(self) -> "tuple[KafkaConnections, Topic]":
         from common.transports.kafka.access import kafka_access

@@ -1,36 +1,44 @@
-// Where each process is drawn: clients, then schedulers and managers, then stores, then agents.
-const WIDTH = 1300, HEIGHT = 800, BOX = 230, GAP = 22;
-const COLUMN = { you: 0, api: 0, scheduler: 1, manager: 1, redis: 2, zookeeper: 2, kafka: 2, agent: 3 };
-const TALLEST = { you: 90, api: 130, scheduler: 130, manager: 130, redis: 660, zookeeper: 90, kafka: 90, agent: 235 };
+// Where everything is drawn, in a picture of 1360 × 830. The gaps between the boxes are kept free for wires.
+const box = (x, y, width, height) => ({ x, y, width, height });
+const TOPICS = { heartbeats: [448, 64], status: [546, 118], logs: [674, 64] };
 
-/** Returns {name: {x, y, width, height}} for members of the form {name, role, through}. */
-export function layout(members) {
-  const columns = [[], [], [], []];
-  for (const one of [{ name: "you", role: "you" }, ...members]) columns[COLUMN[one.role]]?.push(one);
-  for (const column of columns) column.sort((a, b) => (a.role === b.role ? 0 : a.role < b.role ? 1 : -1));
-  columns[2].sort((a, b) => (b.role === "redis") - (a.role === "redis"));
-  const used = columns.filter((column) => column.length), places = {};
-  const apart = (WIDTH - BOX - 8) / Math.max(1, used.length - 1);
-  used.forEach((column, index) => {
-    const room = HEIGHT - 8 - GAP * (column.length - 1);
-    const wanted = column.map((one) => TALLEST[one.role]), sum = wanted.reduce((a, b) => a + b, 0);
-    // The tallest box gives way first: it is Redis, where it has company.
-    const heights = wanted.map((height) =>
-      sum <= room ? height : column.length > 1 && height > 400 ? height - (sum - room) : (height * room) / Math.max(sum, room));
-    let y = (HEIGHT - heights.reduce((a, b) => a + b, 0) - GAP * (column.length - 1)) / 2;
-    column.forEach((one, row) => {
-      places[one.name] = { x: 4 + index * apart, y, width: BOX, height: heights[row] };
-      y += heights[row] + GAP;
-    });
-  });
-  for (const one of members) {
-    const cable = members.find((other) => other.name === one.through);
-    if (!cable) continue;
-    const end = places[one.name], store = places.redis;
-    const middle = (store.x + BOX + end.x) / 2;
-    places[cable.name] = { x: middle - 48, y: end.y + end.height / 2 - 38, width: 96, height: 76 };
+export const right = (one) => one.x + one.width;
+export const bottom = (one) => one.y + one.height;
+export const centre = (one) => [one.x + one.width / 2, one.y + one.height / 2];
+
+/** Returns {name: {x, y, width, height}} for the members, and for "you", "registry", "bus", topics and groups. */
+export function layout(stage, members) {
+  const places = {}, named = (role) => members.filter((one) => one.role === role).map((one) => one.name);
+  /** Divides an area among the members of a role. The frame around them has the role's name in the plural. */
+  const stack = (role, area, gap = 12) => {
+    const names = named(role), height = (area.height - gap * (names.length - 1)) / names.length;
+    names.forEach((name, row) => { places[name] = box(area.x, area.y + row * (height + gap), area.width, height); });
+    places[`${role}s`] = box(area.x - 9, area.y - 9, area.width + 18, area.height + 18);
+  };
+  if (stage === 1) {
+    Object.assign(places, { you: box(24, 365, 170, 70), redis: box(380, 70, 380, 660) });
+    stack("agent", box(1000, 260, 340, 280));
+    return places;
   }
+  places.registry = box(4, 4, 1352, 96);
+  if (stage === 2) {
+    Object.assign(places, { you: box(130, 640, 170, 70), redis: box(490, 160, 330, 650) });
+    stack("scheduler", box(70, 170, 280, 260), 20);
+    stack("agent", box(1076, 170, 270, 630), 20);
+    for (const one of members.filter((each) => each.through)) {
+      places[one.through] = box(885, centre(places[one.name])[1] - 48, 126, 96);
+    }
+    return places;
+  }
+  if (stage === 3) Object.assign(places, { you: box(24, 150, 230, 60), redis: box(24, 280, 230, 470) });
+  else Object.assign(places, { you: box(24, 772, 170, 52), redis: box(24, 150, 230, 460) });
+  if (stage > 3) stack("api", box(24, 652, 170, 76));
+  stack("scheduler", box(350, 230, 204, 212));
+  stack("manager", box(350, 552, 204, 186));
+  stack("agent", box(1096, 159, 250, 402));
+  places.bus = box(630, 150, 390, 600);
+  const agents = named("agent"), pitch = 222 / agents.length;
+  agents.forEach((name, row) => { places[`orders ${name}`] = box(642, 200 + row * pitch, 366, pitch - 10); });
+  for (const [kind, [y, height]] of Object.entries(TOPICS)) places[kind] = box(642, y, 366, height);
   return places;
 }
-
-export const centre = (box) => [box.x + box.width / 2, box.y + box.height / 2];

@@ -4,6 +4,8 @@ import { Picture } from "./picture.js";
 const about = await (await fetch("texts")).json();
 const at = (id) => document.getElementById(id);
 const LONGEST = 1200, SLOWER = 2;
+/** The number of the last step that this profile can play. Steps have the same numbers in all profiles. */
+const LAST = about.steps.findLastIndex((id) => !about.skipped.includes(id)) + 1;
 const FAULTS = { running: ["kill", "freeze", "stop"], frozen: ["thaw", "kill"], dead: ["start"], stopped: ["start"] };
 
 let language = about.language, frames = [], latest = null, shown = null, repeating = 0, explains = false;
@@ -35,35 +37,52 @@ function command(text, kind = "") {
 }
 
 function show(next, instant = false) {
+  const words = (one) => JSON.stringify([one.step, one.waits, one.told, one.lines]);
+  const same = !instant && shown && words(shown) === words(next);
   shown = next;
   picture.show(next, instant);
+  // Several pictures come each second. They must not replace a command that somebody is about to click.
+  if (same) return;
   head(next);
   lines(next);
   controls();
 }
 
+/** Whether the demo has ended at a false claim. Then the page keeps that step, and has no summary. */
+const failed = (now) => now.waits === "over" && now.lines.at(-1)?.verdict === "false";
+const summarised = (now) => now.waits === "over" && !failed(now);
+
+function headline(now, title) {
+  if (now.waits === "over") return say(failed(now) ? "page.failed" : "page.over");
+  if (now.waits === "guess") return say("page.guess", { title });
+  if (now.waits === "pause") return say(now.lines.at(-1).text, now.lines.at(-1).about);
+  return !now.step ? capital(say("title")) : now.told ? say(`key.${now.beat}`) : title;
+}
+
 function head(now) {
-  const title = say(`${now.beat}.title`), step = { step: now.step, steps: about.steps.length };
-  const where = [say("page.stage", { number: about.stage }), now.step && say("page.step", step), title];
-  at("where").textContent = where.filter(Boolean).join(" · ");
-  at("steps").replaceChildren(...about.steps.map((_, index) =>
-    make("li", "", index + 1 < now.step ? "past" : index + 1 === now.step ? "now" : "")));
-  const guess = now.waits === "guess", over = now.waits === "over";
-  at("key").className = guess ? "guess" : "";
-  at("key").textContent = over ? say("page.over") : guess ? say("page.guess", { title })
-    : !now.step ? capital(say("title")) : now.told ? say(`key.${now.beat}`) : title;
+  const over = summarised(now), title = say(`${now.beat}.title`);
+  const step = over ? [say("page.summary")] : [now.step && say("page.step", { step: now.step, steps: LAST }), title];
+  at("where").textContent = [say("page.stage", { number: about.stage }), ...step].filter(Boolean).join(" · ");
+  at("steps").replaceChildren(...about.steps.slice(0, LAST).map((id, index) => make("li", "",
+    about.skipped.includes(id) ? "skipped" : index + 1 === now.step && !over ? "now" : index < now.step ? "past" : "")));
+  at("key").className = ["guess", "pause"].includes(now.waits) ? "guess" : "";
+  at("key").textContent = headline(now, title);
   const text = now.step ? say(`${now.beat}.say`) : say("intro");
-  at("say").hidden = over || !(explains || !now.step);
+  // The explanation says what a fault does, so it waits until the last "What will happen?" has its answer.
+  const asks = now.waits === "guess" || now.lines.filter((one) => one.kind === "hurt").length < now.faults;
+  at("say").hidden = over || asks || !(explains || !now.step);
   const paragraphs = text.split("\n\n").map((one) => make("p", one.replace(/([\u2e80-\uffef])\n/g, "$1").replaceAll("\n", " ")));
   if (at("say").textContent !== paragraphs.map((one) => one.textContent).join("")) at("say").replaceChildren(...paragraphs);
 }
 
 function lines(now) {
-  const over = now.waits === "over", found = over ? ledger() : grouped(now.lines).map(line);
+  const over = summarised(now), found = over ? ledger() : grouped(now.lines).map(line);
   document.querySelector("main").classList.toggle("over", over);
   const list = at("lines"), before = list.textContent;
   list.replaceChildren(...found);
-  if (list.textContent !== before && !over) list.scrollTop = list.scrollHeight;
+  if (over) list.scrollTop = 0;
+  else if (list.textContent !== before) list.scrollTop = list.scrollHeight;
+  list.classList.toggle("scrolled", list.scrollTop > 0);
 }
 
 function line(one) {
@@ -95,19 +114,24 @@ function ledger() {
   const number = about.stage, lacks = Object.entries(about.lacks);
   return [make("li", say("page.holds", { number }), "head"), ...about.holds.map((id) => make("li", say(`ledger.${id}`), "held")),
     ...(lacks.length ? [make("li", say("page.lacks"), "head")] : []),
-    ...lacks.map(([id, stage]) => make("li", `${say(`ledger.${id}`)} – ${say("page.closed_by", { stage })}`, "gap"))];
+    ...lacks.map(([id, stage]) => make("li", `${say(`ledger.${id}`)} – ${say("page.closed_by", { stage })}`, "gap")),
+    ...about.skipped.map((id) =>
+      make("li", say("page.skipped", { step: about.steps.indexOf(id) + 1, title: say(`${id}.title`) }), "skipped"))];
 }
 
 function controls() {
   const waits = latest?.waits;
   at("next").disabled = !waits || waits === "over";
-  at("next").textContent = say(waits === "guess" ? "page.show" : latest?.step ? "page.next" : "page.begin");
-  at("again").disabled = !latest?.step || waits === "guess" || !waits;
+  const after = !latest?.step ? "page.begin" : latest.step === LAST ? "page.summary" : "page.next";
+  at("next").textContent = say({ guess: "page.show", pause: "page.continue" }[waits] ?? after);
+  at("next").hidden = at("again").hidden = waits === "over";
+  at("again").disabled = !latest?.step || waits !== "next";
   at("again").textContent = say("page.again");
   at("notes").textContent = say("page.notes");
   at("language").textContent = say("page.language");
   at("theme").title = say("page.theme");
-  at("hint").textContent = repeating ? say("page.repeating") : waits && waits !== "over" ? say("page.hint") : "";
+  at("hint").textContent = repeating ? say("page.repeating") : waits === "pause" ? say("page.paused")
+    : waits && waits !== "over" ? say("page.hint") : "";
   at("terminal").replaceChildren(`${say("page.terminal")}: `, command(`export DTS_HOME=${about.home}; eval "$(dts env)"`));
   at("terminal").hidden = !about.home || waits === "over";
   document.documentElement.lang = language;
@@ -117,6 +141,7 @@ function controls() {
 async function repeat() {
   const mine = ++repeating, own = frames;
   picture.clear();
+  controls();
   for (let index = 0; index < own.length && mine === repeating && own === frames; index += 1) {
     const before = own[Math.max(0, index - 1)].at;
     await new Promise((done) => setTimeout(done, Math.min((own[index].at - before) * 1000 * SLOWER, LONGEST)));
@@ -125,6 +150,7 @@ async function repeat() {
   if (mine !== repeating) return;
   repeating = 0;
   show(latest);
+  controls();
 }
 
 async function send(path, body) {
@@ -183,8 +209,9 @@ const events = new EventSource("events");
 events.addEventListener("message", (event) => {
   const document = JSON.parse(event.data), first = !latest;
   if (document.step !== latest?.step) { frames = []; repeating = 0; }
+  // Heartbeats go on while the demo waits. A repeat leaves that time out.
+  if (!document.waits || document.waits !== latest?.waits) frames.push(document);
   latest = document;
-  frames.push(document);
   if (document.waits === "over") events.close();
   if (repeating) controls();
   else show(document, first);

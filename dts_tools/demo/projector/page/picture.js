@@ -1,34 +1,38 @@
-// Draws the processes, and who talks to whom. tasks.js moves the tasks.
-import { centre, layout } from "./layout.js";
+// Draws the processes and servers. wiring.js connects them, servers.js fills bus and registry, tasks.js moves the tasks.
+import { layout } from "./layout.js";
+import { drawRegistry, drawTopics } from "./servers.js";
 import { draw } from "./svg.js";
 import { Tasks } from "./tasks.js";
+import { Wires } from "./wires.js";
+import { wiring } from "./wiring.js";
+
+const SIGNS = { dead: "✕", frozen: "❄", stopped: "■" };
+/** The server that has each part with the profile `real`. Otherwise Redis has it. */
+const SERVERS = { bus: "kafka", registry: "zookeeper" };
+const TOPIC = /^(orders .*|heartbeats|status|logs)$/;
 
 export class Picture {
   constructor(svg, stage, say, clicked) {
-    Object.assign(this, { svg, stage, say, clicked, places: {}, known: "", leases: {}, wires: new Map(), members: [] });
-    this.layers = Object.fromEntries(["wires", "nodes", "tasks"].map((name) => [name, draw(svg, "g", { class: name })]));
+    Object.assign(this, { stage, say, clicked, places: {}, known: "", members: [] });
+    this.layers = Object.fromEntries(["servers", "wires", "sparks", "nodes", "tasks"].map((name) => [name, draw(svg, "g")]));
+    this.wires = new Wires(this);
     this.tasks = new Tasks(this);
   }
 
   /** Shows a document; `instant` without moving anything, for a page that has just been opened. */
   show(shown, instant) {
+    if (!shown.members.length) return;
+    const before = this.members, names = JSON.stringify([shown.members.map((one) => one.name), this.say("page.you")]);
     this.members = shown.members;
-    const names = JSON.stringify([shown.members.map((one) => one.name), this.say("page.you")]);
-    if (names !== this.known && shown.members.length) {
+    if (names !== this.known) {
       this.known = names;
       this.build();
     }
-    if (!this.known) return;
-    const bus = this.member("kafka") ? "kafka" : "redis", registry = this.registry();
-    for (const one of shown.members) {
-      this.update(one, shown);
-      if (this.stage > 1 && ["agent", "scheduler"].includes(one.role)) this.link(one, registry);
-      if (one.lease && one.lease[0] !== this.leases[one.name]) {
-        this.leases[one.name] = one.lease[0];
-        this.renew(one.name, one.lease[1]);
-        if (!instant) this.spark([one.name, one.role === "agent" && this.stage > 2 ? bus : "redis"]);
-      }
-    }
+    for (const one of shown.members) if (this.nodes[one.name]) this.update(one, shown);
+    this.fill("bus", shown.topics, drawTopics);
+    this.fill("registry", shown.registry, drawRegistry);
+    this.wires.show(wiring(this, shown));
+    for (const one of this.withRole("agent")) this.pulse(one, before.find(({ name }) => name === one.name), instant);
     this.tasks.show(shown.tasks, instant);
   }
 
@@ -36,8 +40,20 @@ export class Picture {
     return this.members.find((one) => one.name === name);
   }
 
-  registry() {
-    return this.members.find((one) => one.role === "zookeeper")?.name ?? "redis";
+  withRole(role) {
+    return this.members.filter((one) => one.role === role);
+  }
+
+  /** The member that has the bus or the registry. */
+  server(part) {
+    return this.withRole(SERVERS[part])[0] ?? this.member("redis");
+  }
+
+  /** Whether the process of a box runs; for a group, whether one of them does. */
+  runs(name) {
+    if (TOPIC.test(name)) return this.runs("bus");
+    const group = name in SERVERS ? [this.server(name)] : this.member(name) ? [this.member(name)] : this.withRole(name.slice(0, -1));
+    return name === "you" || group.some((one) => one.state === "running");
   }
 
   /** Begins with an empty picture, to repeat a step. */
@@ -46,134 +62,88 @@ export class Picture {
   }
 
   build() {
-    this.places = layout(this.members);
-    this.wires.clear();
-    this.layers.wires.replaceChildren();
+    this.places = layout(this.stage, this.members);
+    this.layers.servers.replaceChildren();
     this.layers.nodes.replaceChildren();
     this.tasks.clear();
-    this.leases = {};
     this.nodes = {};
-    const managers = this.members.filter((one) => one.role === "manager").map((one) => this.places[one.name]);
-    if (this.stage > 3 && managers.length) {
-      // Clients and agents call any of them, so the way leads to the group.
-      const [top, last] = [managers[0], managers.at(-1)];
-      const frame = { x: top.x - 12, y: top.y - 10, width: top.width + 24, height: last.y + last.height - top.y + 20 };
-      this.places.managers = frame;
-      draw(this.layers.nodes, "rect", { class: "group", rx: 20, ...frame });
+    for (const name of this.stage > 1 ? ["schedulers", "managers", "agents"] : []) {
+      if (this.places[name]) draw(this.layers.servers, "rect", { class: "group", rx: 20, ...this.places[name] });
     }
-    this.node({ name: "you", role: "you" });
-    for (const one of this.members) if (this.places[one.name]) this.node(one);
+    this.node("you", "you running", this.say("page.you"));
+    for (const part of Object.keys(SERVERS)) {
+      if (!this.places[part]) continue;
+      const { name, role } = this.server(part);
+      this.node(part, part, role === "redis" ? this.say(`${part}.redis`) : name, name);
+    }
+    for (const { name, role } of this.members) if (this.places[name]) this.node(name, role, name, name);
   }
 
-  node(one) {
-    const box = this.places[one.name], small = one.role === "cable";
-    const group = draw(this.layers.nodes, "g", { class: `node ${one.role}`, transform: `translate(${box.x} ${box.y})` });
+  /** Draws a box. A click on it offers the faults of `member`. */
+  node(id, role, title, member) {
+    const box = this.places[id], layer = id in SERVERS ? this.layers.servers : this.layers.nodes;
+    const group = draw(layer, "g", { class: `node ${role}`, transform: `translate(${box.x} ${box.y})` });
     draw(group, "rect", { class: "box", rx: 14, width: box.width, height: box.height });
-    draw(group, "text", { class: "sign", x: box.width / 2, y: box.height / 2 + 50 });
-    draw(group, "text", { class: "name", x: 14, y: 34 }, one.role === "you" ? this.say("page.you") : one.name);
-    draw(group, "text", { class: "state", x: 14, y: 60 });
-    if (one.role === "redis") {
-      const middle = box.height / 2 + 20;
-      draw(group, "text", { class: "shelf", x: 14, y: 60 }, this.say("page.waiting"));
-      draw(group, "line", { x1: 14, x2: box.width - 14, y1: middle, y2: middle });
-      draw(group, "text", { class: "shelf", x: 14, y: middle + 26 }, this.say("page.done"));
-      group.count = draw(group, "text", { class: "shelf", x: 14, y: box.height - 14 });
+    const centred = { x: box.width / 2, y: box.height / 2 + 8, "text-anchor": "middle" };
+    draw(group, "text", { class: "name", ...(member ? { x: 14, y: 33 } : centred) }, title);
+    // Boxes with contents have their state beside the name.
+    const beside = ["agent", "redis", "bus"].includes(role);
+    group.state = draw(group, "text", beside ? { class: "note state end", x: box.width - 12, y: 32 } : { class: "note state", x: 14, y: 63 });
+    group.content = draw(group, "g", { class: "content" });
+    if (role === "redis") {
+      const middle = box.height * 0.4;
+      draw(group.content, "text", { class: "note", x: 14, y: 62 }, this.say("page.waiting"));
+      draw(group.content, "line", { x1: 14, x2: box.width - 14, y1: middle, y2: middle });
+      draw(group.content, "text", { class: "note", x: 14, y: middle + 26 }, this.say("page.done"));
+      group.count = draw(group.content, "text", { class: "note", x: 14, y: box.height - 14 });
     }
-    if (one.role === "agent") {
+    if (role === "agent") {
       group.lease = draw(group, "rect", { class: "lease", x: 10, y: box.height - 12, width: box.width - 20, height: 6, rx: 3 });
     }
-    if (one.role !== "you") {
-      group.setAttribute("tabindex", 0);
-      group.setAttribute("role", "button");
-      group.setAttribute("aria-label", one.name);
-      group.addEventListener("click", () => this.clicked(this.member(one.name), group));
-      group.addEventListener("keydown", (event) => event.key === "Enter" && this.clicked(this.member(one.name), group));
+    if (member) {
+      for (const [name, value] of Object.entries({ tabindex: 0, role: "button", "aria-label": member })) group.setAttribute(name, value);
+      group.addEventListener("click", () => this.clicked(this.member(member), group));
+      group.addEventListener("keydown", (event) => event.key === "Enter" && this.clicked(this.member(member), group));
     }
-    this.nodes[one.name] = group;
+    this.nodes[id] = group;
+  }
+
+  /** Shows that a box is dead, frozen or stopped; while it runs, it has the `usual` text. */
+  state(group, kind, { state }, usual) {
+    group.setAttribute("class", `node ${kind} ${state}`);
+    group.state.textContent = state === "running" ? usual : `${SIGNS[state]} ${this.say(`page.${state}`)}`;
   }
 
   update(one, shown) {
-    const group = this.nodes[one.name];
+    const group = this.nodes[one.name], leads = one.term && one.state === "running";
+    const usual = leads ? `★ ${this.say("page.leads", one)}` : one.role === "scheduler" ? this.say("page.standby") : "";
+    this.state(group, `${one.role} ${leads ? "leader" : ""}`, one, usual);
+    if (group.count) group.count.textContent = shown.letters ? this.say("page.letters", { count: shown.letters }) : "";
+  }
+
+  /** Draws the contents of the bus or the registry again, if they have changed. */
+  fill(part, observed, drawContent) {
+    const group = this.nodes[part];
     if (!group) return;
-    const leads = one.term && one.state === "running";
-    group.setAttribute("class", `node ${one.role} ${one.state} ${leads ? "leader" : ""}`);
-    const state = one.state !== "running" ? this.say(`page.${one.state}`)
-      : leads ? `★ ${this.say("page.leads", one)}`
-      : one.role === "scheduler" ? this.say("page.standby") : "";
-    const hidden = one.role === "redis" && one.state === "running";
-    group.querySelector(".state").textContent = hidden ? "" : state;
-    group.querySelector(".sign").textContent = { dead: "✕", frozen: "❄", stopped: "■" }[one.state] ?? "";
-    for (const shelf of group.querySelectorAll(".shelf")) shelf.style.visibility = hidden ? "" : "hidden";
-    if (group.count) {
-      const counts = [shown.letters && this.say("page.letters", { count: shown.letters }),
-        shown.reports && this.say("page.reports", { count: shown.reports })];
-      group.count.textContent = counts.filter(Boolean).join(" · ");
+    const server = this.server(part);
+    const known = JSON.stringify([observed, this.members.map((one) => [one.state, one.term, one.beat !== undefined])]);
+    if (known === group.known) return;
+    group.known = known;
+    this.state(group, part, server, this.say(server.role === "redis" ? "bus.in_redis" : `${part}.${server.role}`));
+    group.content.replaceChildren();
+    drawContent(this, group.content, observed);
+  }
+
+  /** An agent's bar shrinks until its lease is renewed. Each heartbeat is a dot on its way to the leader. */
+  pulse(agent, before, instant) {
+    const bar = this.nodes[agent.name].lease, [renewals, seconds] = agent.lease ?? [0, 0];
+    if (renewals !== bar.renewals) {
+      bar.renewals = renewals;
+      bar.getAnimations().forEach((one) => one.cancel());
+      bar.animate([{ transform: "scaleX(1)" }, { transform: "scaleX(0)" }], { duration: seconds * 1000, fill: "forwards" });
+      if (!instant && this.stage < 3) this.wires.spark([agent.name, "redis"]);
     }
-  }
-
-  /** A registered process has a line to the registry. */
-  link(one, registry) {
-    for (const [from, to] of this.pairs(this.route([one.name, registry]))) {
-      if (from !== "cable" && to !== "cable" && !one.registered && !this.wires.has(this.id(from, to))) continue;
-      this.wire(from, to).classList.toggle("off", !one.registered);
-    }
-  }
-
-  /** The bar of an agent shrinks until the lease is renewed, or has expired. */
-  renew(name, seconds) {
-    const bar = this.nodes[name]?.lease;
-    bar?.getAnimations().forEach((one) => one.cancel());
-    bar?.animate([{ transform: "scaleX(1)" }, { transform: "scaleX(0)" }], { duration: seconds * 1000, fill: "forwards" });
-  }
-
-  /** Adds the cable to a way that leads through it. */
-  route(path) {
-    const found = [];
-    path.forEach((name, index) => {
-      const cable = this.member(name)?.through, before = path[index - 1];
-      if (index && cable) found.push(cable);
-      found.push(name);
-      if (cable && index < path.length - 1 && before !== undefined) found.push(cable);
-      else if (cable && index === 0 && path.length > 1) found.push(cable);
-    });
-    return found.filter((name) => this.places[name]);
-  }
-
-  pairs(path) {
-    return path.slice(1).map((to, index) => [path[index], to]);
-  }
-
-  id(from, to) {
-    return [from, to].sort().join(" ");
-  }
-
-  wire(from, to) {
-    const id = this.id(from, to);
-    if (!this.wires.has(id)) {
-      const [[x1, y1], [x2, y2]] = [centre(this.places[from]), centre(this.places[to])];
-      this.wires.set(id, draw(this.layers.wires, "line", { class: "wire", x1, y1, x2, y2 }));
-    }
-    return this.wires.get(id);
-  }
-
-  light(from, to, milliseconds) {
-    const wire = this.wire(from, to);
-    wire.classList.remove("off");
-    wire.classList.add("lit");
-    clearTimeout(wire.timer);
-    wire.timer = setTimeout(() => wire.classList.remove("lit"), milliseconds);
-  }
-
-  /** A message that is no task: a dot runs along the way. */
-  async spark(path, milliseconds = 350) {
-    const way = this.route(path);
-    if (way.length < 2) return;
-    const dot = draw(this.layers.wires, "circle", { class: "spark", r: 8 });
-    for (const [from, to] of this.pairs(way)) {
-      this.wire(from, to);
-      const frames = [from, to].map((name) => ({ transform: `translate(${centre(this.places[name]).join("px,")}px)` }));
-      await dot.animate(frames, { duration: milliseconds, fill: "forwards" }).finished;
-    }
-    dot.remove();
+    if (instant || agent.beat === undefined || agent.beat === before?.beat) return;
+    this.wires.spark([agent.name, "heartbeats", this.members.find((one) => one.term)?.name]);
   }
 }

@@ -1,9 +1,10 @@
 // Moves tasks along the way that their history tells. Each step is shown, however quickly it happened.
 import { centre } from "./layout.js";
 import { draw } from "./svg.js";
+import { frames } from "./wires.js";
 
 const FINAL = ["SUCCESS", "FAILED", "CANCELLED", "SKIPPED"];
-const STEP = 420, APART = 140, PILL = 36, DOT = 22;
+const STEP = 420, APART = 140, PILL = 28, DOT = 16, GAP = 6, BY = 74;
 const pause = (milliseconds) => new Promise((done) => setTimeout(done, milliseconds));
 
 export class Tasks {
@@ -35,7 +36,7 @@ export class Tasks {
   add(one) {
     const element = draw(this.picture.layers.tasks, "g", { class: "task" });
     const rect = draw(element, "rect"), label = draw(element, "text"), by = draw(element, "text", { class: "by" });
-    const task = { name: one.name, element, rect, label, by, known: 0, steps: [], place: "redis", shelf: "waiting", busy: false };
+    const task = { wide: 0, name: one.name, element, rect, label, by, known: 0, steps: [], place: "redis", shelf: "waiting", busy: false };
     this.all.set(one.id, task);
     this.jump(task, centre(this.picture.places.you));
     this.name(task, 1);
@@ -53,6 +54,7 @@ export class Tasks {
   name(task, attempt) {
     const name = task.name.length > 15 ? `${task.name.slice(0, 14)}…` : task.name;
     task.label.textContent = attempt > 1 ? `${name} · ${attempt}` : name;
+    task.wide = 22 + task.label.getComputedTextLength();
   }
 
   async run(task) {
@@ -63,11 +65,12 @@ export class Tasks {
     await pause(Math.min(others * APART, 1500));
     while (task.steps.length && !task.gone) {
       const step = task.steps.shift(), pace = STEP / (1 + task.steps.length / 4);
-      const way = this.picture.route(this.way(task, step));
+      const way = this.way(task, step).filter((name) => this.picture.places[name]);
       task.flies = way.length > 1;
-      for (const [from, to] of this.picture.pairs(way)) {
-        this.picture.light(from, to, pace);
-        this.move(task, centre(this.picture.places[to]), pace);
+      for (let index = 1; index < way.length; index += 1) {
+        const points = this.picture.wires.travel(way[index - 1], way[index], pace);
+        task.element.animate(frames(points), { duration: pace, easing: "ease-in-out" });
+        this.move(task, points.at(-1), 0);
         await pause(pace);
       }
       task.flies = false;
@@ -79,31 +82,33 @@ export class Tasks {
     this.arrange();
   }
 
-  /** The processes through which a step leads. */
+  /** The boxes through which a step leads. */
   way(task, [status, by, agent]) {
-    const { picture } = this, here = task.place, bus = picture.member("kafka") ? "kafka" : "redis";
-    const asks = picture.stage > 3 ? "managers" : null;
-    const role = picture.member(by)?.role;
+    const { picture } = this, here = task.place, role = picture.member(by)?.role;
     if (!task.element.classList.contains("known")) {
       task.element.classList.add("known");
-      return role === "api" ? ["you", by, asks, "redis"] : ["you", "redis"];
+      // The leader creates the runs of a schedule.
+      return { api: ["you", by, "managers", "redis"], scheduler: [by, "redis"] }[role] ?? ["you", "redis"];
     }
     if (status === "SCHEDULED") return by === agent ? ["redis", agent] : ["redis", by, "redis"];
-    if (status === "DISPATCHED") return [...(bus === "redis" ? [] : [by]), bus, agent];
+    const toAgent = picture.stage > 2 ? [task.leader, `orders ${agent}`, agent] : ["redis", agent];
+    if (status === "DISPATCHED") return toAgent;
     if (status === "RUNNING") {
-      if (asks) picture.spark([agent, asks, "redis"]);
-      return here === agent ? [] : [here, agent];
+      if (picture.stage > 2) picture.wires.spark(picture.stage > 3 ? [agent, "managers", "redis"] : [agent, "status", by, "redis"]);
+      return here === agent ? [] : toAgent;
     }
     if (here === "redis") return [];
-    return role === "manager" ? [here, bus, by, "redis"] : [here, "redis"];
+    return role === "manager" ? [here, "status", by, "redis"] : role === "agent" ? [here, "redis"] : [];
   }
 
-  enter(task, [status, , agent, attempt]) {
+  enter(task, [status, by, agent, attempt]) {
+    if (status === "SCHEDULED") task.leader = by;
     const withAgent = ["DISPATCHED", "RUNNING"].includes(status) || (status === "SCHEDULED" && this.picture.stage === 1);
     task.place = withAgent ? agent : "redis";
     task.shelf = FINAL.includes(status) ? "done" : "waiting";
     task.element.setAttribute("class", `task known ${status}`);
     this.name(task, attempt);
+    this.size(task, false);
     task.by.textContent = task.shelf === "done" && this.picture.stage > 1 && agent ? agent : "";
   }
 
@@ -118,34 +123,44 @@ export class Tasks {
     for (const [id, tasks] of boxes) {
       const space = this.space(id);
       if (!space) continue;
-      const small = tasks.length * (PILL + 8) > space.height;
-      tasks.forEach((task, index) => {
-        this.size(task, small);
-        task.element.classList.toggle("held", this.picture.member(task.place)?.state !== "running");
-        const inRow = Math.max(1, Math.floor(space.width / (DOT + 6)));
-        const at = small
-          ? [space.x + DOT / 2 + (index % inRow) * (DOT + 6), space.y + DOT / 2 + Math.floor(index / inRow) * (DOT + 6)]
-          : [space.x + task.wide / 2, space.y + PILL / 2 + index * (PILL + 8)];
+      // A row for each task, or rows of several, or dots without names: the first of these that fits.
+      const forms = [[false, true], [false, false], [true, false]].map(([small, listed]) => ({ small, listed }));
+      const form = forms.find((one) => this.slots(tasks, space, one).at(-1)[1] < space.y + space.height) ?? forms.at(-1);
+      this.slots(tasks, space, form).forEach((at, index) => {
+        const task = tasks[index];
+        this.size(task, form.small);
+        task.by.style.display = form.listed && task.wide + BY <= space.width ? "" : "none";
+        task.element.classList.toggle("held", !this.picture.runs(task.place));
         this.move(task, at, 300);
       });
     }
   }
 
-  /** The free part of a box, or of one of the two shelves of Redis. */
+  /** The centres of tasks in a space, row by row. */
+  slots(tasks, space, { small, listed }) {
+    const high = small ? DOT : PILL;
+    let x = 0, y = 0;
+    return tasks.map((task) => {
+      const wide = small ? DOT : task.wide;
+      if (x && (listed || x + wide > space.width)) [x, y] = [0, y + high + GAP];
+      x += wide + GAP;
+      return [space.x + x - GAP - wide / 2, space.y + y + high / 2];
+    });
+  }
+
+  /** Where the centres of tasks may be: in a box, or on one of the two shelves of Redis. */
   space(id) {
     const [name, shelf] = id.split(" "), box = this.picture.places[name];
     if (!box) return null;
-    const half = box.height / 2, top = { waiting: 74, done: half + 58 }[shelf] ?? 70;
-    const height = { waiting: half - 60, done: half - 90 }[shelf] ?? box.height - 90;
-    return { x: box.x + 14, y: box.y + top, width: box.width - 28, height };
+    const line = box.height * 0.4;
+    const [top, end] = { waiting: [74, line - 18], done: [line + 38, box.height - 48] }[shelf] ?? [44, box.height - 28];
+    return { x: box.x + 14, y: box.y + top, width: box.width - 28, height: end - top };
   }
 
   size(task, small) {
     task.element.classList.toggle("small", small);
-    const wide = small ? DOT : Math.min(202, 28 + task.label.getComputedTextLength()), high = small ? DOT : PILL;
-    task.wide = wide;
+    const wide = small ? DOT : task.wide, high = small ? DOT : PILL;
     task.by.setAttribute("x", wide / 2 + 8);
-    task.by.style.visibility = wide > 130 ? "hidden" : "";
     for (const [name, value] of Object.entries({ x: -wide / 2, y: -high / 2, width: wide, height: high, rx: high / 2 })) {
       task.rect.setAttribute(name, value);
     }
