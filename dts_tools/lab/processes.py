@@ -1,7 +1,7 @@
 """Finds and signals processes. They are identified by pid and start time, because the kernel reuses pids.
 
 It reads /proc directly. psutil computes start times from the wall clock, so they change when the clock is set, and a
-later `dts` command could not recognise the process.
+later `dts` command could not recognise the process. Only systems without /proc use psutil (`without_proc.py`).
 """
 
 import contextlib
@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from common.executors.containment.processes import all_pids, has_variables, proc_file
+from common.process.linux import is_linux
+from dts_tools.lab import without_proc
 from dts_tools.lab.until import WaitTimeout, until
 
 FENCE, AGENT = "dts-fence", "dts-agent"
@@ -51,7 +53,7 @@ class Process:
         except OSError as error:
             return isinstance(error, PermissionError)
         # Agents hide their environment, and a process title may overwrite it.
-        environment = b"\0" + proc_file(self.pid, "environ")
+        environment = b"\0" + environment_of(self.pid)
         return b"=" in environment and os.fsencode(f"\0{variable}=") not in environment
 
     def send(self, sign: signal.Signals) -> None:
@@ -82,11 +84,25 @@ def fenced_child(process: Process) -> Process | None:
 
 def children(process: Process) -> list[Process]:
     """Return the processes that the first thread of `process` has started."""
+    if not is_linux():
+        return [child for pid in without_proc.children(process.pid) if (child := find(pid))]
     try:
         pids = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
     except OSError:
         return []
     return [child for pid in pids if (child := find(int(pid)))]
+
+
+def environment_of(pid: int) -> bytes:
+    """Return the variables with which a process was started, each ended by a zero byte; empty if they are hidden."""
+    return proc_file(pid, "environ") if is_linux() else without_proc.environment(pid)
+
+
+def command_line_of(pid: int) -> list[str]:
+    """Return the words of a process's command line; [] if it has ended."""
+    if not is_linux():
+        return without_proc.command_line(pid)
+    return proc_file(pid, "cmdline").decode(errors="replace").split("\0")[:-1]
 
 
 def spawn(argv: Sequence[str], env: Mapping[str, str], cwd: Path, log: Path) -> "subprocess.Popen[bytes]":
@@ -106,13 +122,14 @@ def marked(name: str, value: str) -> list[Process]:
     Children inherit the variable, so this also finds those whose parent has died. Processes of other users are
     ignored.
     """
-    return matching(lambda pid: pid != os.getpid() and has_variables(pid, {name: value}))
+    return matching(lambda pid: pid != os.getpid() and _has_variable(pid, name, value))
 
 
 def matching(wanted: Callable[[int], bool]) -> list[Process]:
     """Return all processes for whose pid `wanted` returns true."""
     # Ask again, because the pid may have gone to another process before `find` read its start time.
-    return [process for pid in all_pids() if wanted(pid) and (process := find(pid)) and wanted(pid)]
+    pids = all_pids() if is_linux() else without_proc.all_pids()
+    return [process for pid in pids if wanted(pid) and (process := find(pid)) and wanted(pid)]
 
 
 STOP_NOW = ((signal.SIGTERM, 1.0), (signal.SIGTERM, 7.0), (signal.SIGKILL, 5.0))
@@ -146,6 +163,12 @@ def _survivors(processes: list[Process], within: float) -> list[Process]:
     return alive()
 
 
+def _has_variable(pid: int, name: str, value: str) -> bool:
+    if is_linux():
+        return has_variables(pid, {name: value})
+    return os.fsencode(f"\0{name}={value}\0") in b"\0" + environment_of(pid)
+
+
 def _hidden_agent(fence: int) -> Process | None:
     """Find the agent of a fence if /proc hides both: only the agent leads a process group in the fence's session."""
     for pid in range(fence + 1, fence + NEAR):
@@ -166,6 +189,8 @@ def _is_ours(pid: int) -> bool:
 
 def _stat(pid: int) -> tuple[str, int]:
     """Return the process's state letter and start time; the letter is '' if there is no such process."""
+    if not is_linux():
+        return without_proc.stat(pid)
     if not (text := proc_file(pid, "stat")):
         return (HIDDEN, UNSEEN) if _is_ours(pid) else ("", 0)
     # The name in parentheses may itself contain spaces and parentheses, so split after the last one.

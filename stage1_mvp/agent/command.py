@@ -1,7 +1,6 @@
 """The command that runs an agent. It is the same at every stage."""
 
 import logging
-import sys
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -13,6 +12,7 @@ from common.domain.errors import DtsError
 from common.executors.context import ExecutorContext
 from common.executors.lookup import load_executors
 from common.process import logs, running
+from common.process.linux import require_linux
 from common.process.options import REDIS, Option, StartupError, command
 from common.process.running import Signals
 from common.process.settings import Settings
@@ -62,6 +62,7 @@ def agent(about: str, compose: Compose, *options: Option, log_form: logs.Format 
 def start_agent(run: Run, *, fence: bool, log_form: logs.Format = "text", **flags: Any) -> None:
     """Call `run` in the process of an agent, with the settings and these options. Raises StartupError."""
     try:
+        require_linux("An agent")
         settings = Settings.load(**flags)
         # Report mistakes in the settings now, because Redis may take a while to answer.
         running.check_redis(settings)
@@ -69,8 +70,7 @@ def start_agent(run: Run, *, fence: bool, log_form: logs.Format = "text", **flag
         running.setup_logging(settings, "agent", log_form=log_form)
         # From here on, this code runs in a child process, whose parent is the fence.
         fence_link = start_fence() if fence else FenceLink()
-        if sys.platform.startswith("linux"):
-            make_undumpable()
+        make_undumpable()
         signals = running.start(settings, log, "agent", log_form=log_form)
         run(settings, partial(connect, settings.redis_url), signals, fence_link)
     except DtsError as error:

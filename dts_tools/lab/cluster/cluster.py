@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from common.process.environment import PREFIX
+from common.process.linux import require_linux
 from dts_tools.lab.aliases import ALIASES, resolve_alias
 from dts_tools.lab.cluster import launch, user_settings
 from dts_tools.lab.cluster.faults import FAULTS, check, inject
@@ -251,6 +252,8 @@ class Cluster:
         settings = {name: value for name, value in os.environ.items() if name.startswith(PREFIX)} | dict(env or {})
         wanted = [spec for spec in stage.members(sizes) if profile == Profile.REAL or not spec.real]
         members = [ClusterMember(spec.name, spec.role, list(spec.argv), through=spec.through) for spec in wanted]
+        if any(map(launch.is_role, members)):
+            require_linux(f"Stage {stage.number} of dts")
         hidden, borrowed = [*stage.secrets], {**stage.borrowed}
         roles = {member.role for member in members}
         hidden += [name for role, name in PASSWORDS.items() if role in roles]

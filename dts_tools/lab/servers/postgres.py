@@ -9,6 +9,7 @@ import struct
 from collections.abc import Sequence
 from pathlib import Path
 
+from common.process.linux import is_linux
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.home import ClusterMember
 from dts_tools.lab.ports import LOOPBACK
@@ -18,9 +19,8 @@ ADMIN = "postgres"
 """The name of the only user, and of its database."""
 PASSWORD = "POSTGRES_PASSWORD"  # noqa: S105  a variable's name
 DATA = "/proc/self/fd/9/data"
-"""The server gets its directory as an open file, because another user can't enter the cluster's home."""
-INITDB = ("--username", ADMIN, "--auth=scram-sha-256", "--encoding=UTF8", "--locale=C.UTF-8", "--no-sync")
-"""With the locale C, trigram indexes would leave out Chinese."""
+"""On Linux, the server gets its directory as an open file, because another user can't enter the cluster's home."""
+INITDB = ("--username", ADMIN, "--auth=scram-sha-256", "--encoding=UTF8", "--no-sync")
 OPTIONS = (
     *("-h", LOOPBACK, "-k", ""),
     # In the data directory, so that a killed server leaves nothing in /dev/shm.
@@ -46,15 +46,21 @@ class PostgresServer:
         # The lab knows that the last server has ended. PostgreSQL would take its zombie for a running one.
         (site.data / "data" / "postmaster.pid").unlink(missing_ok=True)
         server = [*user, str(programs / "postgres")]
-        create = [*user, str(programs / "initdb"), *INITDB, "--pwfile=/dev/fd/9/password", f"{DATA}.new"]
+        data, secret = (DATA, "/dev/fd/9/password") if is_linux() else (str(site.data / "data"), str(password))
+        # With the locale C, trigram indexes would leave out Chinese. Not every macOS has C.UTF-8.
+        locale = "C.UTF-8" if is_linux() else "en_US.UTF-8"
+        create = [*user, str(programs / "initdb"), *INITDB, f"--locale={locale}", f"--pwfile={secret}", f"{data}.new"]
+        done, draft = shlex.quote(data), shlex.quote(f"{data}.new")
         if user:
             shutil.chown(password, site.data.stat().st_uid)
         steps = [
             f"set -e; exec 9<{shlex.quote(str(site.data))}; cd /",
-            f"[ -d {DATA} ] || {{ rm -rf {DATA}.new; {shlex.join(create)} >/dev/null; mv {DATA}.new {DATA}; }}",
+            # On macOS, PostgreSQL does not start without a valid locale in its environment.
+            *(() if is_linux() else (f"export LC_ALL={locale}",)),
+            f"[ -d {done} ] || {{ rm -rf {draft}; {shlex.join(create)} >/dev/null; mv {draft} {done}; }}",
             # Each cluster has a new password, also if it continues with earlier data.
-            f"{shlex.join([*server, '--single', '-D', DATA, ADMIN])} </dev/fd/9/password >/dev/null",
-            f"exec {shlex.join([*server, '-D', DATA, '-p', str(site.member.port), *OPTIONS])}",
+            f"{shlex.join([*server, '--single', '-D', data, ADMIN])} <{shlex.quote(secret)} >/dev/null",
+            f"exec {shlex.join([*server, '-D', data, '-p', str(site.member.port), *OPTIONS])}",
         ]
         return ["sh", "-c", "; ".join(steps)]
 
@@ -86,13 +92,16 @@ def postgres_programs() -> Path:
         return Path(found).resolve().parent
     if installed := [one.parent for one in Path("/usr/lib/postgresql").glob("*/bin/initdb")]:
         return max(installed, key=lambda folder: float(folder.parent.name))
-    raise MissingServer("PostgreSQL is not installed: apt-get install postgresql, or put its initdb on PATH")
+    install = "apt-get install postgresql, or" if is_linux() else "brew install postgresql@17, and"
+    raise MissingServer(f"PostgreSQL is not installed: {install} put its initdb on PATH")
 
 
 def _other_user(data: Path) -> list[str]:
     """PostgreSQL refuses root. Give its directory to another user, and return the words that run a program as it."""
     if os.geteuid():
         return []
+    if not is_linux():
+        raise MissingServer("PostgreSQL refuses to run as root: run dts without sudo")
     if not (setpriv := shutil.which("setpriv")):
         raise MissingServer("PostgreSQL refuses to run as root: apt-get install util-linux, or run dts as another user")
     try:

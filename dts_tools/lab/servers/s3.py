@@ -13,6 +13,7 @@ from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
+from common.process.linux import is_linux
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.home import ClusterMember
 from dts_tools.lab.ports import LOOPBACK, listening_ports
@@ -112,7 +113,9 @@ def _create_bucket(weed: Path, site: ServerConfig) -> str:
     options = [
         f"-{part}={LOOPBACK}:{http[at]}.{grpc[at]}" for at, part in enumerate(PARTS) if part in ("master", "filer")
     ]
-    shell = f"TMPDIR=. timeout 20 {shlex.join([str(weed), 'shell', *options])} 2>&1"
+    # macOS has no `timeout`. There, an alarm that Perl sets ends the program that replaces it.
+    limited = "timeout 20" if is_linux() else "perl -e 'alarm 20; exec { $ARGV[0] } @ARGV'"
+    shell = f"TMPDIR=. {limited} {shlex.join([str(weed), 'shell', *options])} 2>&1"
     create = f"printf '%s\\n' 's3.bucket.create -name {BUCKET}' s3.bucket.list | {shell} | grep -q '{BUCKET}.size:'"
     return f"while [ ! -e {CREATED} ] && sleep 0.5 && kill -0 $$; do {create} && touch {CREATED}; done"
 
