@@ -19,21 +19,21 @@ DOCS := .venv/.ready-to-document
 PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadgroup
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all check docs fmt setup clean format lint types layers unused
+.PHONY: help demo test test-all check docs fmt setup clean format lint types layers unused linux
 
 help: ## show this
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-demo: $(RUN) ## install what is needed, then show the newest stage at work (N=1 chooses, ARGS=--step waits for a key)
+demo: linux $(RUN) ## install what is needed, then show the newest stage at work (N=1 chooses, ARGS=--step waits for a key)
 	@$(BIN)/dts demo $(N) $(ARGS)
 
-test: $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
+test: linux $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
 	$(PYTEST) -m 'not long' $(ARGS)
 
-test-all: $(DEV) ## run all tests, also the long ones, in 13 minutes or more (ARGS='-k word' chooses)
+test-all: linux $(DEV) ## run all tests, also the long ones, in 13 minutes or more (ARGS='-k word' chooses)
 	$(PYTEST) $(ARGS)
 
-check: format lint types layers unused test ## all that must hold before a commit
+check: linux format lint types layers unused test ## all that must hold before a commit
 
 docs: $(DOCS) ## build the documentation as a site, in build/docs/site; fails on a broken link or anchor
 	@$(BIN)/python -m dts_tools.manual.site
@@ -46,7 +46,9 @@ setup: $(DEV) ## only install, into .venv
 
 clean: ## stop what `dts up` runs here, and remove .venv and caches; tasks and schedules stay in .dts
 	@if [ -d .dts ] && [ -x $(BIN)/dts ]; then export DTS_HOME=.dts; $(BIN)/dts down --keep-data && $(BIN)/dts infra down --keep-data; fi
-	rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis dist build
+	@# In the dev container, .venv is a mount point, which can only be emptied.
+	rm -rf .venv 2>/dev/null || find .venv -mindepth 1 -delete
+	rm -rf .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis dist build
 	find common dts_client dts_start dts_tools simulation stage*_* tests benchmarks -name __pycache__ -prune -exec rm -rf {} +
 
 format: $(DEV)  ## .. is the code formatted?
@@ -64,6 +66,12 @@ layers: $(DEV)  ## .. does every import point downwards?
 unused: $(DEV)  ## .. is every dependency declared and used?
 	$(BIN)/deptry .
 
+# Comes before the installation, so that nobody waits for a refusal.
+linux:
+	@[ "$$(uname)" = Linux ] || { \
+		echo "make $(MAKECMDGOALS) needs Linux. Run it in the dev container or in a Linux VM: docs/platforms.md shows how."; \
+		echo "On macOS, begin with: make setup && .venv/bin/dts tiny 1"; exit 2; } >&2
+
 # A second run finds these newer than what they depend on, and starts at once.
 $(RUN): pyproject.toml uv.lock .ci/setup
 	@UV='$(UV)' PYTHON='$(PYTHON)' sh .ci/setup run
@@ -72,9 +80,9 @@ $(RUN): pyproject.toml uv.lock .ci/setup
 $(DEV): $(RUN)
 	@UV='$(UV)' PYTHON='$(PYTHON)' sh .ci/setup dev
 	@# Compile the tests once, or each of the six processes would. Their errors are shown when they run.
-	@PYTHONDONTWRITEBYTECODE= $(BIN)/pytest --collect-only >/dev/null 2>&1 || true
+	@[ "$$(uname)" != Linux ] || PYTHONDONTWRITEBYTECODE= $(BIN)/pytest --collect-only >/dev/null 2>&1 || true
 	@# Optional: without a C compiler, agents start programs in another way.
-	@$(BIN)/dts launcher install >/dev/null || true
+	@[ "$$(uname)" != Linux ] || $(BIN)/dts launcher install >/dev/null || true
 	@touch $@
 
 $(DOCS): $(RUN)

@@ -23,6 +23,7 @@ from dts_tools.cli.commands import COMMANDS
 from dts_tools.cli.errors import print_error, report_error
 from dts_tools.cli.exit_codes import EXIT_HELP, ExitCode
 from dts_tools.cli.interrupts import interrupts
+from dts_tools.cli.linux_only import check_platform
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -76,6 +77,8 @@ class RootGroup(click.Group):
             near = get_close_matches(name, self.list_commands(ctx), n=1)
             hint = f" Did you mean {near[0]!r}?" if near else ""
             ctx.fail(f"Unknown command {name!r}.{hint}")
+        if not ctx.resilient_parsing:
+            check_platform(args)
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

@@ -6,6 +6,10 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+import psutil
+
+from common.process.linux import is_linux
+
 ROOT = 0
 MAPPED = bytes(10) + b"\xff\xff"
 """The beginning of an IPv4 address in a socket for IPv6, which Java uses."""
@@ -16,6 +20,8 @@ def from_same_user(connection: socket.socket) -> bool:
 
     The kernel lists all sockets with their owners: https://docs.kernel.org/networking/proc_net_tcp.html
     """
+    if not is_linux():
+        return _held_by_own_process(connection)
     for table, prefix in (("tcp", b""), ("tcp6", MAPPED)):
         with suppress(OSError), Path("/proc/net", table).open() as rows:
             ends = [_listed(prefix, *connection.getpeername()), _listed(prefix, *connection.getsockname())]
@@ -23,6 +29,23 @@ def from_same_user(connection: socket.socket) -> bool:
                 # A closed socket has no inode, and is listed as root's.
                 if fields[1:3] == ends and fields[9] != "0":
                     return int(fields[7]) in (os.geteuid(), ROOT)
+    return False
+
+
+def _held_by_own_process(connection: socket.socket) -> bool:
+    """Search this user's processes for the other end. On macOS, only root may list all sockets."""
+    try:
+        ends = [connection.getpeername(), connection.getsockname()]
+    except OSError:
+        return False
+    # The newest process is the most likely one.
+    for pid in reversed(psutil.pids()):
+        with suppress(psutil.Error, OSError):
+            process = psutil.Process(pid)
+            for one in process.net_connections("tcp") if process.uids().effective == os.geteuid() else ():
+                found = [(end[0].removeprefix("::ffff:"), end[1]) for end in filter(None, (one.laddr, one.raddr))]
+                if found == ends:
+                    return True
     return False
 
 

@@ -14,6 +14,7 @@ import psutil
 from common.domain.errors import BadSetting, DtsError
 from common.executors.context import ExecutorContext
 from common.executors.lookup import load_executors
+from common.process.linux import is_linux
 from common.process.release import DISTRIBUTION
 from common.process.settings import Settings
 from dts_tools.doctor.cgroups import check_cgroups
@@ -36,11 +37,14 @@ def machine_checks(settings: Settings, ports: Callable[[], Iterator[int]]) -> It
     yield _settings()
     yield _python()
     yield _libraries()
-    yield _files(settings.slots)
-    yield _processes(settings.slots)
-    yield check_cgroups()
-    yield check_launch()
-    yield check_proc()
+    if is_linux():
+        yield _files(settings.slots)
+        yield _processes(settings.slots)
+        yield check_cgroups()
+        yield check_launch()
+        yield check_proc()
+    else:
+        yield ok("agents", "can't run here, because they need Linux; `dts docs platforms` lists what works")
     yield _ports(ports)
     yield _home(settings.home)
     yield _executors(settings)

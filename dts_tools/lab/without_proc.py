@@ -51,3 +51,11 @@ def environment(pid: int) -> bytes:
     except (psutil.Error, OSError, SystemError):
         return b""
     return b"".join(os.fsencode(f"{name}={value}\0") for name, value in variables.items())
+
+
+def open_files(pid: int) -> list[str]:
+    """Return the paths of the regular files that a process holds open; [] if it has ended or is hidden."""
+    try:
+        return [file.path for file in psutil.Process(pid).open_files()]
+    except (psutil.Error, OSError):
+        return []
