@@ -6,15 +6,18 @@ python -m benchmarks.archive --servers            PostgreSQL and S3, on this mac
 python -m benchmarks.archive --only throughput
 """
 
+import os
 import random
 import statistics
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from typing import NamedTuple
 
 import click
+import psutil
 from redis import Redis
 
 from common.clock import SystemClock
@@ -54,15 +57,24 @@ def log_text(rng: random.Random) -> str:
     return "".join(lines)[:OUTPUT]
 
 
+class NewArchive(NamedTuple):
+    """The settings of an empty archive, and the pids of its servers."""
+
+    settings: Mapping[str, str]
+    pids: Sequence[int] = ()
+
+
 @contextmanager
-def new_archive(*, on_servers: bool) -> Iterator[dict[str, str]]:
-    """Yield the settings of an empty archive."""
+def new_archive(*, on_servers: bool) -> Iterator[NewArchive]:
     if on_servers:
         with Cluster.temporary(servers(("postgres", "s3")), Profile.REAL) as cluster:
-            yield {name: value for name, value in cluster.environment.items() if name.startswith("DTS_ARCHIVE")}
+            settings = {name: value for name, value in cluster.environment.items() if name.startswith("DTS_ARCHIVE")}
+            yield NewArchive(settings, pids_of(cluster))
     else:
         with tempfile.TemporaryDirectory(prefix="dts-archive-") as folder:
-            yield {"DTS_ARCHIVE_URL": f"sqlite:///{folder}/archive.db", "DTS_ARCHIVE_FILES": f"{folder}/files"}
+            yield NewArchive(
+                {"DTS_ARCHIVE_URL": f"sqlite:///{folder}/archive.db", "DTS_ARCHIVE_FILES": f"{folder}/files"}
+            )
 
 
 def end_runs(store: TaskStore, count: int, texts: list[str]) -> None:
@@ -81,10 +93,25 @@ def end_runs(store: TaskStore, count: int, texts: list[str]) -> None:
 
 
 def used(redis: Redis) -> int:
-    return int(redis.info("memory")["used_memory"])
+    """Return Redis' memory without the buffers of its clients, which don't grow with the number of runs."""
+    memory = redis.info("memory")
+    return int(memory["used_memory"] - memory["mem_clients_normal"])
 
 
-def measure_archiving(runs: int, archive: Mapping[str, str]) -> None:
+def pids_of(cluster: Cluster) -> list[int]:
+    return [member.pid for member in cluster.members()]
+
+
+def processor_seconds(pids: Sequence[int]) -> float:
+    """Return the processor time of these processes and their children. Other programs change it less than the clock."""
+    roots, total = [psutil.Process(pid) for pid in pids], 0.0
+    for process in {one for root in roots for one in (root, *root.children(recursive=True))}:
+        with suppress(psutil.NoSuchProcess):
+            total += sum(process.cpu_times()[:4])
+    return total
+
+
+def measure_archiving(runs: int, archive: NewArchive) -> None:
     """Let one task-manager archive runs that have ended while it was stopped, so that nothing else takes its time."""
     texts = [log_text(random.Random(seed)) for seed in range(BATCH)]
     with ExitStack() as stack:
@@ -92,28 +119,35 @@ def measure_archiving(runs: int, archive: Mapping[str, str]) -> None:
         redis = stack.enter_context(connect(cluster.redis_url))
         redis.config_set("appendonly", "no")
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        settings = {**archive, "DTS_REDIS_URL": cluster.redis_url, "DTS_RPC_SECRET": "known to this run alone"}
+        settings = {**archive.settings, "DTS_REDIS_URL": cluster.redis_url, "DTS_RPC_SECRET": "known to this run alone"}
         system, store = stack.enter_context(roles(folder, settings)), TaskStore(redis)
-        keys, timed, seconds, before = ArchiveKeys(store.keys), 0, 0.0, used(redis)
+        keys, timed, seconds, busy = ArchiveKeys(store.keys), 0, 0.0, 0.0
         system.start("manager-1")
         until(lambda: redis.exists(keys.id), WITHIN)
+        before, pids = used(redis), [os.getpid(), *pids_of(cluster), *archive.pids]
         for first in range(0, runs, PORTION):
             system.stop("manager-1")
             end_runs(store, min(PORTION, runs - first), texts)
             system.start("manager-1")
-            waiting, began = redis.zcard(keys.queue), time.monotonic()
+            waiting, began, spent = redis.zcard(keys.queue), time.monotonic(), processor_seconds(pids)
             until(lambda: not redis.exists(keys.queue), WITHIN, every=0.05, what="the end of archiving")
             timed, seconds = timed + waiting, seconds + time.monotonic() - began
+            busy += processor_seconds(pids) - spent
         until(lambda: not redis.exists(keys.output), WITHIN, every=0.5, what="all output to leave Redis")
         if redis.zcard(store.keys.all) != runs or redis.exists(keys.failed):
             raise click.ClickException(f"not all runs are archived and still in Redis:\n{system.log('manager-1')}")
         click.echo(f"Redis holds {(used(redis) - before) / runs:,.0f} bytes for each of {runs:,} runs (aim 4,000)")
-        click.echo(f"archived {timed / seconds:,.0f} runs a second (aim 1,000)")
+        click.echo(
+            f"archived {timed / seconds:,.0f} runs a second (aim 1,000), {1000 * busy / timed:.2f} ms of CPU each"
+        )
 
 
-def commands_a_second(count: int, archive: Mapping[str, str]) -> float:
-    """Run commands on stage 5. The time ends when all have ended, and at most BEHIND wait for the archive."""
-    settings = {**archive, "DTS_SLOTS": "8"}
+def run_commands(count: int, archive: NewArchive) -> tuple[float, float]:
+    """Run commands on stage 5. Returns how many end in a second, and the milliseconds of processor time for each.
+
+    The time ends when all have ended, and at most BEHIND wait for the archive. The processor time includes those too.
+    """
+    settings = {**archive.settings, "DTS_SLOTS": "8"}
     sizes = {"agents": 2, "schedulers": 1, "managers": 1, "apis": 1}
     with (
         Cluster.temporary(stage("5"), env=settings, hurt=False, **sizes) as cluster,
@@ -128,17 +162,25 @@ def commands_a_second(count: int, archive: Mapping[str, str]) -> float:
             until(lambda: store.counts()[Status.SUCCESS] >= goal and redis.zcard(queue) <= BEHIND, WITHIN, 0.05)
             return many / (time.monotonic() - began)
 
+        def spent_when_archived() -> float:
+            until(lambda: not redis.exists(queue), WITHIN, 0.05)
+            return processor_seconds([*pids_of(cluster), *archive.pids])
+
         run(BATCH)
-        return run(count)
+        before, rate = spent_when_archived(), run(count)
+        return rate, 1000 * (spent_when_archived() - before) / count
 
 
 def measure_throughput(count: int, rounds: int, *, on_servers: bool) -> None:
     ratios = []
     for _ in range(rounds):
-        without = commands_a_second(count, {})
+        without, plain_ms = run_commands(count, NewArchive({}))
         with new_archive(on_servers=on_servers) as archive:
-            with_it = commands_a_second(count, archive)
-        click.echo(f"commands a second: {without:,.0f} without the archive, {with_it:,.0f} with it")
+            with_it, archived_ms = run_commands(count, archive)
+        click.echo(
+            f"commands a second: {without:,.0f} without the archive ({plain_ms:.2f} ms of CPU each), "
+            f"{with_it:,.0f} with it ({archived_ms:.2f} ms)"
+        )
         ratios.append(with_it / without)
     click.echo(f"the archive costs {1 - statistics.median(ratios):.1%} of the throughput (median; aim 15 %)")
 

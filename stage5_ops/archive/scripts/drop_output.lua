@@ -32,6 +32,21 @@ local function needed_by_workflow(workflow)
   return needed_in[workflow]
 end
 
+-- Redis stores a hash in a third of the memory while all its values are short, but never converts one back.
+local SHORT_VALUE, MOST_FIELDS = 64, 128
+local function compact(task)
+  local hash = redis.call('HGETALL', task)
+  for _, text in ipairs(hash) do
+    if #text > SHORT_VALUE then
+      return
+    end
+  end
+  if #hash <= 2 * MOST_FIELDS then
+    redis.call('UNLINK', task)
+    redis.call('HSET', task, unpack(hash))
+  end
+end
+
 local function drop(id, task)
   local revision, created = archived_revision(id, task)
   local workflow, linked, stub, result = unpack(fields(task, 'workflow', 'linked', 'stub', 'result'), 1, 4)
@@ -46,6 +61,7 @@ local function drop(id, task)
     if #(result or '') > SHORT_RESULT then
       redis.call('HDEL', task, 'result')
       redis.call('HSET', task, 'resultLeft', 1)
+      compact(task)
     end
     return redis.call('ZREM', archive .. 'output', id)
   end

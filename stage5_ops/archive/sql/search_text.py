@@ -14,7 +14,8 @@ BEFORE, AFTER = 80, 160
 """How many characters of a long line are returned before and after the match."""
 
 _ALPHABET = digits + ascii_lowercase
-_WORD = re.compile(f"[{_ALPHABET}]+")
+_ONLY_WORDS = bytes(code if chr(code) in _ALPHABET else ord(" ") for code in range(256))
+"""Replaces all else by spaces. With `split`, that is three times as fast as a regular expression."""
 _NOT_ASCII = re.compile(r"[^\x00-\x7f]+")
 
 
@@ -36,7 +37,7 @@ def index_words(text: str) -> list[str]:
     folded = text.casefold()
     if not folded.isascii():
         folded = _NOT_ASCII.sub(lambda run: "".join(map(_letters, run[0])), folded)
-    return list(dict.fromkeys(_WORD.findall(folded)))
+    return list(dict.fromkeys(folded.encode().translate(_ONLY_WORDS).decode().split()))
 
 
 @lru_cache(maxsize=8192)
