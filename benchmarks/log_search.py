@@ -16,10 +16,10 @@ import click
 from common.domain.query import Query
 from common.domain.status import Status
 from stage5_ops.archive.sql.database import ArchiveDatabase
-from stage5_ops.archive.sql.excerpts import HEAD, TAIL
+from stage5_ops.archive.sql.lists.run_totals import totals_between
 from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask
-from stage5_ops.archive.sql.run_totals import totals_between
-from stage5_ops.archive.sql.text_search import TextSearch
+from stage5_ops.archive.sql.search.excerpts import HEAD, TAIL
+from stage5_ops.archive.sql.search.text_search import TextSearch
 from stage5_ops.log_search.search import SECONDS
 
 BEGIN, STEP_MS, DAY_MS = 1_767_225_600_000, 15_000, 86_400_000

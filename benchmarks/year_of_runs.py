@@ -11,8 +11,8 @@ from common.clock import Clock
 from common.domain.ids import IdGenerator
 from stage5_ops.archive.objects.output import pack_output
 from stage5_ops.archive.objects.store import ObjectStore
-from stage5_ops.archive.sql.excerpts import excerpt_of
 from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask, ArchivedWorkflow, AuditRecord
+from stage5_ops.archive.sql.search.excerpts import excerpt_of
 
 YEAR_MS = 365 * 86_400_000
 BOOT = "01MAS93CE2KQ90SBWBNZSCZCHE"

@@ -55,7 +55,7 @@ class StoreJobYear(Operations):
         if not (isinstance(self._store, TaskReads) and archive_of(self._store)):
             return None
         # Only task-managers load SQLAlchemy.
-        from stage5_ops.archive.sql.run_totals import totals_between
+        from stage5_ops.archive.sql.lists.run_totals import totals_between
 
         days = [first + timedelta(number) for number in range((last - first).days + 2)]
         times = [round(start_of(day, zone) * 1000) for day in days]

@@ -8,7 +8,7 @@ from common.domain.errors import InvalidTask
 from common.domain.task import Task
 from common.service.documents import task_document, task_from_document
 from common.service.operations import Document
-from stage5_ops.archive.sql.search_text import MatchingLine
+from stage5_ops.archive.sql.search.search_text import MatchingLine
 
 LONGEST_TEXT = 200
 

@@ -18,15 +18,15 @@ from common.transports.redis.client import redis_errors
 from stage5_ops.archive.handle import archive_of
 from stage5_ops.archive.reading.source import ArchiveSource, milliseconds
 from stage5_ops.archive.reading.tasks import TaskReads
-from stage5_ops.archive.sql.excerpts import excerpt_of
 from stage5_ops.archive.sql.records import TaskKey
-from stage5_ops.archive.sql.search_text import MatchingLine, matching_line
+from stage5_ops.archive.sql.search.excerpts import excerpt_of
+from stage5_ops.archive.sql.search.search_text import MatchingLine, matching_line
 from stage5_ops.log_search.results import Match, MatchPage
 from stage5_ops.runners.operations import StoreRuns
 
 if TYPE_CHECKING:
     from stage5_ops.archive.sql.database import ArchiveDatabase
-    from stage5_ops.archive.sql.text_search import TextSearch
+    from stage5_ops.archive.sql.search.text_search import TextSearch
 
 SECONDS = 1.0
 """For how long one request searches. Pages of the console wait 1.5 s for their calls."""
@@ -114,7 +114,7 @@ class OutputSearch:
     def _in_archive(self, limit: int, cursor: str) -> tuple[list[Match], str]:
         def step(database: "ArchiveDatabase") -> tuple[list[tuple[TaskKey, MatchingLine]], str]:
             # Only task-managers load SQLAlchemy.
-            from stage5_ops.archive.sql.text_search import TextSearch
+            from stage5_ops.archive.sql.search.text_search import TextSearch
 
             self._search = self._search or TextSearch(database, self._text, self._query, self._patterns)
             return self._search.step(limit, cursor)

@@ -9,8 +9,8 @@ import sqlalchemy as sa
 
 from stage5_ops.archive.opening import Archive
 from stage5_ops.archive.sql import schema
+from stage5_ops.archive.sql.lists.run_totals import Totals, totals_between
 from stage5_ops.archive.sql.records import ArchivedTask
-from stage5_ops.archive.sql.run_totals import Totals, totals_between
 from stage5_ops.job_pages.operations import start_of
 from stage5_ops.job_pages.usual import times_usual
 from stage5_ops.runners.service import RunnerService

@@ -10,12 +10,14 @@ import sqlalchemy as sa
 from common.domain.query import Query
 from common.domain.status import Status
 from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql import finding, schema, text_index
+from stage5_ops.archive.sql import schema
 from stage5_ops.archive.sql.database import ArchiveDatabase
-from stage5_ops.archive.sql.excerpts import HEAD, TAIL, excerpt_of
+from stage5_ops.archive.sql.lists import finding
 from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask
-from stage5_ops.archive.sql.search_text import MatchingLine, matching_line
-from stage5_ops.archive.sql.text_search import TextSearch
+from stage5_ops.archive.sql.search import text_index
+from stage5_ops.archive.sql.search.excerpts import HEAD, TAIL, excerpt_of
+from stage5_ops.archive.sql.search.search_text import MatchingLine, matching_line
+from stage5_ops.archive.sql.search.text_search import TextSearch
 
 LOGS = {
     "refused": b"starting\n\x1b[31mConnection \x1b[1mREFUSED\x1b[0m by db-1\r\nbye\n",
@@ -80,7 +82,7 @@ def short_windows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(finding, "FIRST_WINDOW", 3)
     monkeypatch.setattr(finding, "FEW", 20)
     monkeypatch.setattr(TextSearch, "windows", (10,))
-    monkeypatch.setattr("stage5_ops.archive.sql.text_search.INDEX_SECONDS", 8)
+    monkeypatch.setattr("stage5_ops.archive.sql.search.text_search.INDEX_SECONDS", 8)
 
 
 def store_examples(tables: ArchiveDatabase) -> None:

@@ -10,8 +10,8 @@ from common.transports.redis.client import redis_errors
 from stage5_ops.archive.keys import MARKS, NEEDED_BY, OUTPUT_LEFT, RESULT_LEFT, STUB
 from stage5_ops.archive.moving.link import Link, as_hash
 from stage5_ops.archive.objects import StoredOutput, pack_output, read_output, task_prefix
-from stage5_ops.archive.sql.excerpts import excerpt_of
 from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask, TaskKey
+from stage5_ops.archive.sql.search.excerpts import excerpt_of
 
 PAGE = 1_048_576
 """How many bytes of a log to read with one command, so that Redis serves other clients in between."""

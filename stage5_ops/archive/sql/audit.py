@@ -7,7 +7,7 @@ import sqlalchemy as sa
 
 from common.domain.audit import AuditQuery
 from common.domain.errors import InvalidTask
-from stage5_ops.archive.sql.filters import MAX_MS, Condition, begins_with
+from stage5_ops.archive.sql.lists.filters import MAX_MS, Condition, begins_with
 from stage5_ops.archive.sql.records import AuditRecord
 from stage5_ops.archive.sql.rows import MAX_INDEXED, pack, unpack
 from stage5_ops.archive.sql.schema import audit, audit_subjects

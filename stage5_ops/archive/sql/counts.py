@@ -6,7 +6,7 @@ from typing import Any
 import sqlalchemy as sa
 
 from common.domain.query import Query
-from stage5_ops.archive.sql.filters import bounds
+from stage5_ops.archive.sql.lists.filters import bounds
 from stage5_ops.archive.sql.rows import DAY_MS, MAX_INDEXED
 from stage5_ops.archive.sql.schema import task_counts, tasks
 from stage5_ops.archive.sql.statements import upsert

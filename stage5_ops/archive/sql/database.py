@@ -8,8 +8,9 @@ import sqlalchemy as sa
 
 from common.domain.audit import AuditQuery
 from common.domain.query import Query
-from stage5_ops.archive.sql import audit, counts, filters, finding, job_tasks, lookups, migrations, schema, writing
+from stage5_ops.archive.sql import audit, counts, lookups, migrations, schema, writing
 from stage5_ops.archive.sql.connections import Connections
+from stage5_ops.archive.sql.lists import filters, finding, job_tasks
 from stage5_ops.archive.sql.records import (
     ArchivedRun,
     ArchivedTask,

@@ -6,8 +6,9 @@ from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
-from stage5_ops.archive.sql import counts, lookups, rows, schema, text_index
+from stage5_ops.archive.sql import counts, lookups, rows, schema
 from stage5_ops.archive.sql.records import ArchivedTask, ArchivedWorkflow, TaskKey
+from stage5_ops.archive.sql.search import text_index
 from stage5_ops.archive.sql.statements import delete_in, insert, upsert
 
 

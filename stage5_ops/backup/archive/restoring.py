@@ -13,8 +13,8 @@ from stage5_ops.archive.objects import DamagedObject, MissingObject, StoredOutpu
 from stage5_ops.archive.objects.names import TASKS
 from stage5_ops.archive.opening import Archive
 from stage5_ops.archive.sql import dump
-from stage5_ops.archive.sql.excerpts import excerpt_of
 from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask, ArchivedWorkflow, AuditRecord
+from stage5_ops.archive.sql.search.excerpts import excerpt_of
 from stage5_ops.backup.archive.objects import read_objects
 from stage5_ops.backup.archive.rows import Row, parse_line
 from stage5_ops.backup.errors import TargetInUse

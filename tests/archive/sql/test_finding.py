@@ -15,7 +15,8 @@ from common.domain.status import Status
 from common.store.search import TaskFinder
 from common.store.tasks import TaskStore
 from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql import audit, filters, finding
+from stage5_ops.archive.sql import audit
+from stage5_ops.archive.sql.lists import filters, finding
 from stage5_ops.archive.sql.records import ArchivedTask, AuditRecord
 from stage5_ops.archive.sql.schema import tasks
 from tests.archive.sql.made import DAY, NOW, task

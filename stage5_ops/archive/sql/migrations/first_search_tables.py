@@ -3,7 +3,7 @@
 import sqlalchemy as sa
 from alembic import op
 
-from stage5_ops.archive.sql import text_index
+from stage5_ops.archive.sql.search import text_index
 
 ROW_ID = sa.BigInteger().with_variant(sa.Integer(), "sqlite")
 TEXT = sa.Text().with_variant(sa.Text(collation="C"), "postgresql")

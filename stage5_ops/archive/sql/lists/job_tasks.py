@@ -6,7 +6,7 @@ from dataclasses import replace
 import sqlalchemy as sa
 
 from common.domain.query import Query
-from stage5_ops.archive.sql import filters
+from stage5_ops.archive.sql.lists import filters
 from stage5_ops.archive.sql.lookups import where_in
 from stage5_ops.archive.sql.records import ListEntry, ListPage
 from stage5_ops.archive.sql.schema import runs, tasks

@@ -11,11 +11,12 @@ import sqlalchemy as sa
 
 from common.domain.job_patterns import matches
 from common.domain.query import Query
-from stage5_ops.archive.sql import finding, text_index
 from stage5_ops.archive.sql.database import ArchiveDatabase
+from stage5_ops.archive.sql.lists import finding
 from stage5_ops.archive.sql.records import ListEntry, TaskKey
 from stage5_ops.archive.sql.schema import jobs, output_texts, tasks
-from stage5_ops.archive.sql.search_text import MatchingLine, index_words, matching_line
+from stage5_ops.archive.sql.search import text_index
+from stage5_ops.archive.sql.search.search_text import MatchingLine, index_words, matching_line
 
 INDEX_SECONDS = 0.6
 """How long the index may take. After that, tasks are read in their order."""

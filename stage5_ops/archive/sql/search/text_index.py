@@ -12,7 +12,7 @@ import sqlalchemy as sa
 
 from stage5_ops.archive.sql.columns import Position
 from stage5_ops.archive.sql.schema import output_texts
-from stage5_ops.archive.sql.search_text import index_words
+from stage5_ops.archive.sql.search.search_text import index_words
 from stage5_ops.archive.sql.statements import delete_each, insert
 
 log = logging.getLogger("dts.archive")

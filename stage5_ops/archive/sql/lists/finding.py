@@ -15,8 +15,8 @@ import sqlalchemy as sa
 
 from common.domain.query import Query
 from common.store.search import COUNTED
-from stage5_ops.archive.sql import filters, name_index
-from stage5_ops.archive.sql.filters import Condition
+from stage5_ops.archive.sql.lists import filters, name_index
+from stage5_ops.archive.sql.lists.filters import Condition
 from stage5_ops.archive.sql.records import ListEntry, ListPage
 from stage5_ops.archive.sql.rows import tag_text
 from stage5_ops.archive.sql.schema import task_tags, tasks

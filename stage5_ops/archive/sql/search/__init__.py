@@ -1,0 +1,1 @@
+"""Internal. Searches in output: the stored part of each log, and its index."""
