@@ -58,7 +58,15 @@ class JournaledTask:
 
     def go_on(self) -> None:
         """Let a held command continue."""
-        self.notes.with_name(f"{self.notes.name}.go").touch()
+        self._gate.touch()
+
+    def hold(self) -> None:
+        """Let the next attempt of a held command wait again."""
+        self._gate.unlink()
+
+    @property
+    def _gate(self) -> Path:
+        return self.notes.with_name(f"{self.notes.name}.go")
 
 
 def _note(what: str) -> str:

@@ -21,7 +21,35 @@ STORE = "store_end([key], [attempt, *(part for field in end.items() for part in 
 LOOK_THEN_STORE = "if redis.hget(key, 'attempt') == str(attempt): redis.hset(key, mapping=end)"
 TAKE = '["scheduler:term", queue, "queue:tasks"], [term, "RIGHT"]'
 TAKE_ALWAYS = '[f"term:{term}", queue, "queue:tasks"], [term, "RIGHT"]'
+OWN_LIST = "redis.lindex(in_hand, -1)"
+ANY_LIST = "(redis.lindex(in_hand, -1) or redis.lmove('queue:tasks', in_hand, 'RIGHT', 'LEFT'))"
+SCAN = """queues = list(redis.scan_iter("queue:agent:*"))
+    live = zookeeper.get_children("/live-agents")"""
+REMEMBER = """live = zookeeper.get_children("/live-agents")
+    queues = globals().setdefault("seen", set())
+    queues.update(f"queue:agent:{agent}" for agent in live)"""
+WORK = "while zookeeper.connected:"
+WORK_FOR_EVER = """import threading
+        def work():
+            while True:
+                time.sleep(0.05)
+                try:
+                    take_back(), assign()
+                except KazooException:
+                    pass
+        threading.Thread(target=work).start()
+        while zookeeper.connected:"""
+TERM = "int(office.node[-10:])"
+SAME_ATTEMPT = "redis.call('HGET', KEYS[1], 'attempt') ~= ARGV[1]"
+NOT_ENDED = "redis.call('HGET', KEYS[1], 'status') ~= 'RUNNING'"
 MISTAKES = [
+    ("still takes from the queue", "2.1", 1, OWN_LIST, ANY_LIST, "own"),
+    ("needs no scheduler", "2.2", 2, OWN_LIST, ANY_LIST, "own"),
+    ("recovers only agents that it saw die", "2.3", 3, SCAN, REMEMBER, "unseen"),
+    ("recovers only agents that died in its term", "2.4", 4, SCAN, REMEMBER, "inherited"),
+    ("counts its terms in memory", "2.5", 5, TERM, "globals().get('term', 0) + 1", "given"),
+    ("compares the status, not the attempt", "2.6", 6, SAME_ATTEMPT, NOT_ENDED, "early"),
+    ("ends only the shell", "2.7", 7, "os.killpg(", "os.kill(", "children"),
     ("registers for ever", "2.1", 1, REGISTERED, FOR_EVER, "killed"),
     ("takes its old entry for its own", "2.1", 1, REGISTERED, ONCE, "back"),
     ("reads the agents once", "2.2", 2, READ, READ_ONCE, "later"),
@@ -34,7 +62,13 @@ MISTAKES = [
     ("compares first, writes then", "2.6", 6, STORE, LOOK_THEN_STORE, "kept"),
     ("waits to be told", "2.7", 6, "", "", "alone"),
 ]
-MORE = [("gives tasks to nobody", "2.2", 2, READ, NOBODY, "waited")]
+MORE = [
+    ("ignores the session timeout", "2.1", 1, 'float(os.environ["DTS_SESSION"])', "30", "killed"),
+    ("gives tasks to nobody", "2.2", 2, READ, NOBODY, "waited"),
+    ("takes the message out of its list", "2.3", 3, OWN_LIST, "redis.rpop(in_hand)", "lost"),
+    ("never stops leading", "2.4", 4, WORK, WORK_FOR_EVER, "still"),
+    ("stores that its command was killed", "2.7", 7, "if not zookeeper.connected:", "if False:", "unstored"),
+]
 """Only `python -m benchmarks.course_verdicts` checks these, because they take long to fail."""
 
 

@@ -5,7 +5,27 @@ import pytest
 from tests.learn.conftest import Done
 from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
 
+NOT_MINE = "elif boot != alive or (task_id, int(attempt)) not in sent"
+LIVE = 'zookeeper.get_children("/live-agents")'
+FROM_THE_START = """, auto_offset_reset="earliest")
+orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])"""
+FROM_NOW = """)
+orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])
+orders.position(*orders.assignment())
+boot = type("AnyBoot", (str,), {"__ne__": lambda *_: False})(boot)"""
+STORE = """store([f"task:{of['task_id']}"], [of["attempt"], of["agent"], of["boot"], *values])"""
+REMEMBER = """ended, key = globals().setdefault("ended", set()), f"task:{of['task_id']}"
+        owner = [str(of[name]).encode() for name in ("attempt", "agent", "boot")]
+        if key not in ended and redis.hmget(key, "attempt", "agent", "boot") == owner:
+            redis.hset(key, mapping=fields)
+            ended.update([key] if "result" in update else [])"""
 MISTAKES = [
+    ("begins at the end, and ignores boots", "3.1", 1, FROM_THE_START, FROM_NOW, "old"),
+    ("always reports attempt 1", "3.2", 2, '"attempt": task["attempt"]', '"attempt": 1', "sender"),
+    ("uses the task as the key", "3.2", 2, ", me.encode())", ', task["taskId"].encode())', "key"),
+    ("does not count its messages", "3.2", 2, "next(numbers)", "1", "numbered"),
+    ("believes another boot", "3.3", 3, "or task[3] ~= ARGV[3]", "", "boot"),
+    ("remembers the ended tasks in memory", "3.3", 3, STORE, REMEMBER, "elsewhere"),
     ("registers before it listens", "3.1", 0, "", "", "first"),
     ("runs what was meant for its earlier life", "3.1", 1, 'order["boot"] != boot', "False", "old"),
     ("writes instead of reporting", "3.2", 1, "", "", "running"),
@@ -39,6 +59,21 @@ MISTAKES = [
     ("takes a new life for the old one", "3.6", 6, "elif boot != alive", "elif not alive", "again"),
     ("believes older attempts", "3.3", 3, "task[1] ~= ARGV[1] or", "", "older"),
 ]
+MORE = [
+    ("runs one task of a message", "3.1", 1, 'in order["tasks"]', 'in order["tasks"][:1]', "several"),
+    ("counts attempts itself", "3.1", 1, 'task["attempt"])', 'redis.hincrby(key, "attempt"))', "result"),
+    ("gives no reason", "3.2", 2, '"EXIT_CODE" if done.returncode else None', "None", "reason"),
+    ("stores every end as a success", "3.3", 3, 'result["status"]', '"SUCCESS"', "failed"),
+    ("stores one update of a message", "3.3", 3, '["updates"]:', '["updates"][:1]:', "several"),
+    ("has a group of its own", "3.4", 4, '"managers"', 'os.environ["DTS_AGENT"]', "group"),
+    ("never commits", "3.4", 4, "reports.commit()", "pass", "uncommitted"),
+    ("holds tasks for ever", "3.5", 5, "held.remove(task)", "pass", "current"),
+    ("never names its last report", "3.5", 5, "told=told", "told=0", "current"),
+    ("keeps ended tasks in the list", "3.6", 6, "redis.lrem(queue, -1, message)", "pass", "removed"),
+    ("makes a new attempt of an unsent order", "3.6", 6, "elif boot != alive", NOT_MINE, "resent"),
+    ("looks after live agents only", "3.6", 6, 'redis.smembers("agents:known")', LIVE, "unseen"),
+]
+"""Only `python -m benchmarks.course_verdicts` checks these, because they take long to fail."""
 
 
 @pytest.mark.long

@@ -1,32 +1,51 @@
 """2.6: an agent sleeps, and wakes."""
 
-from contextlib import suppress
-
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.redis_proxy import LOOKS, Command
-from dts_tools.course.servers import SESSION
+from dts_tools.course.stage2.agents import SURVIVOR, TARGET, await_absence, start_agents
 from dts_tools.course.stage2.dies import agent_of
 from dts_tools.course.stage2.election import READS
 from dts_tools.course.step import BOTH, SourceRef, Step
 from dts_tools.course.tasks import END, JournaledTask
-from dts_tools.lab.until import WaitTimeout, until
+from dts_tools.lab.fair_clock import poll_until
 
 
 def check(trial: CheckRun) -> None:
-    """Freeze an agent that is just storing the end of a task. Continue it when another one has run the task."""
+    """Freeze an agent that is just storing the end of a task. Continue it after the next attempt, then during it."""
     task, sleeper = _second_ended(trial)
     _wake(trial, sleeper)
-    trial.expect("back", trial.live("agent-1", "agent-2"), within=15, sleeper=sleeper)
+    trial.expect("back", trial.live(TARGET, SURVIVOR), within=15, sleeper=sleeper)
     # When it has run a new task, it has also handled the end of the old one.
     after = trial.give(sleeper, trial.task("next", "echo next"))
     trial.expect("next", trial.fields(after, status="SUCCESS"))
     trial.expect("kept", trial.fields(task, status="SUCCESS", result="by 2\n"), within=0.1, sleeper=sleeper)
+    _wakes_early(trial)
+
+
+def _wakes_early(trial: CheckRun) -> None:
+    """Continue the frozen agent while the second attempt runs. The status alone can't tell the attempts apart then."""
+    task, sleeper = _frozen_at_the_end(trial, "import")
+    trial.expect("again", trial.runs(task, 2), sleeper=sleeper)
+    _wake(trial, sleeper)
+    trial.expect("back", trial.live(TARGET, SURVIVOR), within=15, sleeper=sleeper)
+    trial.wait_for(trial.fields(trial.give(sleeper, trial.task("next", "echo next")), status="SUCCESS"), 8)
+    trial.expect("early", trial.fields(task, status="RUNNING"), within=0.1, sleeper=sleeper)
+    task.go_on()
+    trial.expect("ended", trial.fields(task, status="SUCCESS", result="by 2\n"))
 
 
 def _second_ended(trial: CheckRun) -> tuple[JournaledTask, str]:
     """Return a task whose second attempt has ended, and the agent that was frozen at the end of the first."""
-    trial.start_all("agent-1", "agent-2", "scheduler-1")
-    task = trial.push(trial.task("report", "echo by $TASK_ATTEMPT", held=True))
+    start_agents(trial, "scheduler-1")
+    task, sleeper = _frozen_at_the_end(trial, "report")
+    task.go_on()
+    trial.expect("again", trial.fields(task, status="SUCCESS", result="by 2\n"), sleeper=sleeper)
+    return task, sleeper
+
+
+def _frozen_at_the_end(trial: CheckRun, name: str) -> tuple[JournaledTask, str]:
+    """Return a task and its agent, which was frozen at the end of the first attempt. The next attempt is held."""
+    task = trial.give(TARGET, trial.task(name, "echo by $TASK_ATTEMPT", held=True))
     trial.expect("began", trial.runs(task, 1), within=15)
     sleeper = agent_of(trial, task)
     held: list[Command] = []
@@ -40,10 +59,10 @@ def _second_ended(trial: CheckRun) -> tuple[JournaledTask, str]:
     # It may have compared the attempts already, so only Redis can refuse the command.
     trial.cables[sleeper].holds = stores_the_end
     task.go_on()
-    with suppress(WaitTimeout):
-        until(lambda: held, within=5)
+    poll_until(lambda: held, within=5)
+    task.hold()
     trial.freeze(sleeper)
-    trial.expect("again", trial.fields(task, status="SUCCESS", result="by 2\n"), within=SESSION + 8, sleeper=sleeper)
+    await_absence(trial, sleeper)
     return task, sleeper
 
 

@@ -1,39 +1,64 @@
 """2.3: an agent dies."""
 
-from dts_tools.course.check_run import CheckRun
+from dts_tools.course.check_run import WITHIN, CheckRun
 from dts_tools.course.servers import SESSION
+from dts_tools.course.stage2.agents import SURVIVOR, TARGET, await_absence, start_agents
 from dts_tools.course.step import BOTH, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import JournaledTask
 
+SCHEDULER = "scheduler-1"
+
 
 def check(trial: CheckRun) -> None:
-    """Kill an agent in the middle of a task. Another one has to run it."""
-    trial.start_all("agent-1", "agent-2", "scheduler-1")
-    task = trial.push(trial.task("report", "echo by $TASK_ATTEMPT", held=True))
+    """Kill an agent in the middle of a task: first while the scheduler runs, then while it does not."""
+    start_agents(trial, SCHEDULER)
+    task = trial.give(TARGET, trial.task("report", "echo by $TASK_ATTEMPT", held=True))
     trial.expect("began", trial.runs(task, 1))
     victim = agent_of(trial, task)
-    other = next(name for name in ("agent-1", "agent-2") if name != victim)
     # A task that waits in its list must run too.
     waiting = trial.give(victim, trial.task("mail", "echo sent"))
     trial.kill(victim)
     task.go_on()
-    _expect_again(trial, task, victim, other)
+    await_absence(trial, victim)
+    _expect_again(trial, task, victim)
     # On a busy machine, the session of a living agent may end. Then its task has one more attempt.
     number = str(max(2, len(task.seen())))
     trial.expect("number", trial.fields(task, attempt=number, result=f"by {number}\n"), within=0.5, number=number)
-    trial.expect("waiting", trial.fields(waiting, status="SUCCESS", agent=other), within=8, victim=victim)
+    trial.expect("waiting", trial.fields(waiting, status="SUCCESS"), victim=victim)
+    _dies_unseen(trial, victim)
 
 
-def _expect_again(trial: CheckRun, task: JournaledTask, victim: str, other: str) -> None:
+def _expect_again(trial: CheckRun, task: JournaledTask, victim: str) -> None:
     """Wait until the other agent has run the task of a dead one. Raises CheckFailed."""
-    expectation = trial.fields(task, status="SUCCESS", agent=other)
-    there, seen = trial.wait_for(expectation, SESSION + 8)
+    expectation = trial.fields(task, status="SUCCESS", agent=SURVIVOR if victim == TARGET else TARGET)
+    there, seen = trial.wait_for(expectation, WITHIN)
     if not there:
-        if any(task.id in message for message in trial.redis.lrange(f"queue:agent:{victim}", 0, -1)):
+        holders = [key for key in trial.redis.scan_iter("queue:*", _type="list") if _has(trial, key, task)]
+        if f"queue:agent:{victim}" in holders:
             raise CheckFailed("left", expectation, seen, task=task.id, victim=victim)
+        if not holders and len(task.seen()) == 1:
+            raise CheckFailed("lost", expectation, seen, task=task.id, victim=victim)
         raise CheckFailed("again", expectation, seen, victim=victim)
     trial.audience.held("again", {"victim": victim})
+
+
+def _has(trial: CheckRun, key: str, task: JournaledTask) -> bool:
+    return any(task.id in message for message in trial.redis.lrange(key, 0, -1))
+
+
+def _dies_unseen(trial: CheckRun, victim: str) -> None:
+    """Start the scheduler when an agent is gone already. It has to find that agent's task. Raises CheckFailed."""
+    trial.start(victim)
+    trial.wait_for(trial.live(TARGET, SURVIVOR), 15)
+    trial.kill(SCHEDULER)
+    task = trial.give(victim, trial.task("backup", "echo saved", held=True))
+    trial.expect("began", trial.runs(task, 1))
+    trial.kill(victim)
+    task.go_on()
+    await_absence(trial, victim)
+    trial.start(SCHEDULER)
+    trial.expect("unseen", trial.fields(task, status="SUCCESS"), task=task.id, victim=victim)
 
 
 def agent_of(trial: CheckRun, task: JournaledTask) -> str:

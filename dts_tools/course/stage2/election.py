@@ -8,12 +8,17 @@ from dts_tools.course.expectations import Expectation
 from dts_tools.course.readiness import entries, sessions, start_ready
 from dts_tools.course.redis_proxy import Command, RedisFaultProxy
 from dts_tools.course.servers import SESSION
+from dts_tools.course.stage2.agents import TARGET, await_absence, start_agents
 from dts_tools.course.stage2.share import all_ended
 from dts_tools.course.step import BOTH, SourceRef, Step
+from dts_tools.course.student_programs import CheckFailed
 from dts_tools.lab.until import WaitTimeout, until
 
 SCHEDULERS = ("scheduler-1", "scheduler-2")
-READS = {"GET", "HGET", "HGETALL", "HMGET", "KEYS", "LINDEX", "LPOS", "LRANGE", "SCAN", "SMEMBERS", "TYPE"}
+READS = {
+    *("GET", "KEYS", "SCAN", "SMEMBERS", "TYPE", "LINDEX", "LPOS", "LRANGE"),
+    *("HEXISTS", "HGET", "HGETALL", "HKEYS", "HLEN", "HMGET", "HSCAN", "HVALS"),
+}
 """Commands that a scheduler may also send while another one leads."""
 TAKEOVER = SESSION + 8
 """The time limit for another scheduler to lead and to assign a task, in seconds."""
@@ -22,16 +27,39 @@ TRIES = 6
 
 
 def check(trial: CheckRun) -> None:
-    """Kill the leader. Then break the connection of each scheduler to ZooKeeper for a moment."""
-    trial.start_all("agent-1", *SCHEDULERS)
-    leader = leading(trial)
-    trial.kill(leader)
-    after = trial.push(trial.task("after", "echo here"))
-    trial.expect("takeover", trial.fields(after, status="SUCCESS"), within=TAKEOVER, leader=leader)
+    """Kill an agent and the leader. Then break the connection of each scheduler to ZooKeeper for a moment."""
+    start_agents(trial, *SCHEDULERS)
+    tasks = [trial.push(trial.task(f"t{number}", "echo x")) for number in range(1, 11)]
+    trial.expect("works", all_ended(trial, tasks), within=TAKEOVER)
+    leader = _leader(trial)
+    _kill_agent_and_leader(trial, leader)
     start_ready(trial, leader)
+    trial.programs[leader].may_end = False
     # In this order, each of them leads when its connection breaks, unless the other one goes on leading.
     for name in sorted(SCHEDULERS, key=leader.__eq__):
         _break_connection(trial, name)
+    movers = _movers(trial)
+    trial.expect("still", _at_most_one(movers), within=0)
+
+
+def _kill_agent_and_leader(trial: CheckRun, leader: str) -> None:
+    """Kill the leader before it can take back the task of a dead agent. Raises CheckFailed unless the next one does."""
+    cable = trial.cables[leader]
+    # It may end, because Redis does not answer for a while.
+    trial.programs[leader].may_end = True
+    cable.pause()
+    left = trial.give(TARGET, trial.task("report", "echo done", held=True))
+    trial.expect("began", trial.runs(left, 1))
+    trial.kill(TARGET)
+    left.go_on()
+    await_absence(trial, TARGET)
+    trial.kill(leader)
+    # Its last commands must never arrive.
+    cable.drop()
+    cable.holds = None
+    after = trial.push(trial.task("after", "echo here"))
+    trial.expect("takeover", trial.fields(after, status="SUCCESS"), within=TAKEOVER, leader=leader)
+    trial.expect("inherited", trial.fields(left, status="SUCCESS"), task=left.id, leader=leader, victim=TARGET)
 
 
 def _break_connection(trial: CheckRun, name: str) -> None:
@@ -52,17 +80,27 @@ def _changes(trial: CheckRun, before: Set[str]) -> bool:
     return trial.wait_for(Expectation("", lambda: (entries(trial) != before, "")), 1.0)[0]
 
 
-def leading(trial: CheckRun) -> str:
-    """Return the scheduler that assigns tasks. Raises CheckFailed if several do."""
-    tasks = [trial.push(trial.task(f"t{number}", "echo x")) for number in range(1, 11)]
-    trial.expect("works", all_ended(trial, tasks), within=TAKEOVER)
-    # The leader may be slow on a busy machine. Many clients give up Redis if it takes longer.
-    movers = _movers(trial, 2.0) or _movers(trial, 4.0)
-    trial.expect("one", Expectation("1", lambda: (len(movers) == 1, "  ".join(movers))), within=0)
+def _leader(trial: CheckRun) -> str:
+    """Return the scheduler that assigns tasks. Raises CheckFailed if none does, or several."""
+    movers = _movers(trial)
+    if not movers:
+        raise CheckFailed("nobody")
+    trial.expect("one", _at_most_one(movers), within=0)
     return movers[0]
 
 
-def _movers(trial: CheckRun, within: float) -> list[str]:
+def _at_most_one(movers: list[str]) -> Expectation:
+    return Expectation(" | ".join(SCHEDULERS), lambda: (len(movers) <= 1, "  ".join(movers)))
+
+
+def _movers(trial: CheckRun) -> list[str]:
+    """Return the schedulers that assign tasks."""
+    found = _movers_within(trial, 2.0)
+    # On a busy machine, the leader may be slow, or change meanwhile. Many clients give up Redis if it takes longer.
+    return found if len(found) == 1 else _movers_within(trial, 4.0)
+
+
+def _movers_within(trial: CheckRun, within: float) -> list[str]:
     """Return the schedulers that assign a task while the other one can't send commands to Redis."""
     found = []
     for name, other in (SCHEDULERS, SCHEDULERS[::-1]):
@@ -73,7 +111,7 @@ def _movers(trial: CheckRun, within: float) -> list[str]:
         if _has_moved(cable, within):
             found.append(name)
         trial.cables[other].holds = None
-        trial.expect("works", trial.fields(task, status="SUCCESS"), within=TAKEOVER)
+        trial.expect("runs", trial.fields(task, status="SUCCESS"), within=TAKEOVER)
     return found
 
 

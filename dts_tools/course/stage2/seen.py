@@ -18,6 +18,7 @@ SLACK = 3.0
 
 def check(trial: CheckRun) -> None:
     """Kill, stop and restart agents. Their nodes have to disappear and come back."""
+    unassigned = trial.push(trial.task("unassigned", "echo not for you"))
     trial.start("agent-1")
     # So that its node can't disappear by itself soon after the agent was stopped.
     trial.session = CALM
@@ -25,6 +26,7 @@ def check(trial: CheckRun) -> None:
     trial.expect("listed", trial.live("agent-1", "agent-2"), within=15)
     task = trial.give("agent-1", trial.task("hello", "echo hi"))
     trial.expect("works", trial.fields(task, status="SUCCESS", agent="agent-1"))
+    trial.expect("own", trial.length("queue:tasks", 1), within=0, task=unassigned.id)
     trial.kill("agent-1")
     trial.expect("killed", trial.live("agent-2"), within=SESSION + SLACK)
     trial.stop("agent-2")

@@ -8,7 +8,7 @@ from dts_tools.course.tasks import JournaledTask
 
 MANY = 30
 UNSERVED = 0.5
-"""How long a task waits while there is no agent, in seconds."""
+"""How long a task waits while there is no agent or no scheduler, in seconds."""
 STALLED = 8.0
 """The time limit for the next task to end, in seconds."""
 
@@ -18,8 +18,11 @@ def check(trial: CheckRun) -> None:
     trial.session = CALM
     trial.start_all("agent-1", "agent-2")
     trial.expect("here", trial.live("agent-1", "agent-2"), within=15)
-    trial.start("scheduler-1")
     tasks = _push(trial, MANY)
+    # Otherwise agents that help themselves would pass with a scheduler that does nothing.
+    trial.wait_for(_taken(trial, MANY), UNSERVED)
+    trial.expect("own", trial.length("queue:tasks", MANY), within=0)
+    trial.start("scheduler-1")
     _wait_while_they_end(trial, tasks)
     trial.expect("each", all_ended(trial, tasks), within=0)
     trial.expect("once", _runs(tasks), within=0.3)
@@ -36,13 +39,18 @@ def check(trial: CheckRun) -> None:
     trial.stop("agent-3")
     trial.wait_for(trial.live(), CALM)
     alone = trial.push(trial.task("alone", "echo here I am"))
-    trial.wait(UNSERVED)
+    trial.wait_for(_taken(trial, 1), UNSERVED)
     trial.start("agent-2")
     trial.expect("waited", trial.fields(alone, status="SUCCESS"), within=15)
 
 
 def _push(trial: CheckRun, count: int) -> list[JournaledTask]:
     return [trial.push(trial.task(f"t{number}", "sleep 0.02")) for number in range(1, count + 1)]
+
+
+def _taken(trial: CheckRun, count: int) -> Expectation:
+    """Expect that somebody has taken one of `count` messages from queue:tasks."""
+    return Expectation("", lambda: (int(trial.redis.llen("queue:tasks")) < count, ""))
 
 
 def _wait_while_they_end(trial: CheckRun, tasks: list[JournaledTask]) -> None:

@@ -2,7 +2,9 @@
 
 from contextlib import suppress
 
+from common.domain.errors import Unavailable
 from dts_tools.course.check_run import CheckRun
+from dts_tools.course.expectations import Expectation
 from dts_tools.course.redis_proxy import Command
 from dts_tools.course.servers import SESSION
 from dts_tools.course.stage2.election import READS
@@ -24,6 +26,8 @@ SETTLES = 6.0
 def check(trial: CheckRun) -> None:
     """Kill a manager when it has received ten reports, and before it stores them."""
     agent = _working(trial, *MANAGERS)
+    # Otherwise the other manager gets all messages anyway, and the fault proves nothing.
+    trial.expect("group", _one_group(trial), within=12)
     tasks, victim = _killed_between(trial, agent, 1.5 if trial.brief else SETTLES)
     settled = bus_of(trial).settled()
     expectation = all_ended(trial, tasks)
@@ -33,6 +37,22 @@ def check(trial: CheckRun) -> None:
             raise CheckFailed("settled", expectation, seen, victim=victim)
         raise CheckFailed("takeover", expectation, seen, victim=victim)
     trial.audience.held("takeover", {"victim": victim})
+    if not poll_until(bus_of(trial).settled, SETTLES + 2, every=0.2):
+        raise CheckFailed("uncommitted")
+
+
+def _one_group(trial: CheckRun) -> Expectation:
+    """Expect one group, with as many members as there are managers or more."""
+
+    def look() -> tuple[bool, str]:
+        try:
+            sizes = {name: len(members) for name, members in bus_of(trial).groups().items() if members}
+        except Unavailable as error:
+            return False, str(error)
+        right = len(sizes) == 1 and sum(sizes.values()) >= len(MANAGERS)
+        return right, "  ".join(f"{name}: {size} ×" for name, size in sizes.items())
+
+    return Expectation(f"…: {len(MANAGERS)} ×", look)
 
 
 def _working(trial: CheckRun, *managers: str) -> FakeAgent:

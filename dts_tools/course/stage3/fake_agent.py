@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.messages import StartedAttempt, StatusUpdate, Update
-from common.domain.result import success
+from common.domain.result import exit_result, success
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.stage3.fake_scheduler import bus_of, compact
 from dts_tools.course.tasks import JournaledTask
@@ -26,6 +26,11 @@ class FakeAgent:
     def ended(self, *tasks: JournaledTask, output: str, attempt: int = 1) -> None:
         """Report in one message that attempts have succeeded."""
         self._send(*(self._end(self._of(task, attempt), output) for task in tasks))
+
+    def failed(self, task: JournaledTask, code: int, output: str) -> None:
+        """Report that the command of a first attempt has ended with this exit code."""
+        attempt, result = self._of(task, 1), exit_result(code).with_output(output, len(output.encode()))
+        self._send(FinishedAttempt(attempt, result, LogChunk(attempt, 0, output)))
 
     def raw(self, message: bytes) -> None:
         """Send these bytes as a message."""

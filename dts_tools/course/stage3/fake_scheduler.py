@@ -1,6 +1,7 @@
 """FakeScheduler: assigns tasks like a scheduler of stage 3. It stores who has a task, then sends a message."""
 
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, cast
 
@@ -42,10 +43,15 @@ class FakeScheduler:
 
     def assign(self, task: JournaledTask, boot: str, attempt: int = 1) -> JournaledTask:
         """Store that the agent has this task, and send the message."""
-        self.store(task, boot, attempt)
-        order = compact(bus_of(self.trial).order(self.agent, boot, (task.id, attempt)))
-        self.trial.did(f"kcat -P -t task-dispatch-topic.{self.agent} <<< '{order}'")
+        self.assign_all([task], boot, attempt)
         return task
+
+    def assign_all(self, tasks: Sequence[JournaledTask], boot: str, attempt: int = 1) -> None:
+        """Store that the agent has these tasks, and send one message for all of them."""
+        for task in tasks:
+            self.store(task, boot, attempt)
+        order = compact(bus_of(self.trial).order(self.agent, boot, *((task.id, attempt) for task in tasks)))
+        self.trial.did(f"kcat -P -t task-dispatch-topic.{self.agent} <<< '{order}'")
 
     def store(self, task: JournaledTask, boot: str, attempt: int = 1) -> JournaledTask:
         """Store that the agent has this task."""

@@ -11,18 +11,19 @@ from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import ONLY_FIRST, JournaledTask
 from dts_tools.lab.fair_clock import poll_until
 
-AGENT, SCHEDULER = "agent-1", "scheduler-1"
+AGENT, OTHER, SCHEDULER = "agent-1", "agent-2", "scheduler-1"
 WORKERS = (AGENT, "manager-1", SCHEDULER)
 TRIES = 3
 """How often the scheduler is killed before it sends, until the agent keeps its lease meanwhile."""
 
 
 def check(trial: CheckRun) -> None:
-    """Kill the scheduler before it can send a message, then the agent in the middle of a task."""
+    """Kill the scheduler before it can send a message, then the agent in the middle of a task, then both."""
     trial.start_all(*WORKERS)
     word = trial.word()
     first = trial.push(trial.task("hello", f"echo {word}"))
     trial.expect("works", trial.fields(first, status="SUCCESS", result=f"{word}\n"), within=20)
+    trial.expect("removed", trial.length(f"queue:agent:{AGENT}", 0), task=first.id)
     for _ in range(TRIES):
         unsent = _killed_before_it_sends(trial)
         trial.start(SCHEDULER)
@@ -30,6 +31,7 @@ def check(trial: CheckRun) -> None:
         if trial.fields(unsent, attempt="1").look()[0]:
             break
         # On a busy machine, the agent's lease had expired. So the task was taken back, which proves nothing.
+    trial.expect("resent", trial.fields(unsent, attempt="1"), within=0, task=unsent.id)
     long = trial.push(trial.task("report", ONLY_FIRST))
     trial.expect("began", trial.runs(long, 1), within=15)
     trial.kill(AGENT)
@@ -38,6 +40,22 @@ def check(trial: CheckRun) -> None:
     trial.start(AGENT)
     again = trial.fields(long, status="SUCCESS", attempt="2", result="by 2\n")
     trial.expect("again", again, within=SESSION + 13, task=long.id)
+    _dies_unseen(trial)
+
+
+def _dies_unseen(trial: CheckRun) -> None:
+    """Start the scheduler when the agent of a task is gone for good. Raises CheckFailed unless another one runs it."""
+    task = trial.push(trial.task("backup", ONLY_FIRST))
+    trial.expect("began", trial.runs(task, 1), within=15)
+    trial.kill(SCHEDULER)
+    trial.kill(AGENT)
+    trial.start(OTHER)
+    trial.wait_for(trial.live(OTHER), 15)
+    # Its lease would expire in a few seconds; step 3.5 checks that.
+    trial.redis.delete(f"agent:{AGENT}")
+    trial.did(f"# the lease agent:{AGENT} expires")
+    trial.start(SCHEDULER)
+    trial.expect("unseen", trial.fields(task, status="SUCCESS", agent=OTHER), within=TAKEOVER, task=task.id)
 
 
 def _killed_before_it_sends(trial: CheckRun) -> JournaledTask:

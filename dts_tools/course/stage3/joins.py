@@ -3,9 +3,10 @@
 import os
 import subprocess
 import sys
+from collections.abc import Iterable
 
 from common.domain.errors import BadMessage
-from common.domain.messages import Heartbeat
+from common.domain.messages import Heartbeat, StatusUpdate
 from common.process.environment import without_settings
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.dts_processes import addresses, start_dts_processes
@@ -38,6 +39,7 @@ def check(trial: CheckRun) -> None:
     trial.expect("began", trial.runs(long, 1), within=15)
     trial.expect("twice", trial.runs(first, 1), within=0.1, task=first.id)
     trial.expect("busy", _beats(trial, long), task=long.id)
+    trial.expect("current", _current(trial, long), within=4, task=long.id)
     trial.expect("renewed", _renewed(trial), task=long.id)
     start_dts_processes(trial, OURS)
     trial.kill()
@@ -84,6 +86,27 @@ def _beats(trial: CheckRun, task: JournaledTask) -> Expectation:
 
     held = f'{{… "agent": "agent-1", "held": [{{"taskId": "{task.id}", "attempt": 1}}]}}'
     return Expectation(f"{held}  2 ×", look, TOPIC)
+
+
+def _current(trial: CheckRun, task: JournaledTask) -> Expectation:
+    """Expect that the last heartbeat has only this task, and the number of the last report. Call it after `_beats`."""
+    bus = bus_of(trial)
+
+    def shown(told: int, held: Iterable[tuple[str, int]]) -> str:
+        return f"told={told}  held={','.join(sorted(task_id for task_id, _ in held))}"
+
+    last = max((StatusUpdate.decode(one.body).number for one in bus.reports() if not one.mistake), default=0)
+    expected = shown(last, [(task.id, 1)])
+
+    def look() -> tuple[bool, str]:
+        try:
+            beat = Heartbeat.decode(bus.heartbeats()[-1].body)
+        except BadMessage as error:
+            return False, str(error)
+        seen = shown(beat.told, beat.held)
+        return beat.told >= last and beat.held == {(task.id, 1)}, seen
+
+    return Expectation(expected, look, TOPIC)
 
 
 def _renewed(trial: CheckRun) -> Expectation:

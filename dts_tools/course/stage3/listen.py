@@ -1,7 +1,11 @@
 """3.1: listen first."""
 
+from dataclasses import replace
+
 from dts_tools.course.check_run import CheckRun
+from dts_tools.course.expectations import Expectation
 from dts_tools.course.stage3.fake_scheduler import FakeScheduler
+from dts_tools.course.stage3.report import describe_end, reported
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.tasks import JournaledTask
 
@@ -25,8 +29,29 @@ def check(trial: CheckRun) -> None:
     trial.expect("back", leader.registered(but=before), within=15)
     after = _at_once(trial, leader, "next")
     trial.expect("next", trial.runs(after, 1), task=after.id)
-    trial.expect("old", trial.runs(old, 0), within=0.1, task=old.id)
+    # An agent that begins at the end of its topic has not received the old order. So it gets one that is late.
+    late = leader.assign(trial.task("late", "echo late"), before)
+    word = trial.word()
+    both = [trial.task("one", "echo one"), trial.task("two", f"echo {word} $TASK_ATTEMPT")]
+    leader.assign_all(both, leader.boot(), attempt=2)
+    for task in both:
+        trial.expect("several", trial.runs(task, 1), task=task.id)
+    for task in (old, late):
+        trial.expect("old", trial.runs(task, 0), within=0.1, task=task.id)
     trial.expect("once", trial.runs(first, 1), within=0.1, task=first.id)
+    trial.expect("result", _result(trial, both[1], f"{word} 2\n"), task=both[1].id)
+
+
+def _result(trial: CheckRun, task: JournaledTask, output: str) -> Expectation:
+    """Expect the result of a task in its hash. From the next step on, agents report it instead."""
+    stored = trial.fields(task, status="SUCCESS", result=output)
+    sent = reported(trial, task, "RUNNING", describe_end("SUCCESS", 0, output))
+
+    def look() -> tuple[bool, str]:
+        there, seen = stored.look()
+        return there or sent.look()[0], seen
+
+    return replace(stored, look=look)
 
 
 def _at_once(trial: CheckRun, leader: FakeScheduler, name: str) -> JournaledTask:

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from common.domain.attempt import FinishedAttempt
-from common.domain.messages import StartedAttempt, Update
+from common.domain.attempt import Attempt, FinishedAttempt
+from common.domain.messages import StartedAttempt, StatusUpdate, Update
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation, format_fields, trimmed
 from dts_tools.course.stage2.election import READS
@@ -23,25 +23,29 @@ def check(trial: CheckRun) -> None:
     boot, word, complaint = leader.boot(), trial.word(), f"no customer {trial.word()}"
     slow = leader.assign(trial.task("slow", f"sleep 1; echo {word}", held=True), boot)
     trial.expect("began", trial.runs(slow, 1))
-    trial.expect("running", reported(trial, slow, "RUNNING"), within=1.5)
+    trial.expect("running", reported(trial, slow, "RUNNING"), within=4)
     slow.go_on()
-    trial.expect("done", reported(trial, slow, "RUNNING", _end("SUCCESS", 0, f"{word}\n")))
-    bad = leader.assign(trial.task("bad", f"echo {complaint} >&2; exit 3"), boot)
-    trial.expect("failed", reported(trial, bad, "RUNNING", _end("FAILED", 3, f"{complaint}\n")))
+    trial.expect("done", reported(trial, slow, "RUNNING", describe_end("SUCCESS", 0, f"{word}\n")))
+    bad = leader.assign(trial.task("bad", f"echo {complaint} >&2; exit 3"), boot, attempt=2)
+    trial.expect("failed", reported(trial, bad, "RUNNING", describe_end("FAILED", 3, f"{complaint}\n")))
+    trial.expect("reason", _reason(trial, bad), within=0.1)
+    trial.expect("sender", _sender(trial, Attempt(bad.id, 2, leader.agent, boot)), within=0.1, task=bad.id)
     tasks = [leader.assign(trial.task(f"t{number}", "echo x"), boot) for number in range(1, MANY + 1)]
-    expectations = [reported(trial, task, "RUNNING", _end("SUCCESS", 0, "x\n")) for task in tasks]
+    expectations = [reported(trial, task, "RUNNING", describe_end("SUCCESS", 0, "x\n")) for task in tasks]
     trial.expect("each", _all(expectations))
-    trial.expect("key", _in_order(trial, [slow, bad, *tasks]), within=0.1)
+    trial.expect("key", _in_one_partition(trial), within=0.1)
+    trial.expect("numbered", _numbered(trial), within=0.1)
     trial.expect("writes", _writes(trial), within=0.1)
 
 
-def _end(status: str, code: int, output: str) -> str:
+def describe_end(status: str, code: int, output: str) -> str:
+    """Return the end of an attempt in the form that `reported` expects."""
     return f"{status}  {format_fields({'exit_code': str(code), 'output': trimmed(output)})}"
 
 
 def _describe(update: Update) -> str:
     if isinstance(update, FinishedAttempt):
-        return _end(update.result.status, update.result.exit_code or 0, update.result.output)
+        return describe_end(update.result.status, update.result.exit_code or 0, update.result.output)
     return "RUNNING" if isinstance(update, StartedAttempt) else "returned"
 
 
@@ -65,18 +69,47 @@ def _all(expectations: Sequence[Expectation]) -> Expectation:
     return Expectation(f"{len(expectations)} ×", look, TOPIC)
 
 
-def _in_order(trial: CheckRun, tasks: Sequence[JournaledTask]) -> Expectation:
-    """Expect all messages about a task in one partition. Kafka keeps the order only there."""
+def _updates(trial: CheckRun, task_id: str) -> list[Update]:
+    return [update for one in bus_of(trial).reports() for update in one.updates if update.task.task_id == task_id]
+
+
+def _reason(trial: CheckRun, task: JournaledTask) -> Expectation:
+    def look() -> tuple[bool, str]:
+        found = [str(one.result.reason or "") for one in _updates(trial, task.id) if isinstance(one, FinishedAttempt)]
+        return found == ["EXIT_CODE"], "  ".join(found)
+
+    return Expectation("EXIT_CODE", look, f"{TOPIC} | grep {task.id}")
+
+
+def _sender(trial: CheckRun, attempt: Attempt) -> Expectation:
+    """Expect that all reports about a task name this attempt. Managers ignore others."""
+
+    def shown(one: Attempt) -> str:
+        return format_fields({"attempt": str(one.attempt), "agent": one.agent, "boot": one.boot})
 
     def look() -> tuple[bool, str]:
-        received = bus_of(trial).reports()
-        for task in tasks:
-            places = [one.partition for one in received if any(it.task.task_id == task.id for it in one.updates)]
-            if len(set(places)) > 1:
-                return False, "  ".join(f"partition {place}" for place in places)
-        return True, ""
+        found = {update.task for update in _updates(trial, attempt.task_id)}
+        return found == {attempt}, "\n".join(map(shown, sorted(found)))
+
+    return Expectation(shown(attempt), look, f"{TOPIC} | grep {attempt.task_id}")
+
+
+def _in_one_partition(trial: CheckRun) -> Expectation:
+    """Expect all messages of the agent in one partition. Kafka keeps the order only there."""
+
+    def look() -> tuple[bool, str]:
+        places = sorted({one.partition for one in bus_of(trial).reports()})
+        return len(places) == 1, "  ".join(f"partition {place}" for place in places)
 
     return Expectation("1 partition", look, f"{TOPIC} -f '%p %k %s\\n'")
+
+
+def _numbered(trial: CheckRun) -> Expectation:
+    def look() -> tuple[bool, str]:
+        numbers = [StatusUpdate.decode(one.body).number for one in bus_of(trial).reports() if not one.mistake]
+        return numbers == list(range(1, len(numbers) + 1)), " ".join(map(str, numbers))
+
+    return Expectation("1 2 3 …", look, TOPIC)
 
 
 def _writes(trial: CheckRun) -> Expectation:

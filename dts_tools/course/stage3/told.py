@@ -13,7 +13,7 @@ WITHIN = 15.0
 
 
 def check(trial: CheckRun) -> None:
-    """Send reports in the right order, then repeated, late, invalid ones, and one from the wrong agent."""
+    """Send reports in the right order, then repeated, late, invalid ones, and those of the wrong agent or boot."""
     boot, other = trial.word(), trial.word()
     leader, agent = FakeScheduler(trial), FakeAgent(trial, boot)
     trial.start("manager-1")
@@ -36,6 +36,27 @@ def check(trial: CheckRun) -> None:
     agent.ended(again, output="by 1\n", attempt=1)
     trial.expect("next", _good(trial, leader, agent))
     trial.expect("older", trial.fields(again, status="SCHEDULED"), within=0.1, task=again.id)
+    FakeAgent(trial, other).ended(mail, output="from another life\n")
+    trial.expect("next", _good(trial, leader, agent))
+    trial.expect("boot", trial.fields(mail, status="SCHEDULED"), within=0.1, task=mail.id)
+    agent.failed(mail, 3, "no address\n")
+    trial.expect("failed", trial.fields(mail, status="FAILED", exitCode="3", result="no address\n"))
+    _ended_elsewhere(trial, leader, agent)
+    both = [leader.store(trial.task(name, "echo x"), boot) for name in ("one", "two")]
+    agent.ended(*both, output="x\n")
+    for task in both:
+        trial.expect("several", _ended(trial, task, "x\n"), task=task.id)
+
+
+def _ended_elsewhere(trial: CheckRun, leader: FakeScheduler, agent: FakeAgent) -> None:
+    """Repeat an old report about a task whose end this manager has not seen. Raises CheckFailed if it is stored."""
+    for status in ("SUCCESS", "FAILED"):
+        task = leader.store(trial.task("earlier", "echo x"), agent.boot)
+        trial.redis.hset(task.key, "status", status)
+        trial.did(f"redis-cli HSET {task.key} status {status}")
+        agent.began(task)
+        trial.expect("next", _good(trial, leader, agent))
+        trial.expect("elsewhere", trial.fields(task, status=status), within=0.1, task=task.id, status=status)
 
 
 def _good(trial: CheckRun, leader: FakeScheduler, agent: FakeAgent) -> Expectation:
