@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
+from itertools import groupby
 from pathlib import Path
 
 import psutil
@@ -123,11 +124,13 @@ class Program:
         return [line.rstrip() for line in text.splitlines() if line.strip()]
 
     def printed(self) -> list[str]:
-        """Return the last of these lines, shortened for people."""
+        """Return the last of these lines, shortened for people. A line that repeats is shown once, with its count."""
         lines = self.lines()
         # Node.js and Java print the error first, then where it happened.
         telling = [line for line in lines if not _PLACE.match(line)] or lines
-        return [line[:LONGEST] for line in telling[-LINES:]]
+        # A program that prints in a loop would fill the page with one line.
+        counted = [(line[:LONGEST], len(list(same))) for line, same in groupby(telling)]
+        return [line if count == 1 else f"{line}  ({count} ×)" for line, count in counted[-LINES:]]
 
     def _send(self, sign: signal.Signals) -> None:
         for process in self._body():

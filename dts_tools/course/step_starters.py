@@ -34,14 +34,20 @@ def copy_starters(lesson: Lesson, folder: StudentFolder) -> list[CopiedStarter]:
 
 def _copy(lesson: Lesson, role: str, folder: Path, commands: Mapping[str, str]) -> CopiedStarter:
     text, program = lesson.starters()[role].read_text(encoding="utf-8"), folder / f"{role}.py"
-    if role not in commands and not program.exists():
+    # The student may have added the line to learn.toml already, as the assignment says.
+    if not program.exists() and program.name in commands.get(role, program.name).split():
         program.write_text(text, encoding="utf-8")
-        with (folder / COMMANDS).open("a", encoding="utf-8") as file:
-            # The last line may have no line break.
-            file.write(f'\n{role} = "python {program.name}"\n')
+        if role not in commands:
+            _add_line(folder / COMMANDS, f'{role} = "python {program.name}"')
         return CopiedStarter("made", role, program.name)
     beside = folder / f"{role}_{lesson.stage}_{lesson.number}.py"
     if beside.exists():
         return CopiedStarter("kept", role, beside.name)
     beside.write_text(text, encoding="utf-8")
     return CopiedStarter("beside", role, beside.name)
+
+
+def _add_line(path: Path, line: str) -> None:
+    unfinished = path.exists() and path.read_bytes()[-1:] not in (b"", b"\n")
+    with path.open("a", encoding="utf-8") as file:
+        file.write(f"\n{line}\n" if unfinished else f"{line}\n")

@@ -11,6 +11,7 @@ from rich.console import Console
 from dts_tools.cli.commands.learn import learn
 from dts_tools.course.course import Lesson, lesson, lessons
 from dts_tools.course.folder import StudentFolder
+from dts_tools.course.programs import Program
 from dts_tools.course.terminal.page import StepPage
 from dts_tools.demo.engine.texts import LANGUAGES
 
@@ -25,6 +26,12 @@ def test_a_starter_becomes_the_program_that_is_missing(tmp_path: Path) -> None:
     assert "Made scheduler.py" in _start("2.2").output
     assert StudentFolder(tmp_path).commands() == {"agent": "node agent.js", "scheduler": "python scheduler.py"}
     assert "KazooClient" in Path("scheduler.py").read_text()
+
+
+def test_a_starter_becomes_the_program_that_learn_toml_names_already() -> None:
+    Path("learn.toml").write_text('scheduler = "python scheduler.py"')
+    assert "Made scheduler.py" in _start("2.2").output
+    assert Path("learn.toml").read_text() == 'scheduler = "python scheduler.py"'
 
 
 def test_a_starter_changes_no_program_of_the_student() -> None:
@@ -54,6 +61,12 @@ def test_a_claim_that_is_checked_several_times_is_printed_once() -> None:
     for name in ("scheduler-1", "scheduler-1", "scheduler-2", "scheduler-1"):
         page.held("blink", {"name": name})
     assert len(output.getvalue().splitlines()) == 2
+
+
+def test_a_line_that_a_program_repeats_is_printed_once(tmp_path: Path) -> None:
+    log = tmp_path / "log"
+    log.write_text("started\n" + "no agents\n" * 12)
+    assert Program("scheduler-1", "", tmp_path, {}, log, lines=[]).printed() == ["started", "no agents  (12 ×)"]
 
 
 @pytest.mark.parametrize("language", LANGUAGES)

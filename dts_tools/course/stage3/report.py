@@ -88,8 +88,8 @@ def _sender(trial: CheckRun, attempt: Attempt) -> Expectation:
         return format_fields({"attempt": str(one.attempt), "agent": one.agent, "boot": one.boot})
 
     def look() -> tuple[bool, str]:
-        found = {update.task for update in _updates(trial, attempt.task_id)}
-        return found == {attempt}, "\n".join(map(shown, sorted(found)))
+        found = {shown(one.task) for one in _updates(trial, attempt.task_id) if isinstance(one.task, Attempt)}
+        return found == {shown(attempt)}, "\n".join(sorted(found))
 
     return Expectation(shown(attempt), look, f"{TOPIC} | grep {attempt.task_id}")
 

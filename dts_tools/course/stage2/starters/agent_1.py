@@ -1,5 +1,6 @@
 """The start of an agent for step 2.1. It shows kazoo, a client for ZooKeeper (https://kazoo.readthedocs.io)."""
 
+import json
 import os
 import time
 
@@ -21,6 +22,7 @@ while True:
     except KazooException as error:
         print("ZooKeeper did not answer:", repr(error))
     if message := redis.lindex(f"queue:agent:{me}", -1):
-        # Run the task here, as in stage 1. Then remove the message from the list.
-        print("not run:", message)
+        # Run the task here, as in stage 1.
+        print("not run:", json.loads(message)["taskId"])
+        redis.lrem(f"queue:agent:{me}", -1, message)
     time.sleep(0.1)
