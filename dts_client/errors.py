@@ -19,6 +19,8 @@ class DtsError(Exception):
     """The base class of all errors. The text can be shown to the user."""
 
     may_have_happened = False
+    api_code = ""
+    """The `code` of the API's answer, like FORBIDDEN; empty if the error has another source."""
 
 
 class Rejected(DtsError):

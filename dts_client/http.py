@@ -27,6 +27,7 @@ from dts_client.environment import advice_in_task
 from dts_client.errors import (
     BadSetting,
     CorruptTask,
+    DtsError,
     InvalidTask,
     NotAllowed,
     Rejected,
@@ -246,6 +247,7 @@ def _read(status: int, data: bytes, headers: Mapping[str, str], base: str) -> Do
     if status >= 300:
         ours = isinstance(document, dict) and ("code" in document or "detail" in document)
         error = _refusal(status, document) if ours else _foreign(status, headers, base)
+        error.api_code = str(document.get("code", "")) if ours else ""
         if isinstance(error, Unavailable) and (rest := _retry_after(headers)) is not None:
             error.rest = rest  # type: ignore[attr-defined]  # read by `rest_of`
         raise error
@@ -254,7 +256,7 @@ def _read(status: int, data: bytes, headers: Mapping[str, str], base: str) -> Do
     return document
 
 
-def _refusal(status: int, problem: Document) -> Exception:
+def _refusal(status: int, problem: Document) -> DtsError:
     """Return the error for a problem document of the API."""
     text, code = str(problem.get("detail") or problem.get("title") or f"HTTP {status}"), problem.get("code")
     if status == 503 or (status == 429 and code == "RATE_LIMITED"):
@@ -271,7 +273,7 @@ def _refusal(status: int, problem: Document) -> Exception:
     return Refused(problem, status)
 
 
-def _foreign(status: int, headers: Mapping[str, str], base: str) -> Exception:
+def _foreign(status: int, headers: Mapping[str, str], base: str) -> DtsError:
     """Return the error for an answer of a proxy or another server."""
     text = f"{base} answered HTTP {status}{_HINTS.get(status, '')}"
     if status == 429:

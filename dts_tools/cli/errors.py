@@ -52,6 +52,8 @@ _OUTCOMES: dict[type[BaseException], tuple[ExitCode, str]] = {
     OSError: (ExitCode.USAGE, ""),
 }
 """Per type of error, subclasses first: the exit code, and what to do next if the error itself doesn't say so."""
+_ADVICE_AFTER = {"UNAVAILABLE": "", "FORBIDDEN": "Ask an admin for a token that allows it; `dts login URL` saves one."}
+"""Replaces that advice after these answers of the API, which show that the address and the token are right."""
 
 
 class CommandError(click.ClickException):
@@ -87,7 +89,7 @@ def report_error(error: BaseException) -> ExitCode:
     """Print the error as one paragraph on stderr and return the exit code."""
     for kind, (code, advice) in _OUTCOMES.items():
         if isinstance(error, kind):
-            print_error(f"{error}", advice)
+            print_error(f"{error}", _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice))
             return code
     click.echo(_without_secrets("".join(traceback.format_exception(error))), err=True, nl=False)
     print_error("this is a bug in dts", "Please report it with the lines above.")

@@ -1,4 +1,4 @@
-"""Internal. Transactions with a time limit, in SQLite or PostgreSQL. Errors of the database become Unavailable."""
+"""Internal. Transactions with a time limit, in SQLite or PostgreSQL. Errors of the database become Unready."""
 
 import sqlite3
 import threading
@@ -11,7 +11,7 @@ from urllib.parse import unquote
 
 import sqlalchemy as sa
 
-from common.domain.errors import BadSetting, Unavailable
+from common.domain.errors import BadSetting, Unready
 
 WRITERS_LOCK = 0x647473
 """The advisory lock that writers take in PostgreSQL: "dts". SQLite has one writer anyway."""
@@ -56,7 +56,7 @@ class Connections:
         deadline = time.monotonic() + seconds
         # SQLite's own waiting polls, so a busy thread could starve another one.
         if write and not self._writer.acquire(timeout=seconds):
-            raise Unavailable(f"the archive's database {self.name} is busy with other writes; try again later")
+            raise Unready(f"the archive's database {self.name} is busy with other writes; try again later")
         try:
             with self._begin(write, deadline) as connection:
                 yield connection
@@ -96,15 +96,15 @@ class Connections:
 
         return connect(params, self._timeout)
 
-    def _unavailable(self, error: Exception, waited: float | None) -> Unavailable:
+    def _unavailable(self, error: Exception, waited: float | None) -> Unready:
         start = f"the archive's database {self.name}"
         if waited or isinstance(error, sa.exc.TimeoutError):
-            return Unavailable(f"{start} did not answer within {waited or self._timeout:g} s; check its load")
+            return Unready(f"{start} did not answer within {waited or self._timeout:g} s; check its load")
         # Further lines can quote a row.
         cause = str(getattr(error, "orig", error)).strip().partition("\n")[0]
         if "disk is full" in cause or "No space left" in cause:
-            return Unavailable(f"{start} is full: {cause}; free some space on its disk")
-        return Unavailable(f"{start} is unavailable: {cause}")
+            return Unready(f"{start} is full: {cause}; free some space on its disk")
+        return Unready(f"{start} is unavailable: {cause}")
 
 
 def _parsed(text: str) -> sa.URL:
