@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.errors import Unavailable
 from dts_tools.cli.commands.audit import MOMENT
 from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.options import STATUS, TASK_ID, PairType, json_option, tasks_option
@@ -157,18 +158,19 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
             list_matches(place, options["grep"], _query(options), options)
             return
-        page = _list_page(place, _query(options), options["limit"], options["cursor"])
+        page, error = _list_page(place, _query(options), options["limit"], options["cursor"])
+        now = place.clock.time()
         if options["as_json"]:
             tasks = [task_document(task) for task in page.tasks]
             print_json({"tasks": tasks, "nextCursor": page.next_cursor or None})
-            return
-        now = place.clock.time()
-        if page.tasks or not on_terminal():
+        elif page.tasks or not on_terminal():
             print_table(ROW, (task_row(task, now) for task in page.tasks), elastic=["name", "agent"])
         else:
             print_note("No tasks. `dts submit 'echo hello'` makes one.")
-        if page.next_cursor:
+        if page.next_cursor and not options["as_json"]:
             print_note(f"There are more: --cursor {page.next_cursor}")
+        if error:
+            raise error
 
 
 def _query(options: Mapping[str, Any]) -> "Query":
@@ -193,13 +195,21 @@ def _query(options: Mapping[str, Any]) -> "Query":
     )
 
 
-def _list_page(place: "Connection", query: "Query", limit: int, cursor: str) -> "Page":
-    """Return a full page, even if many tasks have to be read for it. Only the last page may be shorter."""
+def _list_page(place: "Connection", query: "Query", limit: int, cursor: str) -> "tuple[Page, Unavailable | None]":
+    """Return a full page, even if many tasks have to be read for it. Only the last page may be shorter.
+
+    If older tasks can't be read, as while the archive is away, return the newer ones and the error.
+    """
     page = place.tasks.find(query, limit, cursor)
     while page.next_cursor and len(page.tasks) < limit:
-        more = place.tasks.find(query, limit - len(page.tasks), page.next_cursor)
+        try:
+            more = place.tasks.find(query, limit - len(page.tasks), page.next_cursor)
+        except Unavailable as error:
+            if not page.tasks:
+                raise
+            return page, error
         page = replace(more, tasks=page.tasks + more.tasks)
-    return page
+    return page, None
 
 
 @click.command(short_help="Cancel waiting or running tasks.")

@@ -8,10 +8,15 @@ from contextlib import contextmanager
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 
+from common.clock import SystemClock
 from common.domain.errors import Unavailable, Unready
 from common.domain.query import Query
 from common.domain.status import Answer, Status
+from dts_tools.cli.connection import Connection
+from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.cli.root import root
 from dts_tools.lab.until import until
 from stage5_ops.archive.opening import Archive
 from stage5_ops.archive.reading import guard
@@ -78,6 +83,18 @@ def test_without_the_archive_nothing_is_missing_silently_and_live_pages_work(
         assert admin.page(page).status == 200, page
     history.put("report-nested", task={"content": "changed"})
     assert history.service.run_schedule("nightly", "ada").answer is Answer.OK
+
+
+def test_dts_list_prints_the_tasks_in_redis_before_it_fails(
+    history: History, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    history.use(local_archive)
+    history.moves.drop_stubs()
+    newest = history.finish(history.submit("newest"), b"fresh")
+    _take_away(local_archive, monkeypatch)
+    result = CliRunner().invoke(root, ["list"], obj=Connection(history.service, SystemClock()))
+    assert (result.exit_code, result.stdout.split("\t")[0]) == (ExitCode.UNREACHABLE, newest)
+    assert result.stderr.endswith("dts: the archive's database is unavailable: connection refused.\n")
 
 
 def test_a_missing_object_is_reported(history: History, archive: Archive) -> None:
