@@ -16,6 +16,7 @@ from common.process.options import stage
 from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.settings import Settings
+from common.store.limits import check_retention
 from common.store.wakeup import WakeupSignal
 from stage1_mvp.agent.command import agent
 from stage1_mvp.agent.control import CancelListener
@@ -30,6 +31,7 @@ from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, Pu
 
 def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, fence_link: FenceLink) -> AgentProcess:
     """Create one boot of the agent. `client` creates Redis clients and takes the options of `connect`."""
+    check_retention(settings)
     name = settings.agent
     resources = Resources(settings, client, name)
     agent_process = AgentProcess(resources, signals, fence_link)

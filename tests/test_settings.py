@@ -182,7 +182,7 @@ def test_an_error_never_contains_the_secret(environ: dict[str, str]) -> None:
         ("LEASE", "inf"),
         ("DRAIN", "-1"),
         ("DRAIN", "inf"),
-        ("RETENTION", "3600"),
+        ("RETENTION", "0"),
         ("RETENTION", "inf"),
         ("PENDING_BOUND", "0"),
         ("MAX_LOST", "0"),

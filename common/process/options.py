@@ -11,6 +11,7 @@ from redis import Redis
 from common.domain.errors import DtsError
 from common.process import logs, running
 from common.process.settings import Settings
+from common.store.limits import check_retention
 from common.transports.redis.client import connect
 
 Option = Callable[[Callable[..., None]], Callable[..., None]]
@@ -87,6 +88,8 @@ def process(
         try:
             settings = Settings.load(**flags)
             running.check_redis(settings)
+            if role != "api":
+                check_retention(settings)
             signals = running.start(settings, log, role, log_form=log_form)
             running.run(lambda: compose(settings, partial(connect, settings.redis_url)), signals)
         except DtsError as error:

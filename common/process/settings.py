@@ -405,9 +405,6 @@ def _check_archive(settings: Settings) -> None:
         raise BadSetting("DTS_ARCHIVE_URL: needs DTS_ARCHIVE_FILES too, a folder or s3://bucket/prefix")
     if settings.archive_files and not settings.archive_url:
         raise BadSetting("DTS_ARCHIVE_FILES: needs DTS_ARCHIVE_URL too, like sqlite:////var/lib/dts/archive.db")
-    # A repeated submission is recognized only as long as Redis has the task, or the archive's stub of it.
-    if settings.retention < 86_400 and not settings.archive_url:
-        raise BadSetting("DTS_RETENTION: input should be greater than or equal to 86400, unless there is an archive")
 
 
 def _check_kafka(settings: Settings) -> None:

@@ -1,7 +1,11 @@
 """Converts settings to the limits of the store, for processes and commands alike."""
 
+from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from common.store.writing import Limits
+
+MIN_RETENTION = 86_400.0
+"""Without an archive, a repeated submission is recognized only as long as Redis has the task."""
 
 
 def limits_of(settings: Settings) -> Limits:
@@ -9,10 +13,19 @@ def limits_of(settings: Settings) -> Limits:
     return Limits(
         settings.pending_bound,
         settings.max_lost,
-        retention=settings.retention,
+        retention=settings.retention if settings.archive_url else max(settings.retention, MIN_RETENTION),
         notified=bool(settings.notify_url),
         notified_of_success="succeeded" in settings.notify_on,
         audit_retention=settings.audit_retention,
         audit_entries=settings.audit_entries,
         archived=bool(settings.archive_url),
     )
+
+
+def check_retention(settings: Settings) -> None:
+    """Raise BadSetting if DTS_RETENTION is too short. Only for processes that delete tasks; others don't use it."""
+    if settings.retention < MIN_RETENTION and not settings.archive_url:
+        raise BadSetting(
+            f"DTS_RETENTION: must be at least {MIN_RETENTION:g}, unless there is an archive. "
+            "Set less only for task-managers and servers that have one"
+        )

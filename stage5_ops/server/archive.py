@@ -10,6 +10,7 @@ from typing import Any
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
+from common.store.limits import check_retention
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.archive.binding import bound_id, check_binding
@@ -23,15 +24,14 @@ RETENTION = 86_400.0
 """How many seconds ended tasks stay in Redis if there is an archive."""
 
 
-def load_settings(directory: DataDirectory, *, archive: bool, **overrides: Any) -> Settings:
-    """Like `Settings.load`, but DTS_RETENTION may be under a day if the server makes an archive. Raises BadSetting."""
-    given = Settings.load(retention=RETENTION, **overrides)
-    if given.archive_url and not archive:
+def load_settings(*, archive: bool, **overrides: Any) -> Settings:
+    """Like `Settings.load`, and check that they fit the server's archive. Raises BadSetting."""
+    settings = Settings.load(**overrides)
+    if settings.archive_url and not archive:
         raise BadSetting("--no-archive and DTS_ARCHIVE_URL exclude each other")
-    if given.archive_url or given.redis_url or not archive:
-        return Settings.load(**overrides)
-    own: dict[str, Any] = directory.own_archive()
-    return Settings.load(**overrides, **own).model_copy(update=dict.fromkeys(own, ""))
+    if settings.redis_url or not archive:
+        check_retention(settings)
+    return settings
 
 
 def with_archive(directory: DataDirectory, settings: Settings, store: TaskStore, *, create: bool) -> Settings:

@@ -67,7 +67,6 @@ def _run(data: Path | None, given: dict[str, Any]) -> None:
 
     directory, archive = DataDirectory(data), not given["no_archive"]
     settings = load_settings(
-        directory,
         archive=archive,
         api_listen=given["listen"],
         api_certificate=given["certificate"],

@@ -60,8 +60,6 @@ def test_history_files_jobs_secrets_and_agents_move_with_a_backup_under_load(
     short, stop, confirmed = {"DTS_RETENTION": "1", "DTS_JOINED_LEASE": "15"}, threading.Event(), list[str]()
     with Site(tmp_path / "old", short) as old, on_shared_servers(server_address) as archive:
         old.start()
-        # Commands of clients don't know the server's archive.
-        del old.server.env["DTS_RETENTION"]
         agent = old.join("db1")
         with old.client() as client, ThreadPoolExecutor(1) as pool:
             task_ids = fill(old, client)

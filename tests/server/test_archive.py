@@ -47,11 +47,11 @@ def test_one_machine_gets_an_archive_a_day_of_retention_and_a_new_format(
     assert not [name for name in SETTINGS if "archive" in name]
 
 
-def test_a_short_retention_needs_an_archive(directory: DataDirectory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_short_retention_needs_an_archive(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DTS_RETENTION", "60")
-    assert load_settings(directory, archive=True).retention == 60
+    assert load_settings(archive=True).retention == 60
     with pytest.raises(BadSetting, match="DTS_RETENTION"):
-        load_settings(directory, archive=False)
+        load_settings(archive=False)
 
 
 def test_a_store_with_an_archive_refuses_a_server_without_it(directory: DataDirectory, store: TaskStore) -> None:
@@ -69,12 +69,12 @@ def test_a_store_with_an_archive_refuses_a_server_without_it(directory: DataDire
 
 
 @pytest.mark.long
-def test_a_directory_of_0_3_0_is_archived_at_the_first_start_and_that_release_then_refuses_it(tmp_path: Path) -> None:
+def test_a_directory_of_0_4_0_is_archived_at_the_first_start_and_that_release_then_refuses_it(tmp_path: Path) -> None:
     release = unpack("0.4.0", tmp_path)
     with ServerProcess(tmp_path / "home", env={**QUICK, "PYTHONPATH": str(release)}) as server:
         with server.start().client() as client:
-            before = client.run("echo from 0.3.0")
-        assert "dts 0.3.0 starts" in server.log
+            before = client.run("echo from 0.4.0")
+        assert "dts 0.4.0 starts" in server.log
         server.stop()
         earlier = server.env
         server.env = {**earlier, "PYTHONPATH": "", "DTS_RETENTION": "1"}
@@ -85,7 +85,7 @@ def test_a_directory_of_0_3_0_is_archived_at_the_first_start_and_that_release_th
             # This release shows further fields.
             assert vars(before.spec).items() <= vars(after.spec).items()
             assert after.result == before.result
-            assert client.log(before.task_id) == "from 0.3.0\n"
+            assert client.log(before.task_id) == "from 0.4.0\n"
         page = urllib3.request("GET", f"{server.url}/system", headers={"Cookie": log_in(server.url[7:], server.token)})
         assert "archive: database" in page.data.decode()
         checked = server.run("doctor", "--data", server.data)

@@ -1,13 +1,17 @@
 """The archive's settings are checked before anything is contacted."""
 
+import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
+from common.store.limits import check_retention, limits_of
 from stage5_ops.archive.objects import open_objects
 from stage5_ops.archive.opening import open_archive
+from tests.conftest import OwnRedis
 
 S3 = {
     "DTS_ARCHIVE_URL": "postgresql://dts:hunter2@127.0.0.1:1/dts",
@@ -66,6 +70,19 @@ def test_a_missing_extra_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_only_an_archive_allows_a_retention_below_a_day() -> None:
-    assert Settings.load(S3 | {"DTS_RETENTION": "60"}).retention == 60
-    with pytest.raises(BadSetting, match="unless there is an archive"):
-        Settings.load({"DTS_RETENTION": "60"})
+    archived, plain = Settings.load(S3, retention=60), Settings.load({}, retention=60)
+    check_retention(archived)
+    with pytest.raises(BadSetting, match="at least 86400, unless there is an archive"):
+        check_retention(plain)
+    assert (limits_of(archived).retention, limits_of(plain).retention) == (60, 86_400)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("process", ["stage1_mvp agent", "stage2_zk scheduler", "stage5_ops manager"])
+def test_a_process_that_deletes_tasks_refuses_a_short_retention(
+    process: str, own_redis: OwnRedis, tmp_path: Path
+) -> None:
+    env = {"DTS_RETENTION": "60", "DTS_REDIS_URL": own_redis().url, "DTS_HOME": str(tmp_path)}
+    command = [sys.executable, "-m", *process.split()]
+    done = subprocess.run(command, env=env, capture_output=True, text=True, check=False, timeout=60)
+    assert (done.returncode, "DTS_RETENTION: must be at least" in done.stderr) == (2, True), done.stderr
