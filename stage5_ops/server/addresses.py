@@ -4,6 +4,7 @@ import errno
 import ipaddress
 import re
 import socket
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from typing import Self
 from urllib.parse import urlsplit
@@ -48,13 +49,17 @@ class Address:
         """The address by which this machine reaches a server that listens here."""
         return replace(self, host="::1" if ":" in self.host else "127.0.0.1") if self.is_wildcard else self
 
-    def check_free(self) -> Self:
-        """Return this address, with a free port instead of 0. Raises BadSetting if nothing can listen there."""
+    def reserve(self, until: ExitStack) -> Self:
+        """Return this address, with a free port instead of 0. Raises BadSetting if nothing can listen there.
+
+        The port stays bound, so that Linux gives it to no socket that asks for any port, like that of the metrics.
+        The API can still listen there, because this socket does not, and both have SO_REUSEADDR.
+        """
         try:
-            with socket.socket(socket.AF_INET6 if ":" in self.host else socket.AF_INET) as probe:
-                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                probe.bind((self.host, self.port))
-                return replace(self, port=probe.getsockname()[1])
+            held = until.enter_context(socket.socket(socket.AF_INET6 if ":" in self.host else socket.AF_INET))
+            held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            held.bind((self.host, self.port))
+            return replace(self, port=held.getsockname()[1])
         except (OSError, UnicodeError) as error:
             other = replace(self, port=self.port + 1 if 1024 <= self.port < 65535 else 8443)
             advice = _ADVICE.get(getattr(error, "errno", 0), "Check the host in --listen").format(other=other)

@@ -6,6 +6,7 @@ import shlex
 import socket
 import ssl
 from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -36,12 +37,12 @@ class Endpoint:
         self.fingerprint = ""
         """That of its own CA, after `settings`; empty if it does not use it."""
 
-    def reserve(self) -> None:
-        """Check that the port is free. Port 0 means that of the last start, or else any. Raises BadSetting."""
+    def reserve(self, until: ExitStack) -> None:
+        """Keep the port for the API. Port 0 means that of the last start, or else any. Raises BadSetting."""
         last = self._directory.state().listen
         if not self.address.port and last:
             self.address = replace(self.address, port=Address.parse(last).port)
-        self.address = self.address.check_free()
+        self.address = self.address.reserve(until)
 
     def settings(self) -> dict[str, Any]:
         """Issue its own certificate if it needs one, and return the settings for the API. Raises BadSetting."""

@@ -87,7 +87,7 @@ class Server:
         with ExitStack() as stack:
             lock = stack.enter_context(self._directory.lock(SERVER))
             check_store_kind(self._directory, self._settings)
-            self._endpoint.reserve()
+            self._endpoint.reserve(stack)
             stack.enter_context(redirect_stderr(sys.stdout))
             running.setup_logging(self._settings, "server")
             store = "the embedded Valkey" if self._embedded else "the Redis in DTS_REDIS_URL"
