@@ -14,7 +14,13 @@ from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from dts_tools.demo.engine.leftovers import active_tasks, agents_without_lease, find_leftovers, spooled_bytes
+from dts_tools.demo.engine.leftovers import (
+    active_tasks,
+    agents_without_lease,
+    find_leftovers,
+    leftovers_at_rest,
+    spooled_bytes,
+)
 from dts_tools.doctor.history.leftovers import check_leftovers
 from tests.doctor.conftest import NoWaitClock
 from tests.store.task_driver import TaskDriver
@@ -72,3 +78,24 @@ def test_all_leftovers_of_a_system_are_reported(redis: Redis, keys: Keys, driver
     redis.zadd(keys.index(Status.FAILED), {"done": 1})
     lies = [str(one) for one in check_leftovers(find_leftovers(redis, driver.store, None, NoWaitClock(), 86_400.0))]
     assert lies == ["I15: 1 indexes, queues or lists are wrong\n    done: SUCCESS, but in tasks:FAILED"]
+
+
+@pytest.mark.parametrize(
+    ("waiting", "starts", "expected"),
+    [([1, 1], False, {"queue:status": 1}), ([1, 0], False, {"queue:status": 0}), ([1, 1], True, None)],
+    ids=["it stays", "it was on its way", "a schedule runs a task meanwhile"],
+)
+def test_a_message_is_left_only_if_it_stays_while_nothing_runs(
+    redis: Redis, driver: TaskDriver, waiting: list[int], starts: bool, expected: dict[str, int] | None
+) -> None:
+    looks = iter(enumerate(waiting))
+
+    def look() -> Any:
+        number, count = next(looks)
+        if starts:
+            driver.reach(Status.SUCCESS, task_id=f"run-{number}")
+        return [SimpleNamespace(name="queue:status", waiting=count)], {}
+
+    world: Any = SimpleNamespace(home=None, registry=None, tap=SimpleNamespace(look=look))
+    left = leftovers_at_rest(redis, driver.store, world, NoWaitClock(), 86_400.0)
+    assert (left and left.waiting) == expected

@@ -86,8 +86,6 @@ def _check_settings(stage: int | None, settings: "Settings") -> "CheckSettings":
 
 
 def _leftovers(place: "Backend", there: "AttachedSystem | None", settings: "Settings") -> "Leftovers | None":
-    from dts_tools.demo.engine.leftovers import active_tasks, find_leftovers
+    from dts_tools.demo.engine.leftovers import leftovers_at_rest
 
-    if active_tasks(place.redis, place.store):
-        return None
-    return find_leftovers(place.redis, place.store, there.world if there else None, place.clock, settings.retention)
+    return leftovers_at_rest(place.redis, place.store, there.world if there else None, place.clock, settings.retention)

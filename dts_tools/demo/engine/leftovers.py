@@ -1,5 +1,6 @@
 """Finds what a system at rest has left behind, as far as this machine can see it."""
 
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,8 +15,9 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.demo.engine.worlds import World
-from dts_tools.doctor.history.leftovers import Leftovers
+from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.doctor.rules import CANCELS, DEADLINES, EXPIRY, GHOSTS, HOLDINGS, INDEXES, LEFTOVERS, QUEUES, REQUESTS
+from dts_tools.doctor.stalled_work import GRACE
 from dts_tools.doctor.store_check import StoreCheck, StoreCheckOptions
 
 PLACES = frozenset({INDEXES, QUEUES, HOLDINGS, CANCELS, DEADLINES, GHOSTS, EXPIRY, LEFTOVERS, REQUESTS})
@@ -50,6 +52,24 @@ def find_leftovers(redis: Redis, store: TaskStore, world: World | None, clock: C
         list(agents_without_lease(world.registry, store)) if world.registry else [],
         spooled_bytes(home) if home else 0,
     )
+
+
+def leftovers_at_rest(
+    redis: Redis, store: TaskStore, world: World | None, clock: Clock, retention: float
+) -> Leftovers | None:
+    """Like `find_leftovers`, but None if the system is not at rest. If it finds any, it looks again after GRACE.
+
+    The messages about a task outlast its end for a moment, and a schedule can start another one at any time.
+    """
+    counts = store.counts()
+    if active_tasks(redis, store):
+        return None
+    left = find_leftovers(redis, store, world, clock, retention)
+    if not any(check_leftovers(left)):
+        return left
+    clock.wait(threading.Event(), GRACE)
+    left = find_leftovers(redis, store, world, clock, retention)
+    return None if active_tasks(redis, store) or store.counts() != counts else left
 
 
 def agents_without_lease(registry: Registry, reader: TaskReader) -> Iterator[str]:
