@@ -114,6 +114,17 @@ def test_a_bad_url_is_refused_without_showing_it(url: str) -> None:
 
 
 @pytest.mark.long
+def test_the_first_migration_logs_nothing_of_alembic(tmp_path: Path) -> None:
+    program = (
+        "import logging, sys; logging.basicConfig(level='INFO');"
+        "from stage5_ops.archive.sql.database import ArchiveDatabase as A; A(sys.argv[1]).prepare();"
+        "assert 'alembic' in sys.modules"
+    )
+    command = [sys.executable, "-c", program, f"sqlite:///{tmp_path}/archive.db"]
+    assert "alembic" not in subprocess.run(command, check=True, capture_output=True, text=True).stderr
+
+
+@pytest.mark.long
 def test_opening_a_current_archive_imports_neither_alembic_nor_psycopg(local_archive: Archive) -> None:
     local_archive.tables.prepare()
     program = (
