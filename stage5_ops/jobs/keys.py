@@ -8,6 +8,7 @@ KEYS = {
     "job:<id>:runs": ("zset", "`task:<id>` or `workflow:<id>` of the job's runs, by when they were created (ms)"),
     "jobs:all": ("set", "ids of all jobs"),
     "jobs:deleted": ("hash", "id of a deleted job -> its last revision, so that no number is used twice"),
+    "jobs:keep": ("hash", "id of a deleted job -> its last `keep` (s), which still applies to its runs"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""
 
@@ -19,6 +20,7 @@ class JobKeys:
         self._prefix = f"{keys.namespace}job:"
         self.all = f"{keys.namespace}jobs:all"
         self.deleted = f"{keys.namespace}jobs:deleted"
+        self.keep = f"{keys.namespace}jobs:keep"
 
     def job(self, job_id: str) -> str:
         return f"{self._prefix}{job_id}"

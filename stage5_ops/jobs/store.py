@@ -154,7 +154,7 @@ class JobStore:
 
     def _call(self, script: str, job_id: str, writer: Writer, args: Sequence[str | int]) -> Any:
         keys = [self._keys.job(job_id), self._keys.revisions(job_id), self._keys.all, self._keys.deleted]
-        keys += self._store.schedule_keys(job_id)
+        keys += [*self._store.schedule_keys(job_id), self._keys.keep]
         return self._scripts.call(script, writer.by, keys, [job_id, writer.seen, int(writer.admin), *args])
 
 

@@ -6,7 +6,7 @@ object, and no object is forgotten.
 
 import random
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 import sqlalchemy as sa
@@ -19,6 +19,7 @@ from stage5_ops.archive.sql.records import ListEntry, TaskKey
 from stage5_ops.archive.sql.rows import DAY_MS
 from stage5_ops.archive.sql.schema import audit, deleted_tasks, jobs, runs, tasks, workflows
 from stage5_ops.archive.sql.statements import delete_each, delete_in, upsert
+from stage5_ops.jobs.keep import DeletedJob, Keeps
 
 BATCH = 200
 """About how many tasks one call looks at. A workflow is never divided."""
@@ -28,9 +29,6 @@ ORPHAN_AGE_MS = 400 * DAY_MS
 """The least age of an orphaned object. Younger ones may belong to a task that has not ended, and so has no row."""
 FOLDERS = 4096
 """How many folders `task_prefix` uses."""
-
-Keeps = Mapping[str, float | None]
-"""For each job that exists, its `keep` in seconds, or None."""
 
 
 class Expired(NamedTuple):
@@ -157,10 +155,14 @@ class _Rule:
         if job not in self._oldest_kept:
             last = lookups.runs(self._connection, runs.c.job == job, KEPT_RUNS)
             self._oldest_kept[job] = last[-1].created_ms if last else 0
+            if isinstance(self._keeps[job], DeletedJob):
+                # Its last runs get the archive's retention, like those of a deleted job without `keep`.
+                self._oldest_kept[job] = max(self._oldest_kept[job], _before(self._now, self._seconds))
         return min(self._ended_before(job), self._oldest_kept[job])
 
     def _ended_before(self, job: str | None) -> int:
-        return _before(self._now, self._keeps.get(job or "") or self._seconds)
+        keep = self._keeps.get(job or "")
+        return _before(self._now, keep.keep if isinstance(keep, DeletedJob) else keep or self._seconds)
 
 
 def _before(now_ms: int, seconds: float) -> int:

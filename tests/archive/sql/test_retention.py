@@ -13,9 +13,9 @@ from common.store.tasks import TaskStore
 from stage5_ops.archive.objects.names import task_prefix
 from stage5_ops.archive.opening import Archive
 from stage5_ops.archive.sql.records import ArchivedOutput, AuditRecord
-from stage5_ops.archive.sql.retention import Keeps, Retention
+from stage5_ops.archive.sql.retention import Retention
 from stage5_ops.archive.sql.schema import metadata
-from stage5_ops.jobs.keep import job_keeps
+from stage5_ops.jobs.keep import DeletedJob, Keeps, job_keeps
 from stage5_ops.jobs.keys import JobKeys
 from stage5_ops.jobs.model import Job
 from stage5_ops.jobs.store import JobStore, Writer
@@ -47,6 +47,31 @@ def test_a_job_keeps_its_runs_for_its_own_time_and_always_the_last_ten(archive: 
         *("new", "ended-late"),
     }
     assert len(archive.tables.job_runs("brief", 50)) == 10
+
+
+def test_a_deleted_job_keeps_its_runs_for_its_own_time_and_the_last_ten_for_the_retention(
+    archive: Archive, store: TaskStore
+) -> None:
+    ages, jobs = {"brief": 5, "brief-and-old": 40, "long": 50, "over": 70}, JobStore(store)
+    for job in ages:
+        jobs.put(job, Job.of({"task": {"content": "true"}, "keep": "1d" if "brief" in job else "60d"}), Writer("test"))
+        jobs.delete(job, Writer("test"))
+    archive.tables.store(
+        [task(f"{job}-{n}", NOW - age * DAY + n, job=job) for job, age in ages.items() for n in range(14)]
+    )
+    left = left_after_a_pass(archive, job_keeps(store))
+    assert left == {*(f"brief-{n}" for n in range(4, 14)), *(f"long-{n}" for n in range(14))}
+
+
+def test_a_new_job_with_the_same_id_replaces_the_keep_of_a_deleted_one(store: TaskStore) -> None:
+    jobs, writer, plain = JobStore(store), Writer("test"), {"task": {"content": "true"}, "description": '"keep": 1'}
+    jobs.put("a", Job.of(plain | {"keep": "30d"}), writer)
+    jobs.delete("a", writer)
+    assert job_keeps(store) == {"a": DeletedJob(SECONDS)}
+    jobs.put("a", Job.of(plain), writer)
+    assert job_keeps(store) == {"a": None}
+    jobs.delete("a", writer)
+    assert job_keeps(store) == {}
 
 
 def test_a_workflow_goes_whole_and_leaves_nothing_in_any_table(archive: Archive) -> None:
