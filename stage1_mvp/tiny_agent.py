@@ -1,6 +1,7 @@
 """The smallest agent that does what stage 1 asks: take a task from a Redis list, run it, store how it ended.
 
-    DTS_REDIS_URL=redis://127.0.0.1:6379/0 python -m stage1_mvp.tiny_agent
+    dts tiny 1                          or by hand, with DTS_REDIS_URL set:
+    python -m stage1_mvp.tiny_agent
 
 Read it, then break it: README.md shows what is lost when it is killed at (1), (2) or (3), and which file of the real
 agent prevents that.
@@ -25,16 +26,19 @@ def work(redis: Redis) -> None:
     task = json.loads(taken[1])
     key = f"task:{task['taskId']}"
     redis.hset(key, mapping={"content": task["content"], "status": "RUNNING"})
+    print(task["taskId"], "started:", task["content"])
     # (2) From here on the task's status is RUNNING, whether or not anybody runs it.
     done = subprocess.run(["sh", "-c", task["content"]], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     # (3) The command has had its effect, and only this process knows how it ended.
     status = "SUCCESS" if done.returncode == 0 else "FAILED"
     redis.hset(key, mapping={"status": status, "exitCode": done.returncode, "result": done.stdout})
+    print(task["taskId"], "ended:", status)
 
 
 def main() -> None:
     """Work until Ctrl-C."""
     redis = Redis.from_url(sys.argv[1] if sys.argv[1:] else os.environ["DTS_REDIS_URL"])
+    print("waiting for tasks")
     while True:
         work(redis)
 

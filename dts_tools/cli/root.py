@@ -37,7 +37,7 @@ SECTIONS = {
     "Jobs": ("run", "job", "apply", "secret"),
     "Run a server": ("server", "service", "login", "logout", "token", "backup", "restore", "archive"),
     "Run a stage": ("up", "ps", "env", "fault", "down", "infra"),
-    "Learn and look": ("demo", "learn", "verify", "look", "diff", "doctor"),
+    "Learn and look": ("tiny", "demo", "learn", "verify", "look", "diff", "doctor"),
 }
 """The order of the commands in the help. Commands that are not listed here follow under "More"."""
 

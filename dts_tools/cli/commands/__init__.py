@@ -21,6 +21,7 @@ COMMANDS = {
     "fault": "dts_tools.cli.commands.cluster:fault",
     "down": "dts_tools.cli.commands.cluster:down",
     "infra": "dts_tools.cli.commands.infra:infra",
+    "tiny": "dts_tools.cli.commands.tiny:tiny",
     "demo": "dts_tools.cli.commands.demo:demo",
     "learn": "dts_tools.cli.commands.learn:learn",
     "verify": "dts_tools.cli.commands.verify:verify",
