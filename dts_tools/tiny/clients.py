@@ -9,7 +9,7 @@ import urllib3
 from redis import Redis
 
 QUEUE, COUNTER = "queue:tasks", "last-task-number"
-LIMIT = 10
+LIMIT = 15
 """Seconds to wait for a server. The learner may have killed or frozen it."""
 LAST_MESSAGES = 3
 

@@ -5,7 +5,6 @@ python -m stage3_kafka.tiny.manager
 
 import json
 import os
-from typing import Any
 
 from kafka import KafkaAdminClient, KafkaConsumer
 from redis import Redis
@@ -15,7 +14,7 @@ TOPICS = ["task-status-update-topic", "agent-heartbeat-topic"]
 GROUP = {"auto_offset_reset": "earliest", "session_timeout_ms": 4000, "heartbeat_interval_ms": 1000}
 
 
-def store(redis: Redis, report: dict[str, Any]) -> None:
+def store(redis: Redis, report: dict[str, str]) -> None:
     """Write a heartbeat to the hash of its agent, or an update to the hash of its task."""
     if "load" in report:
         redis.hset(f"agent:{report['agent']}", "load", report["load"])
@@ -26,7 +25,8 @@ def store(redis: Redis, report: dict[str, Any]) -> None:
 
 def main() -> None:
     """Store reports until Ctrl-C."""
-    redis, kafka = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True), os.environ["DTS_KAFKA"]
+    redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, socket_timeout=60)
+    kafka = os.environ["DTS_KAFKA"]
     KafkaAdminClient(bootstrap_servers=kafka).create_topics(TOPICS, raise_errors=False)
     consumer = KafkaConsumer(*TOPICS, bootstrap_servers=kafka, group_id="managers", enable_auto_commit=False, **GROUP)
     print("waiting for reports")

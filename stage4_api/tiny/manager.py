@@ -8,7 +8,6 @@ import json
 import os
 import socket
 import threading
-from typing import Any
 
 import rpyc
 from kafka import KafkaAdminClient, KafkaConsumer
@@ -55,7 +54,7 @@ def serve(redis: Redis) -> None:
     zookeeper.create("/dts/task-manager/providers/manager-", address, ephemeral=True, sequence=True, makepath=True)
 
 
-def store(redis: Redis, report: dict[str, Any]) -> None:
+def store(redis: Redis, report: dict[str, str]) -> None:
     """Write a heartbeat to the hash of its agent, or an update to the hash of its task."""
     if "load" in report:
         redis.hset(f"agent:{report['agent']}", "load", report["load"])
@@ -66,7 +65,8 @@ def store(redis: Redis, report: dict[str, Any]) -> None:
 
 def main() -> None:
     """Store reports and answer calls until Ctrl-C."""
-    redis, kafka = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True), os.environ["DTS_KAFKA"]
+    redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, socket_timeout=60)
+    kafka = os.environ["DTS_KAFKA"]
     KafkaAdminClient(bootstrap_servers=kafka).create_topics(TOPICS, raise_errors=False)
     consumer = KafkaConsumer(*TOPICS, bootstrap_servers=kafka, group_id="managers", enable_auto_commit=False, **GROUP)
     serve(redis)
