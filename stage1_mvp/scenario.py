@@ -1,8 +1,11 @@
 """Stage 1 as a lesson: its beats, in order. Their texts are in lesson/<language>.toml."""
 
 from dts_tools.demo.engine.actions import InjectFault, Push
+from dts_tools.demo.engine.probe import all_of
 from dts_tools.demo.engine.scenario import (
+    A_WHILE,
     AGENTS,
+    AT_ONCE,
     LOGS,
     PROCESSES,
     QUEUES,
@@ -95,7 +98,12 @@ BEATS = (
         "nobody",
         Do(Push("urgent", "echo at last")),
         Claim("kept", queue_length(lambda keys: keys.tasks_queue, 1), shows="pushed-task-waits-for-agent"),
-        Gap("dead-agent-unnoticed", lease(AGENT, held=False), fields("report", status="PENDING"), closed_by=2),
+        Gap(
+            "dead-agent-unnoticed",
+            all_of(lease(AGENT, held=False), fields("report", status="RUNNING", attempt="1")),
+            fields("report", status="PENDING"),
+            closed_by=2,
+        ),
         Gap("no-failover", lease(AGENT, held=False), fields("urgent", status="SUCCESS"), closed_by=2),
         look=(TASKS, QUEUES, AGENTS, PROCESSES),
     ),
@@ -120,7 +128,7 @@ BEATS = (
         "outage",
         Disrupt(InjectFault("stop", "redis")),
         Claim("says", agent_logged(AGENT, "Redis is away"), shows="waits-for-redis"),
-        Claim("alive", member(AGENT, "running"), shows="waits-for-redis"),
+        Claim("alive", member(AGENT, "running"), shows="waits-for-redis", lasts=A_WHILE),
         look=(PROCESSES, LOGS),
     ),
     Beat(
@@ -128,16 +136,20 @@ BEATS = (
         Do(InjectFault("start", "redis")),
         Do(Push("later", "echo here we are again")),
         Claim("on", fields("later", status="SUCCESS"), shows="waits-for-redis"),
-        Claim("kept", fields("hello", status="SUCCESS"), shows="tasks-survive-redis-restart"),
+        Claim(
+            "kept",
+            fields("hello", status="SUCCESS", result="working\nhello, world\n"),
+            shows="tasks-survive-redis-restart",
+        ),
         look=(TASKS, PROCESSES, LOGS),
     ),
     Beat(
         "last",
-        Do(Push("goodbye", "sleep 0.8; echo goodbye")),
+        Do(Push("goodbye", "echo goodbye", held=True)),
         Claim("running", fields("goodbye", status="RUNNING")),
-        Disrupt(InjectFault("stop", AGENT)),
+        Disrupt(InjectFault("stop", AGENT, releases="goodbye")),
         Claim("finished", fields("goodbye", status="SUCCESS", attempt="1"), shows="stop-lets-tasks-end"),
-        Claim("lease", lease(AGENT, held=False), shows="stop-gives-lease-back"),
+        Claim("lease", lease(AGENT, held=False), shows="stop-gives-lease-back", within=AT_ONCE),
         Claim("stopped", member(AGENT, "stopped"), shows="stop-lets-tasks-end"),
         look=(TASKS, AGENTS, PROCESSES),
     ),

@@ -1,8 +1,11 @@
 """Stage 2 as a lesson: its beats, in order. Their texts are in lesson/<language>.toml."""
 
 from dts_tools.demo.engine.actions import InjectFault, Push
+from dts_tools.demo.engine.probe import all_of
 from dts_tools.demo.engine.scenario import (
+    A_WHILE,
     AGENTS,
+    AT_ONCE,
     PROCESSES,
     SCHEDULERS,
     TASKS,
@@ -15,7 +18,7 @@ from dts_tools.demo.engine.scenario import (
     Scenario,
 )
 from dts_tools.demo.probes.assignments import assigned_to, later_term, leader_replaced, moved, terms_in_order
-from dts_tools.demo.probes.members import has_leader, process, registered, state_of_agent, unregistered
+from dts_tools.demo.probes.members import has_leader, overlap, process, registered, state_of_agent, unregistered
 from dts_tools.demo.probes.tasks import all_ended, explained, fields, written_by
 
 HANGS_ONCE = "echo attempt $TASK_ATTEMPT; [ $TASK_ATTEMPT -gt 1 ] || exec sleep 600"
@@ -38,7 +41,7 @@ BEATS = (
         *(Do(Push(name, "sleep 0.5; echo done")) for name in PARTS),
         Claim("ended", all_ended("SUCCESS", *PARTS), shows="tasks-are-shared"),
         Claim("shared", assigned_to(3, *PARTS), shows="tasks-are-shared"),
-        Claim("why", explained(PARTS[0]), shows="decision-is-kept"),
+        Claim("why", explained(*PARTS), shows="decision-is-kept"),
         look=(TASKS, AGENTS),
     ),
     Beat(
@@ -71,6 +74,7 @@ BEATS = (
         "kill-agent",
         Disrupt(InjectFault("kill", task="report")),
         Claim("dead", state_of_agent("report", "dead")),
+        Claim("gone", process("report", 1, lives=False), shows="attempts-never-overlap", never=overlap("report")),
         Claim(
             "noticed",
             fields("report", status="SUCCESS", attempt="2"),
@@ -78,7 +82,6 @@ BEATS = (
             closes="dead-agent-unnoticed",
         ),
         Claim("elsewhere", moved("report"), shows="another-agent-takes-over", closes="no-failover"),
-        Claim("gone", process("report", 1, lives=False), shows="attempts-never-overlap"),
         look=(TASKS, AGENTS, PROCESSES),
     ),
     Beat(
@@ -87,7 +90,7 @@ BEATS = (
         Do(Push("ice", HANGS_ONCE)),
         Claim("running", process("ice", 1, lives=True)),
         Disrupt(InjectFault("freeze", task="ice")),
-        Claim("fenced", process("ice", 1, lives=False), shows="frozen-agent-is-fenced"),
+        Claim("fenced", process("ice", 1, lives=False), shows="frozen-agent-is-fenced", never=overlap("ice")),
         # Here, or on another agent: the fence has started this one anew.
         Claim("again", fields("ice", status="SUCCESS", attempt="2"), shows="frozen-agent-is-fenced"),
         look=(TASKS, AGENTS, PROCESSES),
@@ -98,32 +101,36 @@ BEATS = (
         Claim("running", process("far", 1, lives=True)),
         Claim("there", fields("far", agent="agent-3")),
         Disrupt(InjectFault("freeze", "cable")),
-        Claim("ended", process("far", 1, lives=False), shows="cut-off-agent-ends-its-own"),
+        Claim("ended", process("far", 1, lives=False), shows="cut-off-agent-ends-its-own", never=overlap("far")),
         Claim("again", fields("far", status="SUCCESS", attempt="2"), shows="another-agent-takes-over"),
         Claim("elsewhere", moved("far"), shows="another-agent-takes-over"),
         Do(InjectFault("thaw", "cable")),
         Claim("back", registered("agent", 3), shows="cut-off-agent-comes-back"),
-        Claim("same", fields("far", status="SUCCESS", attempt="2"), shows="cut-off-agent-comes-back"),
+        Claim("same", fields("far", status="SUCCESS", attempt="2"), shows="cut-off-agent-comes-back", lasts=A_WHILE),
         look=(TASKS, AGENTS, PROCESSES),
     ),
     Beat(
         "stale-leader",
         Disrupt(InjectFault("freeze", "leader")),
         Do(Push("meanwhile", "echo a new term")),
-        Claim("runs", fields("meanwhile", status="SUCCESS"), shows="leader-failover"),
+        Claim(
+            "runs",
+            all_of(fields("meanwhile", status="SUCCESS"), later_term("far", "meanwhile")),
+            shows="leader-failover",
+        ),
         Do(InjectFault("thaw", "frozen")),
-        Claim("steps-down", leader_replaced(), shows="stale-leader-steps-down"),
+        Claim("steps-down", leader_replaced(since="far"), shows="stale-leader-steps-down"),
         Claim("order", terms_in_order(), shows="terms-rise"),
         look=(SCHEDULERS, TASKS, PROCESSES),
     ),
     Beat(
         "stop",
-        Do(Push("goodbye", "sleep 0.8; echo goodbye")),
+        Do(Push("goodbye", "echo goodbye", held=True)),
         Claim("running", fields("goodbye", status="RUNNING")),
-        Disrupt(InjectFault("stop", task="goodbye")),
+        Disrupt(InjectFault("stop", task="goodbye", releases="goodbye")),
         Claim("finished", fields("goodbye", status="SUCCESS", attempt="1"), shows="stop-lets-tasks-end"),
         Claim("left", state_of_agent("goodbye", "stopped"), shows="stopped-agent-leaves-at-once"),
-        Claim("registry", unregistered("goodbye"), shows="stopped-agent-leaves-at-once"),
+        Claim("registry", unregistered("goodbye"), shows="stopped-agent-leaves-at-once", within=AT_ONCE),
         Gap(
             "agent-writes-its-own-end",
             fields("goodbye", status="SUCCESS"),

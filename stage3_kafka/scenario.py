@@ -1,7 +1,8 @@
 """Stage 3 as a lesson: its beats, in order. Their texts are in lesson/<language>.toml."""
 
-from dts_tools.demo.engine.actions import Cancel, ForgeResult, InjectFault, Push, Replay, SendInvalidMessage
+from dts_tools.demo.engine.actions import Cancel, ForgeResult, InjectFault, Push, Release, Replay, SendInvalidMessage
 from dts_tools.demo.engine.scenario import (
+    A_WHILE,
     AGENTS,
     BUS,
     PROCESSES,
@@ -56,12 +57,12 @@ BEATS = (
         Do(Push("spin", SPIN)),
         Claim("spins", process("spin", 1, lives=True)),
         *(Do(Push(name, STANDS)) for name in QUIET),
-        Claim("quiet", assigned_to(2, *QUIET)),
+        Claim("quiet", assigned_to(3, "spin", *QUIET)),
         Claim("heard", busy("spin"), shows="load-steers"),
         *(Do(Push(name, "echo light")) for name in LIGHT),
         Claim("light", all_ended("SUCCESS", *LIGHT)),
         Claim("steered", avoided("spin", *LIGHT), shows="load-steers"),
-        Claim("why", explained(LIGHT[0])),
+        Claim("why", explained(*LIGHT)),
         *(Do(Cancel(name)) for name in ("spin", *QUIET)),
         look=(AGENTS, TASKS),
         private=True,
@@ -95,7 +96,7 @@ BEATS = (
             closed_by=4,
         ),
         *(Do(Push(name, "sleep 0.1; echo nobody hears me")) for name in UNHEARD),
-        Claim("lag", waits_for_managers(3), shows="what-is-told-waits"),
+        Claim("lag", waits_for_managers(3), shows="what-is-told-waits", pause=True),
         Do(InjectFault("start", "manager-1")),
         Do(InjectFault("start", "manager-2")),
         Claim("ended", all_ended("SUCCESS", *UNHEARD), shows="what-is-told-waits"),
@@ -109,8 +110,8 @@ BEATS = (
     Beat(
         "replay",
         Do(Replay(UNHEARD)),
-        Claim("refused", refused("SAME"), shows="replay-changes-nothing"),
-        Claim("unchanged", ran_once(*UNHEARD), shows="replay-changes-nothing"),
+        Claim("refused", refused("SAME", times=len(UNHEARD)), shows="replay-changes-nothing"),
+        Claim("unchanged", ran_once(*UNHEARD), shows="replay-changes-nothing", lasts=A_WHILE),
         look=(BUS, TASKS),
         private=True,
     ),
@@ -130,9 +131,11 @@ BEATS = (
     ),
     Beat(
         "no-broker",
-        Do(Push("bridge", "sleep 2; echo across")),
+        Do(Push("bridge", "echo across", held=True)),
         Claim("running", fields("bridge", status="RUNNING")),
         Disrupt(InjectFault("stop", "kafka")),
+        Do(Release("bridge")),
+        Claim("ended", process("bridge", 1, lives=False)),
         Do(Push("later", "echo later")),
         Do(InjectFault("start", "kafka")),
         Claim("bridge", fields("bridge", status="SUCCESS", attempt="1", result="across\n"), within=30),

@@ -3,6 +3,7 @@
 from dts_tools.demo.engine.actions import InjectFault, Push
 from dts_tools.demo.engine.api_actions import CallWithWrongSecret, RequestStart, SendRequest, SubmitInBackground
 from dts_tools.demo.engine.scenario import (
+    A_WHILE,
     AGENTS,
     BUS,
     MANAGERS,
@@ -31,7 +32,7 @@ BEATS = (
         Claim("agents", registered("agent", 3), within=60),
         Claim("managers", rpc_providers(2), shows="managers-are-found"),
         Claim("leader", has_leader()),
-        Do(SendRequest("ready", "GET", "/readyz")),
+        Do(SendRequest("ready", "GET", "/readyz", patient=True)),
         Claim("ready", answered("ready", 200)),
         look=(MANAGERS, AGENTS),
     ),
@@ -56,9 +57,11 @@ BEATS = (
     ),
     Beat(
         "wrong",
-        Do(SendRequest("typo", "POST", TASKS_PATH, body={"content": "echo hi", "retrys": 3})),
+        Do(SendRequest("typo", "POST", TASKS_PATH, "typo", {"taskId": "{task}", "content": "echo hi", "retrys": 3})),
         Claim("typo", answered("typo", 422), shows="wrong-is-told"),
         Claim("code", response_has("typo", code="INVALID_TASK"), shows="wrong-is-told"),
+        Do(SendRequest("absent", "GET", ONE, "typo")),
+        Claim("absent", answered("absent", 404), shows="wrong-is-told"),
         Do(SendRequest("nobody", "GET", TASKS_PATH, token=False)),
         Claim("nobody", answered("nobody", 401), shows="only-who-may"),
         look=(TASKS,),
@@ -104,8 +107,7 @@ BEATS = (
     ),
     Beat(
         "kill-manager",
-        Do(KEPT),
-        Disrupt(InjectFault("kill", "manager-1")),
+        *KEPT.around(InjectFault("kill", "manager-1")),
         Claim("taken", answered(KEPT.name, 200, 201, times=KEPT.times), shows="calls-outlive-a-manager"),
         Claim("ended", all_ended("SUCCESS", *KEPT.tasks), shows="calls-outlive-a-manager", within=30),
         Claim("left", rpc_providers(1), within=30),
@@ -121,12 +123,12 @@ BEATS = (
         Claim("away", answered("away", 503), shows="wrong-is-told"),
         Do(Push("early", STANDS)),
         Claim("told", fields("early", status="DISPATCHED")),
-        Claim("waits", process("early", 1, lives=False)),
+        Claim("waits", process("early", 1, lives=False), lasts=A_WHILE, pause=True),
         Do(InjectFault("start", "manager-1")),
         Do(InjectFault("start", "manager-2")),
         Claim("granted", fields("early", status="RUNNING"), shows="start-is-granted", closes="start-is-not-granted"),
         Claim("runs", process("early", 1, lives=True), shows="start-is-granted"),
-        Do(SendRequest("stop", "DELETE", ONE, "early")),
+        Do(SendRequest("stop", "DELETE", ONE, "early", patient=True)),
         Claim("stopped", fields("early", status="CANCELLED")),
         look=(MANAGERS, TASKS, BUS),
     ),
@@ -146,9 +148,8 @@ BEATS = (
     ),
     Beat(
         "blind",
-        Do(SendRequest("well", "GET", "/readyz")),
         Do(SendRequest("measures", "GET", "/metrics")),
-        Gap("nobody-measures", answered("well", 200), answered("measures", 200), closed_by=5),
+        Gap("nobody-measures", answered("measures", 404), answered("measures", 200), closed_by=5),
         look=(MANAGERS, PROCESSES),
     ),
 )

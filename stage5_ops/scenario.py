@@ -3,6 +3,7 @@
 from dts_tools.demo.engine.actions import InjectFault
 from dts_tools.demo.engine.api_actions import SendRequest, SubmitInBackground
 from dts_tools.demo.engine.browsing import Browse
+from dts_tools.demo.engine.probe import all_of
 from dts_tools.demo.engine.scenario import (
     AGENTS,
     BUS,
@@ -19,12 +20,15 @@ from dts_tools.demo.engine.scenario import (
     Guarantees,
     Scenario,
 )
-from dts_tools.demo.probes.api import answered, rpc_providers
+from dts_tools.demo.probes.api import answered, lists_targets, rpc_providers
+from dts_tools.demo.probes.assignments import later_term, moved, runs_in_later_term
 from dts_tools.demo.probes.logs import traced
 from dts_tools.demo.probes.members import has_leader, registered
 from dts_tools.demo.probes.metrics import metric, metrics_exporters
-from dts_tools.demo.probes.tasks import all_ended, valid_histories
+from dts_tools.demo.probes.tasks import all_ended, fields, valid_histories
 
+HANGS_ONCE = "[ $TASK_ATTEMPT -gt 1 ] || exec sleep 600"
+READY = SendRequest("ready", "GET", "/readyz", patient=True)
 CALM = SubmitInBackground("calm", "echo counted", 20)
 AGENT_LOAD = SubmitInBackground("orphan", "sleep 0.5; echo done", 30)
 LEADER_LOAD = SubmitInBackground("leaderless", "sleep 0.1; echo done", 30)
@@ -46,11 +50,12 @@ BEATS = (
         Do(SendRequest("measures", "GET", "/metrics")),
         Claim("measures", answered("measures", 200), shows="every-process-measures", closes="nobody-measures"),
         Do(SendRequest("targets", "GET", "/metrics/targets")),
-        Claim("targets", answered("targets", 200), shows="every-process-measures"),
+        Claim("targets", lists_targets("targets", 8), shows="every-process-measures"),
         look=(MANAGERS, SCHEDULERS, AGENTS),
     ),
     Beat(
         "count",
+        Do(READY),
         Do(CALM),
         Claim("ended", all_ended("SUCCESS", *CALM.tasks)),
         Claim("counted", metric(ENDED, 20, status="SUCCESS", at_least=True), shows="figures-tell-what-was"),
@@ -76,21 +81,25 @@ BEATS = (
     ),
     Beat(
         "kill-agent",
-        Do(AGENT_LOAD),
-        Disrupt(InjectFault("kill", "agent-1")),
+        Do(SendRequest("stuck", "POST", "/api/v1/tasks", "stuck", {"taskId": "{task}", "content": HANGS_ONCE})),
+        Claim("running", fields("stuck", status="RUNNING", attempt="1")),
+        *AGENT_LOAD.around(InjectFault("kill", task="stuck")),
         Claim("taken", answered(AGENT_LOAD.name, 200, 201, times=AGENT_LOAD.times)),
         Claim("seen", metric("dts_scheduler_agents", 2), shows="figures-tell-trouble", within=30),
         Claim("ended", all_ended("SUCCESS", *AGENT_LOAD.tasks), shows="work-outlives-an-agent", within=30),
-        Do(InjectFault("start", "agent-1")),
+        Claim(
+            "moved", all_of(all_ended("SUCCESS", "stuck"), moved("stuck")), shows="work-outlives-an-agent", within=30
+        ),
+        Do(InjectFault("start", "dead")),
         Claim("back", metric("dts_scheduler_agents", 3), shows="figures-tell-trouble", within=30),
         look=(AGENTS, TASKS, PROCESSES),
     ),
     Beat(
         "kill-leader",
-        Do(LEADER_LOAD),
-        Disrupt(InjectFault("kill", "leader")),
+        *LEADER_LOAD.around(InjectFault("kill", "leader")),
         Claim("taken", answered(LEADER_LOAD.name, 200, 201, times=LEADER_LOAD.times)),
         Claim("ended", all_ended("SUCCESS", *LEADER_LOAD.tasks), shows="work-outlives-a-leader", within=30),
+        Claim("term", later_term("stuck", LEADER_LOAD.tasks[-1]), shows="work-outlives-a-leader"),
         Claim("leads", metric("dts_scheduler_leading", 1), shows="figures-tell-trouble", within=30),
         Do(InjectFault("start", "dead")),
         look=(SCHEDULERS, TASKS),
@@ -111,7 +120,7 @@ BEATS = (
         Disrupt(InjectFault("kill", "leader")),
         Claim(
             "goes-on",
-            metric(TIMES, 10, over=max, outcome="fired", at_least=True),
+            runs_in_later_term(LEADER_LOAD.tasks[-1], "each-second", 5),
             shows="schedules-outlive-a-leader",
             within=60,
         ),
@@ -122,8 +131,7 @@ BEATS = (
     ),
     Beat(
         "kill-manager",
-        Do(MANAGER_LOAD),
-        Disrupt(InjectFault("kill", "manager-1")),
+        *MANAGER_LOAD.around(InjectFault("kill", "manager-1")),
         Claim(
             "taken", answered(MANAGER_LOAD.name, 200, 201, times=MANAGER_LOAD.times), shows="work-outlives-a-manager"
         ),
@@ -134,9 +142,8 @@ BEATS = (
     ),
     Beat(
         "no-broker",
-        Do(BUS_LOAD),
-        Disrupt(InjectFault("stop", "kafka")),
-        Claim("taken", answered(BUS_LOAD.name, 200, 201, times=BUS_LOAD.times)),
+        *BUS_LOAD.around(InjectFault("stop", "kafka")),
+        Claim("taken", answered(BUS_LOAD.name, 200, 201, times=BUS_LOAD.times), pause=True),
         Do(InjectFault("start", "kafka")),
         Claim("ended", all_ended("SUCCESS", *BUS_LOAD.tasks), within=60),
         look=(BUS, TASKS),
@@ -144,9 +151,8 @@ BEATS = (
     ),
     Beat(
         "no-registry",
-        Do(REGISTRY_LOAD),
-        Disrupt(InjectFault("stop", "zookeeper")),
-        Claim("taken", answered(REGISTRY_LOAD.name, 200, 201, times=REGISTRY_LOAD.times)),
+        *REGISTRY_LOAD.around(InjectFault("stop", "zookeeper")),
+        Claim("taken", answered(REGISTRY_LOAD.name, 200, 201, times=REGISTRY_LOAD.times), pause=True),
         Do(InjectFault("start", "zookeeper")),
         Claim("ended", all_ended("SUCCESS", *REGISTRY_LOAD.tasks), within=60),
         Claim("back", registered("agent", 3), within=60),
@@ -157,10 +163,11 @@ BEATS = (
         "no-store",
         Disrupt(InjectFault("stop", "redis")),
         Do(SendRequest("away", "GET", "/api/v1/tasks")),
-        Claim("away", answered("away", 503), shows="trouble-is-told"),
+        Claim("away", answered("away", 503), shows="trouble-is-told", pause=True),
         Do(InjectFault("start", "redis")),
         Claim("leader", has_leader(), within=30),
         Claim("back", metric("dts_scheduler_agents", 3), within=30),
+        Do(READY),
         Do(LATER),
         Claim("ended", all_ended("SUCCESS", *LATER.tasks), shows="trouble-passes", within=60),
         look=(MANAGERS, TASKS, PROCESSES),
@@ -169,7 +176,7 @@ BEATS = (
         "sound",
         Claim(
             "sound",
-            valid_histories(*(task for load in EVERYWHERE for task in load.tasks)),
+            valid_histories("stuck", *(task for load in EVERYWHERE for task in load.tasks)),
             shows="nothing-lost-nothing-at-once",
         ),
         look=(TASKS,),

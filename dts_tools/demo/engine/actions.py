@@ -1,8 +1,11 @@
 """The acts of a scenario. Each one is carried out, and has the command with which a person would do the same."""
 
 import json
+import shlex
+import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, Protocol
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
@@ -19,6 +22,8 @@ from dts_tools.lab.until import until
 
 LEADS_WITHIN = 30.0
 """How long to wait until a scheduler leads, in seconds."""
+RELEASE_AFTER = 1
+"""The time from the start of a fault to the release of a held task, in seconds."""
 
 
 class Action(Protocol):
@@ -35,13 +40,18 @@ class Action(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Push:
-    """Pushes a task as JSON into queue:tasks. If it is `torn`, the JSON lacks its end."""
+    """Pushes a task as JSON into queue:tasks. If it is `torn`, the JSON lacks its end.
+
+    The command of a `held` task waits until it is released. So it still runs when a fault comes, however long the demo
+    pauses before that.
+    """
 
     task: str
     content: str
     type: str = "SHELL"
     more: Mapping[str, Any] = field(default_factory=dict)
     torn: bool = False
+    held: bool = False
 
     def command(self, names: ScenarioNames) -> str:
         return names.redis_cli("LPUSH", names.keys.tasks_queue, self._body(names))
@@ -51,9 +61,27 @@ class Push:
             world.redis.lpush(names.keys.tasks_queue, self._body(names))
 
     def _body(self, names: ScenarioNames) -> str:
-        values = {"taskId": names.id(self.task), "type": self.type, "content": self.content, **self.more}
+        wait = f"until [ -e {shlex.quote(str(_go_file(names, self.task)))} ]; do sleep 0.1; done; " if self.held else ""
+        values = {"taskId": names.id(self.task), "type": self.type, "content": wait + self.content, **self.more}
         text = json.dumps(values, ensure_ascii=False, separators=(",", ":"))
         return text[:-2] if self.torn else text
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """Lets the command of a held task continue."""
+
+    task: str
+
+    def command(self, names: ScenarioNames) -> str:
+        return f"touch {shlex.quote(str(_go_file(names, self.task)))}"
+
+    def perform(self, world: World, names: ScenarioNames) -> None:
+        _go_file(names, self.task).touch()
+
+
+def _go_file(names: ScenarioNames, task: str) -> Path:
+    return names.home / f"{names.id(task)}.go"
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,11 +162,13 @@ class InjectFault:
     """Does something to a member of the cluster: kill, freeze, thaw, stop or start.
 
     The member can be one of ALIASES, or the agent that has a task: `InjectFault("kill", task="report")`.
+    `releases` is a held task that continues a moment after the fault has begun: to stop an agent waits for its tasks.
     """
 
     kind: str
     member: str = ""
     task: str = ""
+    releases: str = ""
 
     @property
     def needs_processes(self) -> bool:
@@ -147,14 +177,25 @@ class InjectFault:
 
     def command(self, names: ScenarioNames) -> str:
         member = self.member or f"$(dts get {names.id(self.task)} --json | jq -r .agent)"
-        return f"dts fault {self.kind} {member}"
+        fault = f"dts fault {self.kind} {member}"
+        return f"{fault} & sleep {RELEASE_AFTER}; {Release(self.releases).command(names)}" if self.releases else fault
 
     def perform(self, world: World, names: ScenarioNames) -> None:
         registry = world.registry
         if self.member == LEADER and registry:
             # On a busy machine, there may be no leader for a moment. Then wait for the next one.
             until(lambda: registry.leader("scheduler"), within=LEADS_WITHIN, what="a scheduler to lead")
-        world.fault(self.kind, self.member or self._agent(world, names))
+        member = self.member or self._agent(world, names)
+        if not self.releases:
+            world.fault(self.kind, member)
+            return
+        release = threading.Timer(RELEASE_AFTER, Release(self.releases).perform, (world, names))
+        release.start()
+        try:
+            world.fault(self.kind, member)
+        finally:
+            # A task that its agent has left behind must not finish after all.
+            release.cancel()
 
     def _agent(self, world: World, names: ScenarioNames) -> str:
         with redis_errors():

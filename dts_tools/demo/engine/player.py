@@ -2,7 +2,7 @@
 
 import contextlib
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -161,25 +161,31 @@ class Player:
 
     def _claim(self, beat: Beat, claim: Claim) -> ClaimOutcome:
         begun = self._clock.monotonic()
-        held, picture = self._await(claim.probe, claim.within)
+        probe, never = claim.probe, claim.never
+        held, picture = self._await(lambda now: probe.passes(now) or bool(never and never.passes(now)), claim.within)
+        held = held and probe.passes(picture)
+        if held and claim.lasts:
+            # If Redis misses one look, that proves nothing.
+            ended, later = self._await(lambda now: probe.readable(now) and not probe.passes(now), claim.lasts)
+            held, picture = not ended, later if probe.readable(later) else picture
         return self._outcome(beat, claim, claim.probe, picture, begun, held=held)
 
     def _gap(self, beat: Beat, gap: Gap) -> ClaimOutcome:
         begun = self._clock.monotonic()
-        held, picture = self._await(gap.when, gap.within)
+        held, picture = self._await(gap.when.passes, gap.within)
         if not held:
             return self._outcome(beat, gap, gap.when, picture, begun, held=False)
-        closed, picture = self._await(gap.missing, gap.patience)
-        return self._outcome(beat, gap, gap.missing, picture, begun, held=not closed)
+        closed, picture = self._await(gap.missing.passes, gap.patience)
+        return self._outcome(beat, gap, gap.missing, picture, begun, held=not closed and gap.missing.readable(picture))
 
-    def _await(self, probe: Probe, within: float) -> tuple[bool, SystemSnapshot]:
+    def _await(self, passes: Callable[[SystemSnapshot], bool], within: float) -> tuple[bool, SystemSnapshot]:
         picture = SystemSnapshot(self._names)
 
         def holds() -> bool:
             nonlocal picture
             picture = self._observer.look()
             self._audience.saw(picture)
-            return bool(probe.seen(picture) == probe.expect)
+            return passes(picture)
 
         try:
             return until(holds, min(within, self._patience)), picture

@@ -1,15 +1,21 @@
 """Probe: a check of a running system. It has the expected value, and the command that shows the real one.
 
 The claims of a scenario use probes, so each can show "expected", "got" and the command. They are in
-`dts_tools/demo/probes/`, by subject.
+`dts_tools/demo/probes/`, by subject. A probe passes only on evidence: never on a task that does not exist yet,
+or on an empty set.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sized
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, TypeVar
 
 from dts_tools.demo.engine.names import ScenarioNames
 from dts_tools.demo.engine.snapshot import SystemSnapshot
+
+NO_TASK, NO_REGISTRY = "no such task", "no registry"
+"""What a probe sees if its subject is missing. An empty value could be the expected one."""
+
+Subjects = TypeVar("Subjects", bound=Sized)
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +33,30 @@ class Probe:
 
     def seen(self, picture: SystemSnapshot) -> Any:
         """Return the value. If it can't be read, return the reason, which never equals an expected value."""
-        if picture.away and not self.local:
-            return picture.away
-        return self.see(picture)
+        return self.see(picture) if self.readable(picture) else picture.away
+
+    def readable(self, picture: SystemSnapshot) -> bool:
+        """Return whether the picture has what the probe reads."""
+        return self.local or not picture.away
+
+    def passes(self, picture: SystemSnapshot) -> bool:
+        """Return whether the value is the expected one."""
+        return bool(self.seen(picture) == self.expect)
+
+
+def all_of(*probes: Probe) -> Probe:
+    """Return a probe that passes if all these pass at the same moment."""
+    at_least_one(probes)
+    return Probe(
+        lambda picture: [probe.see(picture) for probe in probes],
+        [probe.expect for probe in probes],
+        lambda names: " ; ".join(probe.ask(names) for probe in probes),
+        local=all(probe.local for probe in probes),
+    )
+
+
+def at_least_one(subjects: Subjects) -> Subjects:
+    """Return `subjects`. Raises ValueError if it is empty, because a claim about nothing is always true."""
+    if not subjects:
+        raise ValueError("a probe needs at least one thing to check")
+    return subjects

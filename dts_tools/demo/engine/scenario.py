@@ -24,6 +24,10 @@ REAL_PROCESSES = "processes"
 
 WITHIN = 15.0
 """The time limit for a claim in seconds, also on a slow and busy machine."""
+AT_ONCE = 0.7
+"""The time limit for a claim that would also become true when a lease or a session expires, in seconds."""
+A_WHILE = 0.5
+"""For how many seconds a claim like "still runs" must stay true."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +56,10 @@ class Claim:
     within: float = WITHIN
     pause: bool = False
     """Whether a demo waits after it, because the next act ends the state that it shows."""
+    lasts: float = 0.0
+    """For how many seconds it must stay true. A claim that something does not happen needs this."""
+    never: Probe | None = None
+    """The claim is false if this probe passes first."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,15 +4,15 @@ from collections import Counter
 from typing import Any
 
 from common.rpc.providers import TASK_MANAGER, provider_group
-from dts_tools.demo.engine.probe import Probe
+from dts_tools.demo.engine.probe import NO_REGISTRY, Probe, at_least_one
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 
 
 def rpc_providers(count: int) -> Probe:
     """So many managers are registered as providers of RPC."""
 
-    def see(picture: SystemSnapshot) -> int:
-        return len(picture.registry.managers) if picture.registry else 0
+    def see(picture: SystemSnapshot) -> int | str:
+        return len(picture.registry.managers) if picture.registry else NO_REGISTRY
 
     return Probe(see, count, lambda names: names.members(provider_group(TASK_MANAGER)))
 
@@ -35,16 +35,17 @@ def response_has(name: str, **expected: Any) -> Probe:
     def see(picture: SystemSnapshot) -> dict[str, Any]:
         answers = picture.names.answers.to(name)
         body = answers[-1].body if answers else {}
-        return {one: body.get(one) for one in expected}
+        return {one: body[one] for one in expected if one in body}
 
-    return Probe(see, expected, lambda names: names.answers.asked(name), local=True)
+    return Probe(see, at_least_one(expected), lambda names: names.answers.asked(name), local=True)
 
 
 def one_task(name: str) -> Probe:
     """All answers have the same task id."""
 
-    def see(picture: SystemSnapshot) -> int:
-        return len({one.body.get("taskId") for one in picture.names.answers.to(name)})
+    def see(picture: SystemSnapshot) -> int | str:
+        ids = {one.body.get("taskId") for one in picture.names.answers.to(name)}
+        return len(ids) if all(ids) else "an answer without a taskId"
 
     return Probe(see, 1, lambda names: names.answers.asked(name), local=True)
 
@@ -52,8 +53,19 @@ def one_task(name: str) -> Probe:
 def listed(name: str, count: int) -> Probe:
     """The last answer lists so many tasks."""
 
-    def see(picture: SystemSnapshot) -> int:
+    def see(picture: SystemSnapshot) -> int | str:
         answers = picture.names.answers.to(name)
-        return len(answers[-1].body.get("tasks", ())) if answers else -1
+        return len(answers[-1].body["tasks"]) if answers and "tasks" in answers[-1].body else "no list of tasks"
+
+    return Probe(see, count, lambda names: names.answers.asked(name), local=True)
+
+
+def lists_targets(name: str, count: int) -> Probe:
+    """The last answer lists so many addresses for Prometheus."""
+
+    def see(picture: SystemSnapshot) -> int | str:
+        answers = picture.names.answers.to(name)
+        groups = answers[-1].body.get("items") if answers else None
+        return len({one for group in groups for one in group["targets"]}) if groups else "no list of targets"
 
     return Probe(see, count, lambda names: names.answers.asked(name), local=True)

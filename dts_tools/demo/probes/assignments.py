@@ -2,18 +2,22 @@
 
 from collections import Counter
 
+from common.domain.status import Status
 from dts_tools.demo.engine.log_lines import events
 from dts_tools.demo.engine.names import ScenarioNames
-from dts_tools.demo.engine.probe import Probe
+from dts_tools.demo.engine.probe import Probe, at_least_one
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 
 
 def assigned_to(count: int, *tasks: str, each: int = 0) -> Probe:
-    """These tasks were assigned to so many agents, and `each` of them got that many, if given."""
+    """All these tasks are assigned, to so many agents, and `each` of them got that many, if given."""
+    at_least_one(tasks)
 
-    def see(picture: SystemSnapshot) -> list[int]:
-        shares = Counter(picture.task(task).fields.get("agent", "") for task in tasks)
-        del shares[""]
+    def see(picture: SystemSnapshot) -> list[int] | str:
+        agents = {task: picture.task(task).fields.get("agent", "") for task in tasks}
+        if waiting := [task for task in tasks if not agents[task] or picture.task(task).status == Status.PENDING]:
+            return f"not assigned: {', '.join(waiting)}"
+        shares = Counter(agents.values())
         return sorted(shares.values()) if each else [1] * len(shares)
 
     def ask(names: ScenarioNames) -> str:
@@ -33,11 +37,12 @@ def moved(task: str) -> Probe:
 
 
 def avoided(task: str, *others: str) -> Probe:
-    """None of the other tasks was assigned to this task's agent."""
+    """The task has an agent, and all the other tasks were assigned to other agents."""
+    at_least_one(others)
 
     def see(picture: SystemSnapshot) -> int:
         agent = picture.task(task).agent_of(1)
-        return sum(picture.task(other).agent_of(1) not in ("", agent) for other in others)
+        return sum(picture.task(other).agent_of(1) not in ("", agent) for other in others) if agent else 0
 
     return Probe(see, len(others), lambda names: f"dts get {names.id(others[0])} --explain")
 
@@ -56,8 +61,22 @@ def later_term(before: str, after: str) -> Probe:
     )
 
 
-def leader_replaced() -> Probe:
-    """A scheduler has stepped down, and a later term than its own has begun."""
+def runs_in_later_term(before: str, schedule: str, count: int) -> Probe:
+    """At least so many of the newest runs of a schedule were assigned in a later term than the task `before`."""
+
+    def see(picture: SystemSnapshot) -> int:
+        former = picture.task(before).epochs
+        runs = [task for task in picture.tasks.values() if task.id.startswith(picture.names.id(schedule))]
+        return min(count, sum(bool(former and run.epochs and run.epochs[0] > former[-1]) for run in runs))
+
+    return Probe(see, count, lambda names: f"dts schedule show {names.id(schedule)}")
+
+
+def leader_replaced(since: str = "") -> Probe:
+    """A scheduler has stepped down, and a later term than its own has begun.
+
+    With `since`, terms before the one in which this task was assigned don't count.
+    """
 
     def old(picture: SystemSnapshot) -> int:
         description = (
@@ -67,7 +86,9 @@ def leader_replaced() -> Probe:
             for line in picture.said.get(member.name, ())
         )
         found = [line.fields.get("epoch", 0) for line in events(description) if line.event.startswith("stepped down")]
-        return int(found[-1]) if found else 0
+        last = max(map(int, found), default=0)
+        epochs = picture.task(since).epochs if since else [0]
+        return last if epochs and last >= epochs[-1] else 0
 
     def new(picture: SystemSnapshot) -> int:
         return picture.registry.epoch if picture.registry else 0
@@ -81,11 +102,11 @@ def leader_replaced() -> Probe:
 
 
 def terms_in_order() -> Probe:
-    """The terms of all assignments, sorted by time, never decrease."""
+    """Tasks were assigned in several terms. Sorted by time, these terms never decrease."""
 
     def see(picture: SystemSnapshot) -> bool:
         entries = [entry for task in picture.tasks.values() for entry in task.history if entry.get("epoch")]
         epochs = [int(entry["epoch"]) for entry in sorted(entries, key=lambda entry: str(entry.get("at", "")))]
-        return epochs == sorted(epochs)
+        return len(set(epochs)) > 1 and epochs == sorted(epochs)
 
     return Probe(see, True, lambda names: names.redis_cli("GET", names.keys.epoch))

@@ -7,7 +7,7 @@ from common.domain.messages import agent_loads
 from common.store.keys import Keys
 from dts_tools.demo.engine.names import STATUS_TOPIC
 from dts_tools.demo.engine.observer import HEAD
-from dts_tools.demo.engine.probe import Probe
+from dts_tools.demo.engine.probe import Probe, at_least_one
 from dts_tools.demo.engine.snapshot import SystemSnapshot, parsed
 
 
@@ -29,7 +29,7 @@ def dead_letter(task: str, reason: str) -> Probe:
             if marker in str(letter.get("body", "")):
                 given = str(letter.get("reason", ""))
                 return reason if reason in given else given
-        return ""
+        return "no dead letter"
 
     return Probe(see, reason, lambda names: names.redis_cli("LRANGE", _dead_key(names.keys), 0, HEAD - 1))
 
@@ -50,7 +50,8 @@ def busy(task: str) -> Probe:
     def see(picture: SystemSnapshot) -> bool:
         known = agent_loads(picture.beats.values())
         mine = picture.beats.get(picture.task(task).fields.get("agent", ""))
-        if mine is None or any(known[mine.agent] <= load for agent, load in known.items() if agent != mine.agent):
+        others = [load for agent, load in known.items() if mine and agent != mine.agent]
+        if mine is None or not others or known[mine.agent] <= max(others):
             first.clear()
             return False
         return mine.number >= first.setdefault(mine.boot, mine.number) + 2
@@ -61,8 +62,11 @@ def busy(task: str) -> Probe:
 def waits_for_managers(count: int) -> Probe:
     """At least so many messages from agents wait for a manager; 0 means none."""
 
-    def see(picture: SystemSnapshot) -> int:
-        waiting = _waiting(picture, picture.names.keys.status_queue, STATUS_TOPIC)
+    def see(picture: SystemSnapshot) -> int | str:
+        queue = picture.names.keys.status_queue
+        if not any(one.name == queue or one.name.endswith(STATUS_TOPIC) for one in picture.traffic):
+            return "the bus can't be read"
+        waiting = _waiting(picture, queue, STATUS_TOPIC)
         return min(waiting, count) if count else waiting
 
     return Probe(see, count, lambda names: names.waiting_for_managers())
@@ -78,11 +82,11 @@ def manager_dead_letters(count: int) -> Probe:
     return Probe(see, count, lambda names: names.bus_dead())
 
 
-def refused(*answers: str) -> Probe:
-    """Managers refused updates with each of these answers."""
+def refused(*answers: str, times: int = 1) -> Probe:
+    """Managers refused updates with each of these answers, at least so many `times`."""
     return Probe(
-        lambda picture: sorted(answer for answer in answers if picture.refused.get(answer)),
-        sorted(answers),
+        lambda picture: sorted(answer for answer in answers if picture.refused.get(answer, 0) >= times),
+        sorted(at_least_one(answers)),
         lambda names: names.redis_cli("HGETALL", names.keys.refused),
     )
 

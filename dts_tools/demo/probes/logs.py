@@ -1,6 +1,6 @@
 """Probes for the logs of members."""
 
-from dts_tools.demo.engine.probe import Probe
+from dts_tools.demo.engine.probe import Probe, at_least_one
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 
 
@@ -36,4 +36,4 @@ def traced(task: str, *roles: str) -> Probe:
         }
         return sorted(named.intersection(roles))
 
-    return Probe(see, sorted(roles), lambda names: f"dts trace {names.id(task)}", local=True)
+    return Probe(see, sorted(at_least_one(roles)), lambda names: f"dts trace {names.id(task)}", local=True)

@@ -1,6 +1,7 @@
 """Probes for processes, leases and registrations."""
 
-from dts_tools.demo.engine.probe import Probe
+from common.domain.status import Status
+from dts_tools.demo.engine.probe import NO_REGISTRY, Probe
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 
 
@@ -15,19 +16,36 @@ def member(name: str, state: str) -> Probe:
 
 
 def process(task: str, attempt: int, *, lives: bool) -> Probe:
-    """The attempt has a live process if `lives`, otherwise none."""
+    """The attempt has a live process if `lives`, otherwise it was assigned and has none."""
+
+    def see(picture: SystemSnapshot) -> bool | str:
+        if picture.processes_of(task, attempt):
+            return True
+        return False if picture.task(task).agent_of(attempt) else picture.away or "no such attempt"
+
     return Probe(
-        lambda picture: bool(picture.processes_of(task, attempt)),
+        see,
         lives,
         lambda names: f"ps axeww | grep '[T]ASK_ID={names.id(task)}' | grep TASK_ATTEMPT={attempt}",
         local=True,
     )
 
 
+def overlap(task: str) -> Probe:
+    """The task's second attempt has started, and the first one still has a process."""
+
+    def see(picture: SystemSnapshot) -> bool:
+        # Processes are read after Redis, so this is never true of attempts that ran one after the other.
+        started = picture.task(task).trail.count(Status.RUNNING) > 1
+        return started and bool(picture.processes_of(task, 1))
+
+    return Probe(see, True, process(task, 1, lives=True).ask)
+
+
 def lease(agent: str, *, held: bool) -> Probe:
     """The agent's lease is valid if `held`, otherwise expired."""
     return Probe(
-        lambda picture: bool(agent in picture.leases and picture.leases[agent].fields),
+        lambda picture: bool(picture.leases[agent].fields) if agent in picture.leases else "no such agent",
         held,
         lambda names: names.redis_cli("EXISTS", names.keys.agent(agent)),
     )
@@ -36,9 +54,9 @@ def lease(agent: str, *, held: bool) -> Probe:
 def registered(role: str, count: int) -> Probe:
     """So many members with this role (agent or scheduler) are registered."""
 
-    def see(picture: SystemSnapshot) -> int:
+    def see(picture: SystemSnapshot) -> int | str:
         known = picture.registry
-        return len(known.agents if role == "agent" else known.schedulers) if known else 0
+        return len(known.agents if role == "agent" else known.schedulers) if known else NO_REGISTRY
 
     return Probe(see, count, lambda names: names.members(f"live-{role}s"))
 
@@ -61,7 +79,7 @@ def has_leader(*, by: str = "") -> Probe:
         if not (known and known.leader in known.schedulers):
             return False
         leader = picture.member(known.leader)
-        return not by or leader is None or leader.state == by
+        return not by or (leader is not None and leader.state == by)
 
     return Probe(see, True, lambda names: names.leader("scheduler"))
 

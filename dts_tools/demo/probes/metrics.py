@@ -3,17 +3,19 @@
 from collections.abc import Callable, Iterable
 
 from dts_tools.demo.engine.metrics import METRICS
-from dts_tools.demo.engine.probe import Probe
+from dts_tools.demo.engine.probe import NO_REGISTRY, Probe
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 
 Over = Callable[[Iterable[float]], float]
+INFO = "dts_info"
+"""A metric of which each process has one line."""
 
 
 def metrics_exporters(count: int) -> Probe:
-    """So many processes export metrics."""
+    """So many processes are registered as exporters of metrics, and answer."""
 
-    def see(picture: SystemSnapshot) -> int:
-        return len(picture.registry.measured) if picture.registry else 0
+    def see(picture: SystemSnapshot) -> int | str:
+        return sum(one.name == INFO for one in picture.figures(INFO)) if picture.registry else NO_REGISTRY
 
     return Probe(see, count, lambda names: names.members(METRICS), local=True)
 
@@ -21,13 +23,15 @@ def metrics_exporters(count: int) -> Probe:
 def metric(name: str, value: float, *, over: Over = sum, at_least: bool = False, **labels: str) -> Probe:
     """The metric has this value, combined over all processes by `over`. Only lines with these `labels` count."""
 
-    def see(picture: SystemSnapshot) -> float:
+    def see(picture: SystemSnapshot) -> float | str:
         found = [
             one.value
             for one in picture.figures(name)
             if one.name == name and labels.items() <= dict(one.labels).items()
         ]
-        seen = over(found) if found else 0.0
+        if not found:
+            return "no such metric"
+        seen = over(found)
         return min(seen, value) if at_least else seen
 
     wanted = name + "".join(f'.*{label}="{text}"' for label, text in labels.items())

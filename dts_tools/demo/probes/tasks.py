@@ -1,10 +1,10 @@
 """Probes for tasks: their fields, histories and output."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from dts_tools.demo.engine.names import ScenarioNames
-from dts_tools.demo.engine.probe import Probe
+from dts_tools.demo.engine.probe import NO_TASK, Probe, at_least_one
 from dts_tools.demo.engine.snapshot import SystemSnapshot, TaskSnapshot
 from dts_tools.doctor.history.records import Entry, TaskRecords
 from dts_tools.doctor.history.transitions import check_transitions
@@ -16,8 +16,8 @@ FEW = 5
 def fields(task: str, **expected: str) -> Probe:
     """The fields of the task's hash have these values."""
     return Probe(
-        lambda picture: {name: picture.task(task).fields.get(name, "") for name in expected},
-        expected,
+        _of(task, lambda found: {name: found.fields.get(name, "") for name in expected}),
+        at_least_one(expected),
         lambda names: names.redis_cli("HMGET", names.task(task), *expected),
     )
 
@@ -25,7 +25,7 @@ def fields(task: str, **expected: str) -> Probe:
 def status_sequence(task: str, *statuses: str, outrun: str = "") -> Probe:
     """The task had exactly these statuses, in this order. `outrun` may be missing or present."""
     return Probe(
-        lambda picture: [status for status in picture.task(task).trail if status != outrun],
+        _of(task, lambda found: [status for status in found.trail if status != outrun]),
         list(statuses),
         lambda names: names.redis_cli("LRANGE", names.history(task), 0, -1),
     )
@@ -34,16 +34,16 @@ def status_sequence(task: str, *statuses: str, outrun: str = "") -> Probe:
 def verbs(task: str, *expected: str) -> Probe:
     """The task's history has exactly these verbs, in this order."""
     return Probe(
-        lambda picture: picture.task(task).verbs,
+        _of(task, lambda found: found.verbs),
         list(expected),
         lambda names: names.redis_cli("LRANGE", names.history(task), 0, -1),
     )
 
 
 def has_authors(task: str) -> Probe:
-    """Each entry of the task's history has a time and an author."""
+    """The task has a history, and each entry of it has a time and an author."""
     return Probe(
-        lambda picture: all(entry.get("at") and entry.get("by") for entry in picture.task(task).history),
+        _of(task, lambda found: bool(found.history) and all(one.get("at") and one.get("by") for one in found.history)),
         True,
         lambda names: names.redis_cli("LRANGE", names.history(task), 0, -1),
     )
@@ -52,16 +52,22 @@ def has_authors(task: str) -> Probe:
 def output(task: str, attempt: int, expected: str) -> Probe:
     """The log of the attempt, which is the task's latest, is this text."""
     return Probe(
-        lambda picture: picture.task(task).log,
+        _of(task, lambda found: found.log),
         expected,
         lambda names: names.redis_cli("GET", names.keys.log(names.id(task), attempt)),
     )
 
 
 def same_field(field: str, *tasks: str) -> Probe:
-    """All these tasks have the same value in the field."""
+    """All these tasks have the field, with the same value."""
+    at_least_one(tasks)
+
+    def see(picture: SystemSnapshot) -> int | str:
+        values = {picture.task(task).fields.get(field, "") for task in tasks}
+        return len(values) if all(values) else f"a task without {field}"
+
     return Probe(
-        lambda picture: len({picture.task(task).fields.get(field, "") for task in tasks}),
+        see,
         1,
         lambda names: " ; ".join(names.redis_cli("HGET", names.task(task), field) for task in tasks),
     )
@@ -71,16 +77,17 @@ def all_ended(status: str, *tasks: str) -> Probe:
     """All these tasks have this status."""
     return Probe(
         lambda picture: sum(picture.task(task).status == status for task in tasks),
-        len(tasks),
+        len(at_least_one(tasks)),
         lambda names: _each(names, tasks, "status"),
     )
 
 
-def explained(task: str) -> Probe:
-    """The task's history says why its agent was chosen."""
+def explained(task: str, *others: str) -> Probe:
+    """The history of each of these tasks says why its agent was chosen."""
 
     def see(picture: SystemSnapshot) -> bool:
-        return any(entry.get("verb") == "assign" and entry.get("why") for entry in picture.task(task).history)
+        histories = (picture.task(name).history for name in (task, *others))
+        return all(any(entry.get("verb") == "assign" and entry.get("why") for entry in one) for one in histories)
 
     return Probe(see, True, lambda names: f"dts get {names.id(task)} --explain")
 
@@ -97,6 +104,7 @@ def written_by(task: str, verb: str, author: str) -> Probe:
 
 def ran_once(*tasks: str) -> Probe:
     """Each of these tasks started once and ended once, and has no later changes."""
+    at_least_one(tasks)
 
     def see(picture: SystemSnapshot) -> int:
         done = (picture.task(task).verbs for task in tasks)
@@ -107,6 +115,7 @@ def ran_once(*tasks: str) -> Probe:
 
 def valid_histories(*tasks: str) -> Probe:
     """Each of these tasks has ended, and its history has only allowed changes, so no two attempts overlapped."""
+    at_least_one(tasks)
 
     def see(picture: SystemSnapshot) -> list[str]:
         return [name for name in tasks if not _has_valid_history(picture.task(name))]
@@ -114,6 +123,11 @@ def valid_histories(*tasks: str) -> Probe:
     return Probe(
         see, [], lambda names: f"dts doctor --history ; {names.redis_cli('LRANGE', names.history(tasks[0]), 0, -1)}"
     )
+
+
+def _of(task: str, read: Callable[[TaskSnapshot], object]) -> Callable[[SystemSnapshot], object]:
+    """Return a function that reads a value of the task, or NO_TASK if it does not exist."""
+    return lambda picture: read(picture.task(task)) if picture.task(task).fields else NO_TASK
 
 
 def _each(names: ScenarioNames, tasks: Sequence[str], field: str) -> str:
