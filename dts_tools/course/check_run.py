@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import shlex
 from collections.abc import Collection
 from dataclasses import dataclass, field
 from random import Random
@@ -57,13 +58,13 @@ class CheckRun(StudentPrograms):
 
     def push_raw(self, raw: bytes) -> None:
         """Push these bytes into queue:tasks."""
-        self.did(f"redis-cli LPUSH queue:tasks '{raw.decode(errors='backslashreplace')}'")
+        self.did(push_command("queue:tasks", raw))
         self.redis.lpush("queue:tasks", raw)
 
     def _send(self, key: str, task: JournaledTask, **more: object) -> JournaledTask:
         body = {"taskId": task.id, "type": "SHELL", "content": task.content, **more}
         seen = {"taskId": task.id, "content": task.shown, **more}
-        self.did(f"redis-cli LPUSH {key} '{json.dumps(seen, ensure_ascii=False, separators=(',', ':'))}'")
+        self.did(push_command(key, json.dumps(seen, ensure_ascii=False, separators=(",", ":")).encode()))
         self.redis.lpush(key, json.dumps(body))
         return task
 
@@ -183,6 +184,16 @@ class CheckRun(StudentPrograms):
             return seen == sorted(agents), "  ".join(seen)
 
         return Expectation("  ".join(sorted(agents)), look, "zkCli.sh ls /live-agents")
+
+
+def push_command(key: str, raw: bytes) -> str:
+    """Return a shell command that pushes exactly these bytes into a list."""
+    # Bytes that are not UTF-8 become characters that are not printable.
+    text = raw.decode(errors="surrogateescape")
+    if text.isprintable():
+        return f"redis-cli LPUSH {key} {shlex.quote(text)}"
+    escaped = "".join(f"\\{byte:03o}" for byte in raw)
+    return f"printf '{escaped}' | redis-cli -x LPUSH {key}"
 
 
 def _comparable(fields: dict[str, str]) -> dict[str, str]:

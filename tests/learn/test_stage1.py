@@ -1,38 +1,74 @@
 """Right agents pass; each typical wrong one is told its own mistake."""
 
+import subprocess
+import sys
+from contextlib import closing
 from itertools import count
 from pathlib import Path
 
 import pytest
 
-from dts_tools.course.check_run import CheckRun
+from dts_tools.course.check_run import CheckRun, push_command
+from dts_tools.course.course import lesson
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.listener import NullListener
 from dts_tools.course.servers import Servers
+from dts_tools.course.stage1.nonsense import MESSAGES
+from dts_tools.course.stage1.take import IDLE
+from dts_tools.course.starters import begin
+from dts_tools.demo.engine.texts import LANGUAGES
 from tests.learn.conftest import Done
 from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
 
 ENDED = '{"SUCCESS", "FAILED"}'
 JOINED = "stderr=subprocess.STDOUT, text=True, check=False\n    )"
 ONE_OF_BOTH = "stderr=subprocess.PIPE, text=True, check=False\n    )\n    done.stdout = done.stderr or done.stdout"
+DONE = f'    if redis.hget(key, "status") in {ENDED}:\n        return\n'
+IN_MEMORY = '    if key in globals().setdefault("seen", set()):\n        return\n    seen.add(key)\n'
+BRPOP = 'redis.brpop(["queue:tasks"], timeout=1)'
+PEEK = '(newest := redis.lindex("queue:tasks", 0)) and ("", newest)'
+RPOP = "redis.rpop(in_hand)"
+LREM = "redis.lrem(in_hand, 1, message)"
+REPLACING = 'redis.lrem(in_hand, 1, message.encode(errors="surrogateescape").decode(errors="replace"))'
+"""What LREM sends with encoding_errors="replace"."""
+COUNT = 'redis.hincrby(key, "attempt", 1)'
+WAITS = "output, _ = command.communicate(timeout=limit)"
+END_OLD = "os.killpg(int(group), signal.SIGKILL)"
+END_LATER = f'run(task["content"], None, 2, key); {END_OLD}'
 MISTAKES = [
     ("ends after one task", "1.1", 1, "while True:", "if True:", "again"),
+    ("leaves messages in the queue", "1.1", 1, BRPOP, PEEK, "taken"),
     ("throws away stderr", "1.2", 2, "stderr=subprocess.STDOUT", "stderr=subprocess.DEVNULL", "stderr"),
     ("stores only the error message", "1.2", 2, JOINED, ONE_OF_BOTH, "both"),
     ("dies of half a message", "1.3", 2, "", "", "next"),
     ("takes an empty message for none", "1.3", 6, "if message is None", "if not message", "next"),
     ("throws invalid messages away", "1.3", 3, 'redis.lpush("queue:tasks:dead"', 'print("queue:tasks:dead"', "kept"),
+    ("keeps only the reason", "1.3", 3, ', "body": message', "", "body"),
+    ("needs no taskId", "1.3", 3, 'isinstance(task.get("taskId"), str) and ', "", "next"),
+    ("remembers ids in memory", "1.4", 4, DONE, IN_MEMORY, "remembered"),
     ("pays several times", "1.4", 3, "", "", "once"),
     ("runs again what failed", "1.4", 4, ENDED, '{"SUCCESS"}', "over"),
     ("has no time limit", "1.5", 4, "", "", "shell"),
     ("ends the shell alone", "1.5", 5, "os.killpg(command.pid, signal.SIGKILL)", "command.kill()", "all"),
+    ("has one limit for all", "1.5", 5, "timeout=limit", "timeout=1", "patient"),
+    ("reads output after the end", "1.5", 5, WAITS, "command.wait(limit); output = command.stdout.read()", "chatty"),
     ("takes a task out first", "1.6", 5, "", "", "lost"),
     ("counts no attempts", "1.6", 6, 'redis.hincrby(key, "attempt", 1)', "1", "numbers"),
+    ("counts from 0", "1.6", 6, COUNT, f"{COUNT} - 1", "numbers"),
+    ("repeats what has ended", "1.6", 6, DONE, "", "repeated"),
+    ("changes bytes before LREM", "1.6", 6, RPOP, REPLACING, "behind"),
     ("forgets the old command", "1.7", 6, "", "", "gone"),
+    ("ends the old shell alone", "1.7", 7, END_OLD, END_OLD.replace("killpg", "kill"), "all"),
+    ("ends the old command too late", "1.7", 7, END_OLD, END_LATER, "gone"),
 ]
 MORE = [
     ("says nothing while a task runs", "1.2", 1, "", "", "running"),
     ("drops what was begun", "1.6", 6, f'"status") in {ENDED}', '"status")', "lost"),
+    ("stores the output as Python prints bytes", "1.1", 1, "done.stdout", "str(done.stdout.encode())", "stored"),
+    ("takes every end for a success", "1.2", 2, '"FAILED" if done.returncode else ', "", "failed"),
+    ("dies of bytes that are no text", "1.3", 3, ', encoding_errors="surrogateescape"', "", "next"),
+    ("counts attempts elsewhere", "1.6", 6, COUNT, 'redis.incr(f"{key}:count")', "attempt"),
+    ("never empties its list", "1.6", 6, RPOP, 'redis.blmove("queue:tasks", in_hand, 1, "RIGHT", "RIGHT")', "removed"),
 ]
 """Wrong programs that prove nothing else. Only `python -m benchmarks.course_verdicts` checks them."""
 
@@ -61,6 +97,31 @@ def test_a_wrong_agent_is_told_its_mistake(done: Done, job: Check, claim: str) -
     verdict = done(job)
     assert verdict.wrong, "nobody noticed"
     assert verdict.wrong.claim == claim, (verdict.wrong, verdict.said)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("job", [Check("1.6", 6, RPOP, LREM)], ids=str)
+def test_an_agent_that_follows_the_hints_can_remove_messages_by_their_value(done: Done, job: Check) -> None:
+    for language in LANGUAGES:
+        assert 'encoding_errors="surrogateescape"' in lesson("1.3").texts(language)("nonsense.hint")
+    assert done(job).wrong is None
+
+
+@pytest.mark.parametrize("raw", [*MESSAGES, b"it's 100% \\n\n", "你好".encode()], ids=repr)
+def test_a_printed_push_sends_the_same_bytes(raw: bytes) -> None:
+    # With -x, redis-cli reads its last argument from its input.
+    command = push_command("list", raw).replace("redis-cli -x LPUSH list", "cat")
+    command = command.replace("redis-cli LPUSH list", "printf %s")
+    assert subprocess.run(["sh", "-c", command], capture_output=True, check=True).stdout == raw
+
+
+@pytest.mark.long
+def test_the_first_program_waits_for_its_first_task(redis_only: Servers, tmp_path: Path) -> None:
+    begin("python", tmp_path)
+    with closing(CheckRun(redis_only, {"agent": f"{sys.executable} agent.py"}, tmp_path)) as trial:
+        trial.start()
+        trial.wait(IDLE)
+        trial.await_(trial.runs(trial.push(trial.task("late", "true")), 1))
 
 
 def test_what_was_right_for_a_moment_counts(redis_only: Servers, tmp_path: Path) -> None:

@@ -12,15 +12,22 @@ NOTES_WITHIN = 0.5
 def check(trial: CheckRun) -> None:
     """The agent is killed, its command is not; then the agent is started again."""
     trial.start()
-    alone = trial.push(trial.task("alone", "[ $TASK_ATTEMPT -gt 1 ] || exec sleep 60"))
-    trial.expect("began", trial.runs(alone, 1))
+    seconds = str(trial.dice.randint(10_000, 99_999))
+    content = f"[ $TASK_ATTEMPT -gt 1 ] || (sleep {seconds} & sleep {seconds})"
+    alone = trial.push(trial.task("alone", content, held=True))
+    alone.go_on()
+    trial.expect("began", sleeping(trial.run, seconds, 2))
     trial.expect("running", trial.fields(alone, status="RUNNING"))
     # An agent can only store the id of a process after it has started the process.
     poll_until(trial.gave_up, NOTES_WITHIN)
     trial.kill()
+    # The first attempt must be gone while the second one runs, not only after it.
+    alone.hold()
     trial.start()
     trial.expect("second", trial.runs(alone, 2))
     trial.expect("gone", process_gone(trial.run, alone.seen()[0].pid), within=0.3)
+    trial.expect("all", sleeping(trial.run, seconds, 0), within=0.3, seconds=seconds)
+    alone.go_on()
     trial.expect("ended", trial.fields(alone, status="SUCCESS"))
 
 

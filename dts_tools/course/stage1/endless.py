@@ -6,7 +6,7 @@ from dts_tools.course.step import SourceRef, Step
 
 
 def check(trial: CheckRun) -> None:
-    """A shell with a time limit has started a process in the background."""
+    """A shell with a time limit has started a process in the background. Other commands stay within their limits."""
     trial.start()
     seconds = str(trial.dice.randint(10_000, 99_999))
     endless = trial.push(trial.task("endless", f"sleep {seconds} & sleep {seconds}"), timeout=1)
@@ -16,6 +16,11 @@ def check(trial: CheckRun) -> None:
     trial.expect("stored", trial.fields(endless, status="FAILED", reason="TIMEOUT"))
     after = trial.push(trial.task("next", "echo next"), timeout=5)
     trial.expect("next", trial.fields(after, status="SUCCESS"))
+    slow = trial.push(trial.task("slow", "sleep 1.3"), timeout=30)
+    trial.expect("patient", trial.fields(slow, status="SUCCESS"))
+    # More than the 64 KiB that a pipe holds, and less than the 128 KiB that a shell can pass as one argument.
+    chatty = trial.push(trial.task("chatty", "seq 15000"), timeout=5)
+    trial.expect("chatty", trial.fields(chatty, status="SUCCESS"))
 
 
 def show(trial: CheckRun) -> None:

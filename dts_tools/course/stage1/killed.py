@@ -4,6 +4,7 @@ import threading
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.redis_proxy import Command
+from dts_tools.course.stage1.nonsense import NO_TEXT
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import END, JournaledTask
@@ -11,6 +12,7 @@ from dts_tools.lab.fair_clock import poll_until
 
 MOST = 20
 """How many moments are tried at most."""
+OWN = "queue:agent:agent-1"
 
 
 def check(trial: CheckRun) -> None:
@@ -22,8 +24,9 @@ def check(trial: CheckRun) -> None:
         if not last:
             trial.audience.held("each", {"count": moment - 1})
             break
-        trial.start()
-        _judge(trial, task, last)
+        _restart(trial, task, last)
+    trial.expect("removed", trial.length(OWN, 0), within=2)
+    _no_text(trial)
     _in_the_middle(trial)
 
 
@@ -78,11 +81,25 @@ def kill_after(trial: CheckRun, task: JournaledTask, moment: int) -> str:
     return last
 
 
-def _judge(trial: CheckRun, task: JournaledTask, last: str) -> None:
+def _restart(trial: CheckRun, task: JournaledTask, last: str) -> None:
+    """Start the killed agent again. It must finish the task, but not repeat it if its end was stored."""
+    ended, runs = _ended(trial, task), len(task.seen())
+    trial.start()
     trial.expect("lost", trial.fields(task, status="SUCCESS"), within=6, last=last, task=task.id)
     if not task.seen(END):
         raise CheckFailed("halfway", last=last)
+    if ended:
+        trial.wait_for(trial.length(OWN, 0), within=2)
+        trial.expect("repeated", trial.runs(task, runs), within=0, last=last)
     _expect_numbers(task)
+
+
+def _no_text(trial: CheckRun) -> None:
+    """Push bytes that are no text. A client that changes them when it reads can't remove them by their value."""
+    trial.push_raw(NO_TEXT)
+    good = trial.push(trial.task("good", "echo still here"))
+    trial.expect("behind", trial.fields(good, status="SUCCESS"), within=4)
+    trial.expect("stuck", trial.length(OWN, 0), within=2)
 
 
 def _in_the_middle(trial: CheckRun) -> None:
@@ -93,6 +110,10 @@ def _in_the_middle(trial: CheckRun) -> None:
     trial.start()
     trial.expect("again", trial.runs(task, 2))
     _expect_numbers(task)
+    first, second = task.seen()[:2]
+    if first.attempt != "1":
+        raise CheckFailed("numbers", seen=f"TASK_ATTEMPT={first.attempt}")
+    trial.expect("attempt", trial.fields(task, attempt=second.attempt), within=2)
 
 
 def _expect_numbers(task: JournaledTask) -> None:

@@ -3,18 +3,21 @@
 import json
 
 from dts_tools.course.check_run import CheckRun
-from dts_tools.course.expectations import Expectation
+from dts_tools.course.expectations import Expectation, trimmed
 from dts_tools.course.step import SourceRef, Step
 
 DEAD = "queue:tasks:dead"
+NO_TEXT = b"\xff\xfe\x00"
 MESSAGES = (
     b'{"taskId":"torn","content":"echo hi',
     b"[]",
     b"42",
     b"null",
     b"",
-    b"\xff\xfe\x00",
+    NO_TEXT,
     b'{"taskId":"empty"}',
+    b'{"content":"echo hi"}',
+    b'{"taskId":7,"content":"echo hi"}',
     b'{"taskId":"number","content":7}',
     b'{"taskId":"ten","content":"echo hi","timeout":"ten"}',
 )
@@ -24,12 +27,14 @@ def check(trial: CheckRun) -> None:
     """Push invalid messages, each followed by a valid task, which has to run."""
     trial.start()
     for number, raw in enumerate(MESSAGES, 1):
-        message = repr(raw.decode(errors="backslashreplace"))
+        message = repr(raw).removeprefix("b")
         trial.push_raw(raw)
         good = trial.push(trial.task("good", "echo still here"))
         trial.expect("next", trial.fields(good, status="SUCCESS"), within=4, message=message)
         trial.expect("kept", trial.length(DEAD, number), within=1, message=message)
         trial.expect("reason", _reason(trial), within=0.5, message=message)
+        if number == 1:
+            trial.expect("body", _body(trial, raw.decode()), within=0.5, message=message)
 
 
 def _reason(trial: CheckRun) -> Expectation:
@@ -37,17 +42,29 @@ def _reason(trial: CheckRun) -> Expectation:
 
     def look() -> tuple[bool, str]:
         letters = [str(trial.redis.lindex(DEAD, end)) for end in (0, -1)]
-        return all(map(_has_reason, letters)), letters[0]
+        return all(_field(letter, "reason") for letter in letters), letters[0]
 
     return Expectation('{"reason": "…", "body": "…"}', look, f"redis-cli LRANGE {DEAD} 0 0")
 
 
-def _has_reason(letter: str) -> bool:
+def _body(trial: CheckRun, message: str) -> Expectation:
+    """Expect the message in the only dead letter."""
+
+    def look() -> tuple[bool, str]:
+        letter = str(trial.redis.lindex(DEAD, 0))
+        return trimmed(str(_field(letter, "body"))) == message, letter
+
+    return Expectation(
+        json.dumps({"reason": "…", "body": message}, ensure_ascii=False), look, f"redis-cli LINDEX {DEAD} 0"
+    )
+
+
+def _field(letter: str, name: str) -> object:
     try:
         read = json.loads(letter)
     except ValueError:
-        return False
-    return isinstance(read, dict) and bool(read.get("reason"))
+        return None
+    return read.get(name) if isinstance(read, dict) else None
 
 
 def show(trial: CheckRun) -> None:

@@ -1,5 +1,7 @@
 """1.1: take a task and run it."""
 
+from dataclasses import replace
+
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.step import SourceRef, Step
@@ -13,13 +15,16 @@ def check(trial: CheckRun) -> None:
     """Push four tasks with random output. Before the third one, the queue is empty for a while."""
     trial.start()
     hello, stored = _echo(trial, "hello")
-    trial.expect("ran", trial.runs(hello, 1))
+    once = trial.runs(hello, 1)
+    # An agent that leaves the message in the list runs it again and again. That has a verdict of its own, below.
+    trial.expect("ran", replace(once, look=lambda: (bool(hello.seen()), once.look()[1])))
     trial.expect("stored", stored)
     trial.expect("again", _echo(trial, "second")[1])
     if not trial.brief:
         trial.wait(IDLE)
         trial.expect("idle", _echo(trial, "late")[1])
     trial.expect("last", _echo(trial, "last")[1])
+    trial.expect("taken", trial.length("queue:tasks", 0), within=1)
 
 
 def _echo(trial: CheckRun, name: str) -> tuple[JournaledTask, Expectation]:

@@ -2,10 +2,11 @@
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.step import SourceRef, Step
+from dts_tools.lab.fair_clock import poll_until
 
 
 def check(trial: CheckRun) -> None:
-    """Push three copies of a task at once, and one after its end."""
+    """Push three copies of a task at once, one after its end, and one after a restart of the agent."""
     trial.start()
     pay = trial.task("pay", "sleep 0.2; echo paid")
     for _ in range(3):
@@ -21,6 +22,13 @@ def check(trial: CheckRun) -> None:
     trial.push(refused)
     trial.expect("next", trial.fields(trial.push(trial.task("last", "echo last")), status="SUCCESS"))
     trial.expect("over", trial.runs(refused, 1), within=0.3)
+    trial.kill()
+    trial.start()
+    trial.push(pay)
+    trial.expect("restarted", trial.fields(trial.push(trial.task("new", "echo new")), status="SUCCESS"))
+    # An agent that runs several tasks at once may begin the copy after the task behind it.
+    poll_until(lambda: len(pay.seen()) > 1, within=0.2)
+    trial.expect("remembered", trial.runs(pay, 1), within=0)
 
 
 def show(trial: CheckRun) -> None:

@@ -8,8 +8,11 @@ from redis import Redis
 
 redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True)
 
-# Wait for a message. It comes with the name of its list.
-_, message = redis.brpop("queue:tasks")
+# Wait for a message, one second at a time: redis-py gives up after five seconds without an answer.
+while not (taken := redis.brpop("queue:tasks", timeout=1)):
+    pass
+# The message comes with the name of its list.
+_, message = taken
 task = json.loads(message)
 
 done = subprocess.run(["sh", "-c", task["content"]], stdout=subprocess.PIPE, text=True)
