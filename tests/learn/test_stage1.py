@@ -9,14 +9,12 @@ from pathlib import Path
 import pytest
 
 from dts_tools.course.check_run import CheckRun, push_command
-from dts_tools.course.course import lesson
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.listener import NullListener
 from dts_tools.course.servers import Servers
 from dts_tools.course.stage1.nonsense import MESSAGES
 from dts_tools.course.stage1.take import IDLE
 from dts_tools.course.starters import begin
-from dts_tools.demo.engine.texts import LANGUAGES
 from tests.learn.conftest import Done
 from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
 
@@ -29,8 +27,6 @@ BRPOP = 'redis.brpop(["queue:tasks"], timeout=1)'
 PEEK = '(newest := redis.lindex("queue:tasks", 0)) and ("", newest)'
 RPOP = "redis.rpop(in_hand)"
 LREM = "redis.lrem(in_hand, 1, message)"
-REPLACING = 'redis.lrem(in_hand, 1, message.encode(errors="surrogateescape").decode(errors="replace"))'
-"""What LREM sends with encoding_errors="replace"."""
 COUNT = 'redis.hincrby(key, "attempt", 1)'
 WAITS = "output, _ = command.communicate(timeout=limit)"
 END_OLD = "os.killpg(int(group), signal.SIGKILL)"
@@ -56,7 +52,7 @@ MISTAKES = [
     ("counts no attempts", "1.6", 6, 'redis.hincrby(key, "attempt", 1)', "1", "numbers"),
     ("counts from 0", "1.6", 6, COUNT, f"{COUNT} - 1", "numbers"),
     ("repeats what has ended", "1.6", 6, DONE, "", "repeated"),
-    ("changes bytes before LREM", "1.6", 6, RPOP, REPLACING, "behind"),
+    ("removes messages by their text", "1.6", 6, RPOP, LREM, "behind"),
     ("forgets the old command", "1.7", 6, "", "", "gone"),
     ("ends the old shell alone", "1.7", 7, END_OLD, END_OLD.replace("killpg", "kill"), "all"),
     ("ends the old command too late", "1.7", 7, END_OLD, END_LATER, "gone"),
@@ -66,7 +62,7 @@ MORE = [
     ("drops what was begun", "1.6", 6, f'"status") in {ENDED}', '"status")', "lost"),
     ("stores the output as Python prints bytes", "1.1", 1, "done.stdout", "str(done.stdout.encode())", "stored"),
     ("takes every end for a success", "1.2", 2, '"FAILED" if done.returncode else ', "", "failed"),
-    ("dies of bytes that are no text", "1.3", 3, ', encoding_errors="surrogateescape"', "", "next"),
+    ("dies of bytes that are no text", "1.3", 3, ', encoding_errors="replace"', "", "next"),
     ("counts attempts elsewhere", "1.6", 6, COUNT, 'redis.incr(f"{key}:count")', "attempt"),
     ("never empties its list", "1.6", 6, RPOP, 'redis.blmove("queue:tasks", in_hand, 1, "RIGHT", "RIGHT")', "removed"),
 ]
@@ -97,14 +93,6 @@ def test_a_wrong_agent_is_told_its_mistake(done: Done, job: Check, claim: str) -
     verdict = done(job)
     assert verdict.wrong, "nobody noticed"
     assert verdict.wrong.claim == claim, (verdict.wrong, verdict.said)
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("job", [Check("1.6", 6, RPOP, LREM)], ids=str)
-def test_an_agent_that_follows_the_hints_can_remove_messages_by_their_value(done: Done, job: Check) -> None:
-    for language in LANGUAGES:
-        assert 'encoding_errors="surrogateescape"' in lesson("1.3").texts(language)("nonsense.hint")
-    assert done(job).wrong is None
 
 
 @pytest.mark.parametrize("raw", [*MESSAGES, b"it's 100% \\n\n", "你好".encode()], ids=repr)

@@ -8,8 +8,8 @@ from typing import Any
 
 from redis import Redis
 
-# Bytes that are no text raise no error, and go back to Redis unchanged.
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
+# Bytes that are no text come as "\ufffd", instead of ending the program.
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 in_hand = f"queue:agent:{os.environ['DTS_AGENT']}"
 
 
