@@ -60,6 +60,14 @@ def test_a_task_still_runs_when_its_agent_is_stopped_after_a_pause(inside: InPro
     assert all(one.held for one in outcomes)
 
 
+def test_processes_of_a_system_elsewhere_are_not_claimed_to_be_gone() -> None:
+    near, far = (
+        {f"{beat.id}.{claim.id}" for beat in beats for claim in beat.claims}
+        for beats in (SCENARIO.harmless, SCENARIO.from_afar)
+    )
+    assert near - far == {"cancel.gone"}
+
+
 def test_half_of_a_load_comes_after_the_fault() -> None:
     before, _, after = SubmitInBackground("t", "true", 3).around(InjectFault("kill", "leader"))
     assert [getattr(step.act, "tasks", ()) for step in (before, after)] == [["t-1"], ["t-2", "t-3"]]

@@ -83,9 +83,11 @@ def samples(name: str, *values: float) -> SystemSnapshot:
     return picture(registry=registered, figures=lambda _: [MetricSample(name, {}, value) for value in values])
 
 
-def beats(number: int, **running: int) -> SystemSnapshot:
+def beats(number: int, **own: int) -> SystemSnapshot:
     idle = Heartbeat("", "b", number, 0, 0, 4, 0.0, 0.0, 0.0, 0.0, False, frozenset(), frozenset())
-    return picture(A, beats={name: replace(idle, agent=name, running=count) for name, count in running.items()})
+    return picture(
+        A, beats={name: replace(idle, agent=name, own=used, running=used, free=4 - used) for name, used in own.items()}
+    )
 
 
 def alive(*found: TaskSnapshot) -> SystemSnapshot:
@@ -100,7 +102,7 @@ A, WAITS, MOVED = task("a", "x"), task("a"), task("a", "x", "y")
 UNSIGNED = replace(A, history=[{**entry, "by": ""} for entry in A.history])
 TAKEN_BACK = replace(A, fields={**A.fields, "status": "PENDING"})
 LEADS = RegistrySnapshot(schedulers={"x": {}}, leader="x", epoch=3)
-STEPPED_DOWN = "INFO dts.scheduler stepped down epoch=2"
+STEPPED_DOWN = '{"time": "2026-01-01T00:00:00.000Z", "event": "stepped down", "epoch": 2}'
 LETTER = '{"reason": "not JSON", "body": "\\"a\\""}'
 
 CASES: list[tuple[Probe, SystemSnapshot, list[SystemSnapshot]]] = [
@@ -200,9 +202,9 @@ def test_a_probe_passes_only_on_evidence(probe: Probe, right: SystemSnapshot, wr
 
 
 def test_an_agent_is_busy_only_after_three_heartbeats_and_beside_others() -> None:
-    def judged(**running: int) -> list[bool]:
+    def judged(**own: int) -> list[bool]:
         probe = bus.busy("a")
-        return [probe.passes(beats(number, **running)) for number in (1, 2, 3)]
+        return [probe.passes(beats(number, **own)) for number in (1, 2, 3)]
 
     assert judged(x=3, y=0) == [False, False, True]
     assert judged(x=3) == judged(x=3, y=3) == [False] * 3

@@ -30,6 +30,8 @@ class Probe:
     """Whether it works while Redis is unavailable."""
     about: Callable[[SystemSnapshot], Mapping[str, object]] = lambda _: {}
     """Values for the text of the claim, such as the number of a term."""
+    nearby: bool = False
+    """Whether it reads processes or log files, which can be seen only in a cluster on this machine."""
 
     def seen(self, picture: SystemSnapshot) -> Any:
         """Return the value. If it can't be read, return the reason, which never equals an expected value."""
@@ -52,6 +54,7 @@ def all_of(*probes: Probe) -> Probe:
         [probe.expect for probe in probes],
         lambda names: " ; ".join(probe.ask(names) for probe in probes),
         local=all(probe.local for probe in probes),
+        nearby=any(probe.nearby for probe in probes),
     )
 
 

@@ -170,3 +170,16 @@ class Scenario:
     def harmless(self) -> Sequence[Beat]:
         """Return the beats that do no harm on a system that others use."""
         return [beat for beat in self.beats if not beat.private]
+
+    @property
+    def from_afar(self) -> Sequence[Beat]:
+        """Return the harmless beats without the claims about processes and log files, for a system elsewhere."""
+        return [
+            Beat(
+                beat.id,
+                *(step for step in beat.steps if not (isinstance(step, Claim) and step.probe.nearby)),
+                look=beat.look,
+                needs=beat.needs,
+            )
+            for beat in self.harmless
+        ]

@@ -11,6 +11,7 @@ def agent_logged(agent: str, text: str) -> Probe:
         True,
         lambda names: f"grep '{text}' {names.home}/cluster.run/{agent}.log",
         local=True,
+        nearby=True,
     )
 
 
@@ -21,7 +22,9 @@ def role_logged(role: str, text: str) -> Probe:
         logs = [picture.said.get(member.name, ()) for member in picture.members if member.role == role]
         return any(text in line for lines in logs for line in lines)
 
-    return Probe(see, True, lambda names: f"grep '{text}' {names.home}/cluster.run/{role}-*.log", local=True)
+    return Probe(
+        see, True, lambda names: f"grep '{text}' {names.home}/cluster.run/{role}-*.log", local=True, nearby=True
+    )
 
 
 def traced(task: str, *roles: str) -> Probe:
@@ -36,4 +39,4 @@ def traced(task: str, *roles: str) -> Probe:
         }
         return sorted(named.intersection(roles))
 
-    return Probe(see, sorted(at_least_one(roles)), lambda names: f"dts trace {names.id(task)}", local=True)
+    return Probe(see, sorted(at_least_one(roles)), lambda names: f"dts trace {names.id(task)}", local=True, nearby=True)

@@ -28,6 +28,7 @@ def process(task: str, attempt: int, *, lives: bool) -> Probe:
         lives,
         lambda names: f"ps axeww | grep '[T]ASK_ID={names.id(task)}' | grep TASK_ATTEMPT={attempt}",
         local=True,
+        nearby=True,
     )
 
 
@@ -39,7 +40,7 @@ def overlap(task: str) -> Probe:
         started = picture.task(task).trail.count(Status.RUNNING) > 1
         return started and bool(picture.processes_of(task, 1))
 
-    return Probe(see, True, process(task, 1, lives=True).ask)
+    return Probe(see, True, process(task, 1, lives=True).ask, nearby=True)
 
 
 def lease(agent: str, *, held: bool) -> Probe:

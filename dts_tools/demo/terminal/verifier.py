@@ -19,14 +19,16 @@ class Verifier:
     def __init__(
         self, there: AttachedSystem, scenario: Scenario, sheet: ResultReporter, prefix: str, patience: float
     ) -> None:
-        self._there, self._scenario, self._sheet, self._prefix = there, scenario, sheet, prefix
+        self._there, self._sheet, self._prefix = there, sheet, prefix
+        # On another machine, "its process is gone" would always look true.
+        self._beats = scenario.harmless if there.world.home else scenario.from_afar
         self._patience = patience
         self._checks: list[ClaimResult] = []
 
     def run(self) -> ExitCode:
         """Return OK, FAILED if a claim is false, or USAGE if one could not be checked."""
         player = Player(self._there.world, self._there.observer, SystemClock(), self, patience=self._patience)
-        for beat in self._scenario.harmless:
+        for beat in self._beats:
             if not self._play(player, beat):
                 # The same reason would apply to all other claims.
                 break
@@ -86,7 +88,7 @@ class Verifier:
         keys = self._there.names.keys
         return Totals(
             place=self._there.place,
-            claims=sum(len(beat.claims) for beat in self._scenario.harmless),
+            claims=sum(len(beat.claims) for beat in self._beats),
             held=sum(check.verdict == HELD for check in self._checks),
             broken=sum(check.verdict == BROKEN for check in self._checks),
             prefix=self._prefix,
