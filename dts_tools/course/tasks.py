@@ -68,10 +68,6 @@ class JournaledTask:
     def _gate(self) -> Path:
         return self.notes.with_name(f"{self.notes.name}.go")
 
-    def hold(self) -> None:
-        """Let the next attempt of a held command wait again."""
-        self.notes.with_name(f"{self.notes.name}.go").unlink()
-
 
 def _note(what: str) -> str:
     return f'echo "{what},$TASK_ATTEMPT,$$" >> "${NOTES}"'
