@@ -52,7 +52,8 @@ def say(*lines: str) -> None:
 def grade_all(checks: Sequence[tuple[Candidate, int]]) -> list[tuple[Candidate, float]]:
     """Check these programs, each with a seed. Returns those that got the right verdict, with the seconds it took."""
     right = []
-    with private_servers(lesson(checks[0][0].number).servers) as servers, tempfile.TemporaryDirectory() as folder:
+    kinds = max((lesson(play.number).servers for play, _ in checks), key=len)
+    with private_servers(kinds) as servers, tempfile.TemporaryDirectory() as folder:
         for play, seed in checks:
             verdict = replace(play.job, seed=seed, brief=False).run(servers, Path(folder))
             found = verdict.wrong.claim or str(verdict.wrong) if verdict.wrong else ""

@@ -1,7 +1,7 @@
 """The course: its stages and steps in their order, with numbers like 1.6."""
 
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from importlib import import_module
 from importlib.resources import files
@@ -41,14 +41,33 @@ class Lesson:
 
     @property
     def servers(self) -> Sequence[str]:
-        """The kinds of servers that its check needs. Step 5.1 starts a stage with its own servers."""
-        return ("redis",) if self.step.answer else _package(self.stage).SERVERS
+        """The kinds of servers that its check needs at least."""
+        return self.servers_for(())
+
+    def servers_for(self, roles: Collection[str]) -> Sequence[str]:
+        """Return the kinds of servers for a student with these programs. Step 5.1 starts a stage with its own."""
+        if self.step.answer:
+            return ("redis",)
+        kinds = _package(self.stage).SERVERS
+        registry = "service" in self.roles and "service" in {*roles, *self.step.roles}
+        return (*kinds, "zookeeper") if registry and "zookeeper" not in kinds else kinds
+
+    @property
+    def roles(self) -> Collection[str]:
+        """The roles that its check starts if the student has them. From step 4.5 on, an API needs its service."""
+        return self.step.roles | {"service"} if "api" in self.step.roles else self.step.roles
+
+    def solution(self) -> Mapping[str, Path]:
+        """Return our programs for this step, by role."""
+        return {
+            role: path for role, path in sorted(solutions_of(self.stage, self.number).items()) if role in self.roles
+        }
 
     def mistaken(self) -> Mapping[str, Path]:
         """Return our programs for the step before, by role. They have the problem that this step solves."""
         # A program with number 0 has the problem of the first step.
         found = solutions_of(self.stage, self.number - 1)
-        return {role: path for role, path in found.items() if role in self.step.roles}
+        return {role: path for role, path in found.items() if role in self.roles}
 
     def starters(self) -> Mapping[str, Path]:
         """Return its starters, by role. A step has one if it begins a new program or a new library."""

@@ -1,8 +1,9 @@
-"""A student's folder: learn.toml has the commands that start the programs, .learn.json the passed steps."""
+"""A student's folder: learn.toml has the commands that start the programs, .learn.json the progress."""
 
 import json
 import tomllib
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -11,7 +12,7 @@ from dts_tools.course.course import Lesson, lessons
 from dts_tools.demo.engine.texts import load
 
 COMMANDS, PROGRESS = "learn.toml", ".learn.json"
-ROLES = ("agent", "scheduler", "manager", "api")
+ROLES = ("agent", "scheduler", "manager", "api", "service")
 
 
 class NoFolder(DtsError):
@@ -70,8 +71,29 @@ class StudentFolder:
     def note(self, one: Lesson, *, passed: bool) -> None:
         """Store whether a step is passed. Raises BadFolder if the file can't be written."""
         done = self._read() - {str(one)} | ({str(one)} if passed else set())
+        self._write(done, {step: count for step, count in self._failures().items() if step != str(one)})
+
+    def note_failure(self, one: Lesson) -> int:
+        """Count a failed check. Returns how many there were since the step last passed."""
+        failures = self._failures()
+        failures[str(one)] = failures.get(str(one), 0) + 1
+        # The student needs to see the mistake more than this error.
+        with suppress(BadFolder):
+            self._write(self._read(), failures)
+        return failures[str(one)]
+
+    def _failures(self) -> dict[str, int]:
         try:
-            (self.path / PROGRESS).write_text(json.dumps({"passed": sorted(done)}) + "\n")
+            return {
+                step: int(count) for step, count in json.loads((self.path / PROGRESS).read_text())["failed"].items()
+            }
+        except (OSError, ValueError, TypeError, KeyError, AttributeError):
+            return {}
+
+    def _write(self, done: set[str], failures: Mapping[str, int]) -> None:
+        progress = {"passed": sorted(done), **({"failed": failures} if failures else {})}
+        try:
+            (self.path / PROGRESS).write_text(json.dumps(progress) + "\n")
         except OSError as error:
             raise BadFolder("unwritable", file=self.path / PROGRESS, error=error.strerror) from error
 

@@ -9,6 +9,7 @@ AGENT: Set[str] = frozenset({"agent"})
 BOTH: Set[str] = frozenset({"agent", "scheduler"})
 MANAGER: Set[str] = frozenset({"manager"})
 API: Set[str] = frozenset({"api"})
+API_AND_SERVICE: Set[str] = API | {"service"}
 ALL: Set[str] = BOTH | MANAGER | API
 
 

@@ -26,7 +26,7 @@ from dts_tools.lab.processes import KILL, end
 STARTS_WITHIN = 40.0
 """The time limit for a new program to connect, in seconds. Some are compiled first."""
 PORTS = 3
-"""How many ports are tried for an API, if other programs take them first."""
+"""How many ports are tried for an API or a service, if other programs take them first."""
 BLINK = 0.4
 """For how many seconds a connection breaks: a program notices it, and its session goes on."""
 
@@ -187,7 +187,7 @@ class StudentPrograms:
             lines.append(line)
         if self.servers.bus:
             settings |= {"DTS_KAFKA": self.servers.bus.address}
-        port = next(free_ports()) if role == "api" else 0
+        port = next(free_ports()) if role in ("api", "service") else 0
         log = self.servers.notes / f"{name}.{self.run}.log"
         program = Program(name, self.commands[role], self.folder, settings, log, lines=lines, port=port)
         self.programs[name] = program

@@ -81,7 +81,7 @@ def test_a_step_that_is_done_is_kept_and_the_next_one_follows(dts: Dts) -> None:
     assert "1.2 is done." in ended.stdout
     assert "1.3  A message that makes no sense" in ended.stdout
     assert json.loads(Path(".learn.json").read_text()) == {"passed": ["1.1", "1.2"]}
-    assert dts("learn", "1.3", "--solution").returncode == 4
+    assert dts("learn", "1.3", "--solution").returncode == 0
     assert "redis.brpop" in dts("learn", "1.1", "--solution").stdout
 
 
@@ -159,6 +159,18 @@ def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_b
     assert (found["passed"], found["mistake"]) == (["1.1", "1.2", "2.1"], None)
 
 
+@pytest.mark.long
+def test_a_student_who_has_begun_the_service_keeps_the_steps_before(dts: Dts, binary_of: Callable[[str], Path]) -> None:
+    binary_of("real")
+    dts("learn", "4.4", "--save")
+    os.chdir("solution-4.4")
+    dts("learn", "start", "4.5")
+    Path(".learn.json").write_text('{"passed": ["4.1", "4.2", "4.3", "4.4"]}')
+    (found,) = json.loads(dts("learn", "report", "--json").stdout)["students"]
+    assert found["passed"] == ["4.1", "4.2", "4.3", "4.4"]
+    assert found["mistake"].startswith("4.5: Your API has sent commands to Redis.")
+
+
 def test_a_step_without_a_program_still_shows_its_task(dts: Dts) -> None:
     Path("learn.toml").write_text('agent = "python agent.py"')
     ended = dts("learn", "2.2")
@@ -194,6 +206,19 @@ def test_the_damage_waits_until_people_have_guessed_it(dts: Dts) -> None:
         screen.press(" ")
         screen.shows("LLEN queue:tasks")
         assert screen.ends() == 0
+
+
+@pytest.mark.long
+def test_a_student_who_is_stuck_is_led_to_a_solution_that_passes(dts: Dts) -> None:
+    dts("learn", "start")
+    mine = Path("agent.py").read_text()
+    Path(".learn.json").write_text('{"passed": [], "failed": {"1.1": 1}}')
+    assert "--save" not in dts("learn").stdout
+    assert "dts learn 1.1 --save" in dts("learn").stdout
+    assert "cd solution-1.1 && dts learn 1.1" in dts("learn", "1.1", "--save").stdout
+    assert Path("agent.py").read_text() == mine
+    os.chdir("solution-1.1")
+    assert "1.1 is done." in dts("learn", "1.1").stdout
 
 
 def _solve(number: int, old: str = "", new: str = "", stage: int = 1) -> None:

@@ -7,6 +7,14 @@ from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
 
 FIRST = 'not redis.set(f"request:{request}", task_id, nx=True)'
 LOOK = '(redis.get(f"request:{request}") or not redis.set(f"request:{request}", task_id))'
+PUSH = 'redis.lpush("queue:tasks", json.dumps({"taskId": task_id, "type": "SHELL", **task}))'
+LATER = f'__import__("threading").Thread(target=lambda: {PUSH}).start()'
+COUNTER = 'str(next(globals().setdefault("ids", iter(range(99)))))'
+IN_MEMORY = 'globals().setdefault(request, task_id) != task_id or not redis.set(f"request:{request}", task_id)'
+SEEN_BEFORE = "int(globals().setdefault(request, task_id) != task_id)"
+DIRECT = 'return 201, __import__("redis").from_url(os.environ["DTS_REDIS_URL"]).lpush("queue:tasks", "{}")'
+ONCE = 'globals().setdefault("known", found)'
+NAMED = 'task.setdefault("requestId", uuid.uuid4().hex)'
 MISTAKES = [
     ("answers first", "4.1", 0, "", "", "early"),
     ("accepts without Redis", "4.1", 1, "status, body = 503", "status, body = 201", "lied"),
@@ -15,12 +23,40 @@ MISTAKES = [
     ("takes an id twice", "4.2", 2, "if not redis.hsetnx(", "if redis.hsetnx(", "good"),
     ("looks first, writes then", "4.3", 3, FIRST, LOOK, "one"),
     ("notes the request before the task", "4.4", 3, "", "", "stored"),
+    ("queues after its answer", "4.1", 1, PUSH, LATER, "kept"),
+    ("counts ids in memory", "4.1", 1, "uuid.uuid4().hex", COUNTER, "fresh"),
+    ("resets the task that has the id", "4.2", 2, "redis.hsetnx(", "redis.hset(", "running"),
+    ("keeps requests in memory", "4.3", 3, FIRST, IN_MEMORY, "one"),
+    ("knows a repeated request only in memory", "4.4", 4, "int(bool(request))", SEEN_BEFORE, "never"),
+    ("calls no service", "4.5", 5, 'return call("submit", json.dumps(task))', DIRECT, "direct"),
+    ("tries one provider", "4.5", 5, "random.sample(found, len(found))", "sorted(found)[:1]", "failover"),
+    ("repeats a call without an id", "4.6", 5, "", "", "twice"),
+    ("names only calls without a taskId", "4.6", 6, NAMED, f'"taskId" in task or {NAMED}', "conflict"),
 ]
+MORE = [
+    ("queues no command", "4.1", 1, ", **task}", "}", "queued"),
+    ("drops the retries", "4.2", 2, ", **task}))", ', "content": task["content"]}))', "passed_on"),
+    ("stores nothing", "4.4", 4, "store(keys, [task_id, message, int(bool(request))])", "task_id", "there"),
+    ("does not register", "4.5", 5, "Thread(target=stay_registered, daemon=True).start()", "", "unlisted"),
+    ("registers for ever", "4.5", 5, "ephemeral=True, ", "", "ephemeral"),
+    ("keeps the first providers", "4.5", 5, "random.sample(found, len(found))", ONCE, "failover"),
+    ("waits for ever", "4.6", 6, '"sync_request_timeout": 3', '"sync_request_timeout": None', "hangs"),
+    ("takes the command as the id", "4.6", 6, NAMED, 'task.setdefault("requestId", task["content"])', "other"),
+]
+"""Wrong programs that only `python -m benchmarks.course_verdicts` checks."""
+WITH_SERVICE = [Check(f"4.{number}", 6) for number in range(1, 5)]
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("job", solved(4), ids=str)
 def test_our_solution_passes(done: Done, job: Check) -> None:
+    verdict = done(job)
+    assert verdict.wrong is None, (verdict.wrong, verdict.done[-5:], verdict.said)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("job", WITH_SERVICE, ids=str)
+def test_an_api_with_a_service_still_passes_the_steps_before(done: Done, job: Check) -> None:
     verdict = done(job)
     assert verdict.wrong is None, (verdict.wrong, verdict.done[-5:], verdict.said)
 

@@ -16,7 +16,9 @@ LOGS_CHANGES = 'change("leading")\n            time.sleep(0.05)'
 SINCE_START = """(
         int(redis.get("tasks:ended") or 0) - globals().setdefault("before", int(redis.get("tasks:ended") or 0))
     )"""
+WAITING_IN_MEMORY = 'redis.llen("queue:tasks") - globals().setdefault("before", redis.llen("queue:tasks"))'
 MISTAKES = [
+    ("drops a report while Redis is away", "5.2", 2, "while not stored(", "if not stored(", "kept"),
     ("has a manager that names no task", "5.2", 2, 'log("stored", taskId=of["task_id"], ', 'log("stored", ', "named"),
     ("logs the same all the time", "5.2", 2, LOGS_CHANGES, 'log("leading")', "flood"),
     ("has no figures", "5.3", 2, "", "", "there"),
@@ -34,6 +36,7 @@ MISTAKES = [
     ),
 ]
 MORE = [
+    ("counts waiting tasks since it was started", "5.3", 3, 'redis.llen("queue:tasks")', WAITING_IN_MEMORY, "forgot"),
     ("names no task", "5.2", 1, "", "", "named"),
     ("throws away what a dead agent had", "5.4", 4, "return redis.call('RPUSH', KEYS[3], ARGV[2])", "return 1", "lost"),
 ]
@@ -63,6 +66,16 @@ def test_a_command_that_its_agent_ended_is_no_failed_one(redis_only: Servers, tm
     assert witness.look()
     assert witness.broken
     assert witness.broken.claim == "failed"
+    redis_only.empty()
+
+
+def test_a_success_whose_command_never_ran_is_noticed(redis_only: Servers, tmp_path: Path) -> None:
+    trial = CheckRun(redis_only, {}, tmp_path)
+    witness = TaskMonitor(trial, [trial.task("pay", "echo paid")])
+    redis_only.redis.hset(witness.tasks[0].key, "status", "SUCCESS")
+    assert witness.look()
+    assert witness.broken
+    assert witness.broken.claim == "never"
     redis_only.empty()
 
 

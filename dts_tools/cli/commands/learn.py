@@ -34,7 +34,9 @@ def complete_step(_: click.Context, __: click.Parameter, incomplete: str) -> "li
 )
 @click.option("--show", "mode", flag_value="show", help="Let the problem happen to a small program first.")
 @click.option("--hint", "mode", flag_value="hint", help="Print the hint.")
-@click.option("--solution", "mode", flag_value="solution", help="Print our solution, once you have passed the step.")
+@click.option("--solution", "mode", flag_value="solution", help="Print our solution.")
+@click.option("--diff", "mode", flag_value="diff", help="Print what our solution changes since the step before.")
+@click.option("--save", "mode", flag_value="save", help="Write our solution into the new folder solution-STEP.")
 @click.option("--watch", "mode", flag_value="watch", help="Check again each time you save a file.")
 @click.option("--stay", is_flag=True, help="After a mistake, keep the servers running until you press a key.")
 @click.option("--seed", type=int, metavar="N", help="Repeat a check with the same values.")
@@ -62,12 +64,13 @@ def learn(
       dts learn start 2.1         make the starter of a step that begins a new program or library
       dts learn                   check the next step
       dts learn 1.6 --show        see what goes wrong without step 1.6
+      dts learn 1.6 --diff        if you are stuck: what our solution adds in step 1.6
       dts learn --watch           check at each save
       dts learn 1                 check all steps of stage 1
       dts learn 5.1 frozen agent-2    answer the question of step 5.1, which has no program
       dts learn report class/*    check the folders of a class
 
-    Exit codes: 0 passed · 1 a mistake was found · 2 wrong usage, or no learn.toml here · 4 not solved yet ·
+    Exit codes: 0 passed · 1 a mistake was found · 2 wrong usage, or no learn.toml here ·
     5 the servers of the check did not start · 130 Ctrl-C.
     """
     from dts_tools.cli.exit_codes import ExitCode

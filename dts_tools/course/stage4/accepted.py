@@ -1,17 +1,19 @@
 """4.1: stored, then answered."""
 
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
-from dts_tools.course.stage4.requests import API as NAME
-from dts_tools.course.stage4.requests import CREATED, Reply, get, pending, post, queued
+from dts_tools.course.redis_proxy import Command
+from dts_tools.course.stage4.providers import kill_api, start_api, writer
+from dts_tools.course.stage4.requests import CREATED, Reply, get, pending, post, post_until_accepted, queued
 from dts_tools.course.step import API, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.lab.until import WaitTimeout, until
 
-SLOW = 2.5
+SLOW = 2.0
 """How long commands to Redis are held back, in seconds."""
 BACK_WITHIN = 10.0
 """The time limit for a reconnect, in seconds. Some Redis clients wait for seconds before they try."""
@@ -19,12 +21,18 @@ BACK_WITHIN = 10.0
 
 def check(trial: CheckRun) -> None:
     """Kill the API right after its answer, and take Redis away. Every accepted task has to be in Redis."""
-    trial.start(NAME)
-    reply = post(trial, {"content": f"echo {trial.word()}"})
+    start_api(trial)
+    content = f"echo {trial.word()}"
+    reply = post(trial, {"content": content})
     trial.expect("created", reply.is_one_of([201], "taskId"), within=0)
     trial.expect("stored", pending(trial, reply.task_id), within=1)
-    trial.expect("queued", queued(trial, reply.task_id), within=1)
-    _killed(trial)
+    trial.expect("queued", queued(trial, reply.task_id, content=content), within=1)
+    _killed(trial, lambda _: True)
+    start_api(trial)
+    fresh = post_until_accepted(trial, {"content": "echo new"})
+    trial.expect("fresh", queued(trial, fresh.task_id, content="echo new"), within=0, answer=fresh)
+    _killed(trial, lambda command: "queue:tasks" in command)
+    start_api(trial)
     _read(trial, reply.task_id)
     _redis_away(trial)
 
@@ -39,22 +47,24 @@ def _read(trial: CheckRun, task_id: str) -> None:
     trial.expect("result", reply.is_one_of([200], word), within=0)
 
 
-def _killed(trial: CheckRun) -> None:
-    """Kill the API as soon as it has answered."""
-    reply, early = _answer_on_a_slow_network(trial)
-    trial.kill(NAME)
-    if early:
-        raise CheckFailed("early", pending(trial, reply.task_id), pending(trial, reply.task_id).look()[1], answer=reply)
+def _killed(trial: CheckRun, slow: Callable[[Command], bool]) -> None:
+    """Kill the API as soon as it has answered. The commands for which `slow` is true take long to reach Redis."""
+    reply, early = _answer_on_a_slow_network(trial, slow)
+    kill_api(trial)
+    stored, seen = pending(trial, reply.task_id).look()
+    if early and not stored:
+        raise CheckFailed("early", pending(trial, reply.task_id), seen, answer=reply)
     trial.expect("killed", pending(trial, reply.task_id), within=0, answer=reply)
     trial.expect("kept", queued(trial, reply.task_id), within=0, answer=reply)
-    trial.start(NAME)
+    trial.cables[writer(trial)].holds = None
 
 
-def _answer_on_a_slow_network(trial: CheckRun) -> tuple[Reply, bool]:
+def _answer_on_a_slow_network(trial: CheckRun, slow: Callable[[Command], bool]) -> tuple[Reply, bool]:
     """Return an answer, and whether it came before the task could be in Redis."""
-    cable = trial.cables[NAME]
+    cable = trial.cables[writer(trial)]
     cable.pause()
-    trial.did("# the network between your API and Redis is slow")
+    cable.holds = slow
+    trial.did("# the network to Redis is slow")
     with ThreadPoolExecutor(1) as pool:
         future = pool.submit(post, trial, {"content": f"echo {trial.word()}"})
         with suppress(WaitTimeout):
@@ -62,11 +72,13 @@ def _answer_on_a_slow_network(trial: CheckRun) -> tuple[Reply, bool]:
         early = future.done() and future.result().status in CREATED
         if not early:
             cable.holds = None
-        return future.result(), early
+        reply = future.result()
+    # An API with a short time limit may say 503, which promises nothing.
+    return post_until_accepted(trial, {"content": "echo again"}) if reply.status == 503 else reply, early
 
 
 def _redis_away(trial: CheckRun) -> None:
-    cable = trial.cables[NAME]
+    cable = trial.cables[writer(trial)]
     trial.did("# Redis is stopped")
     cable.take_away()
     reply = post(trial, {"content": f"echo {trial.word()}"})
@@ -88,11 +100,11 @@ def _accepts_again(trial: CheckRun) -> Expectation:
 
 def show(trial: CheckRun) -> None:
     """An API answers 201, and dies before it has stored the task."""
-    trial.start(NAME)
-    reply, _ = _answer_on_a_slow_network(trial)
+    start_api(trial)
+    reply, _ = _answer_on_a_slow_network(trial, lambda _: True)
     trial.audience.saw("", str(reply))
     trial.ask("show.ask")
-    trial.kill(NAME)
+    kill_api(trial)
     trial.see(queued(trial, reply.task_id, 0))
     trial.tell("show.end")
 

@@ -3,10 +3,12 @@
 import json
 
 from dts_tools.course.check_run import CheckRun
-from dts_tools.course.stage4.requests import API as NAME
-from dts_tools.course.stage4.requests import CREATED, PATH, Reply, get, post, queued
+from dts_tools.course.expectations import Expectation
+from dts_tools.course.stage4.providers import kill_api, start_api
+from dts_tools.course.stage4.requests import CREATED, PATH, Reply, get, post, post_until_accepted, queued
 from dts_tools.course.step import API, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
+from dts_tools.course.tasks import JournaledTask
 
 WRONG: tuple[tuple[bytes, str], ...] = (
     (b'{"content": "echo hi', ""),
@@ -26,7 +28,7 @@ WRONG: tuple[tuple[bytes, str], ...] = (
 
 def check(trial: CheckRun) -> None:
     """Send invalid requests, which have to be refused with a reason. Send a valid one after each."""
-    trial.start(NAME)
+    start_api(trial)
     for raw, field in WRONG:
         request = raw.decode()
         reply = post(trial, raw)
@@ -35,7 +37,9 @@ def check(trial: CheckRun) -> None:
         trial.expect("named", reply.is_one_of([400, 422], field), within=0, request=request, field=field)
         good = post(trial, {"content": "echo good", "timeout": 1.5, "retries": 2})
         trial.expect("good", good.is_one_of([201]), within=0, request=request)
-    trial.expect("nothing", trial.length("queue:tasks", len(WRONG)), within=0)
+        trial.expect("passed_on", queued(trial, good.task_id, timeout=1.5, retries=2), within=0)
+    trial.expect("hashes", _hashes(trial, len(WRONG)), within=0)
+    trial.expect("nothing", trial.length("queue:tasks", len(WRONG)), within=0, count=len(WRONG))
     _unknown(trial)
     _taken(trial)
 
@@ -46,6 +50,14 @@ def _expect_no_server_error(reply: Reply, request: str) -> None:
         raise CheckFailed("blamed", reply.is_one_of([422]), str(reply), request=request)
 
 
+def _hashes(trial: CheckRun, count: int) -> Expectation:
+    def look() -> tuple[bool, str]:
+        seen = len(set(trial.redis.scan_iter("task:*", _type="hash")))
+        return seen == count, str(seen)
+
+    return Expectation(str(count), look, "redis-cli KEYS 'task:*' | wc -l")
+
+
 def _unknown(trial: CheckRun) -> None:
     reply = get(trial, f"no-{trial.word()}")
     _expect_no_server_error(reply, f"GET {PATH}/…")
@@ -53,17 +65,22 @@ def _unknown(trial: CheckRun) -> None:
 
 
 def _taken(trial: CheckRun) -> None:
-    """Submit two tasks with the same id."""
+    """Submit two tasks with the same id. Between them the first one starts to run, and the API restarts."""
     task_id = f"backup-{trial.word()}"
     trial.expect("own", post(trial, {"taskId": task_id, "content": "echo one"}).is_one_of([201], task_id), within=0)
-    reply = post(trial, {"taskId": task_id, "content": "echo two"})
+    trial.did(f"redis-cli HSET task:{task_id} status RUNNING")
+    trial.redis.hset(f"task:{task_id}", "status", "RUNNING")
+    kill_api(trial)
+    start_api(trial)
+    reply = post_until_accepted(trial, {"taskId": task_id, "content": "echo two"})
     trial.expect("taken", reply.is_one_of([409]), within=0)
-    trial.expect("kept", queued(trial, task_id), within=0)
+    trial.expect("running", trial.fields(JournaledTask(task_id, "", trial.servers.notes), status="RUNNING"), within=0)
+    trial.expect("kept", queued(trial, task_id, content="echo one"), within=0)
 
 
 def show(trial: CheckRun) -> None:
     """A field is misspelt, and the API accepts it."""
-    trial.start(NAME)
+    start_api(trial)
     reply = post(trial, {"content": "./backup.sh", "retrys": 3})
     trial.audience.saw("", str(reply))
     trial.ask("show.ask")

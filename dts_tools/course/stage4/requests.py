@@ -14,9 +14,12 @@ from dts_tools.lab.ports import LOOPBACK
 
 API = "api-1"
 PATH = "/api/v1/tasks"
+AS_JSON = "-H Content-Type:application/json"
+"""Without this option of curl, frameworks like Flask and Express don't read the body."""
 CREATED = (200, 201)
 """The statuses of an accepted task. 200 means that it was accepted before."""
 ANSWERS_WITHIN = 15.0
+RETRIES_WITHIN = 5.0
 CONNECTS_WITHIN = 5.0
 """Simple servers refuse some connections when many come at once."""
 
@@ -34,10 +37,7 @@ class Reply:
     @property
     def body(self) -> Mapping[str, object]:
         """The JSON object in the body, or an empty one."""
-        with suppress(ValueError):
-            found = json.loads(self.text)
-            return found if isinstance(found, dict) else {}
-        return {}
+        return _object(self.text)
 
     @property
     def task_id(self) -> str:
@@ -50,12 +50,26 @@ class Reply:
         return Expectation(expected, lambda: (self.status in statuses and has in self.text, str(self)))
 
 
-def post(trial: CheckRun, body: object, *, quiet: bool = False) -> Reply:
-    """Submit a task. `body` is an object for JSON, or raw bytes."""
+def post(trial: CheckRun, body: object, *, quiet: bool = False, to: str = API) -> Reply:
+    """Submit a task to the API `to`. `body` is an object for JSON, or raw bytes."""
     raw = body if isinstance(body, bytes) else json.dumps(body, ensure_ascii=False).encode()
     if not quiet:
-        trial.did(f"curl -i {_address(trial)}{PATH} -d '{raw.decode(errors='backslashreplace')}'")
-    return _request(trial, "POST", PATH, raw)
+        trial.did(f"curl -i {_address(trial, to)}{PATH} {AS_JSON} -d '{raw.decode(errors='backslashreplace')}'")
+    return _request(trial, "POST", PATH, raw, to)
+
+
+def post_until_accepted(trial: CheckRun, body: object) -> Reply:
+    """Submit a task, and try again for some seconds while the answer is 503. Returns the last answer."""
+    reply = post(trial, body)
+
+    def answered() -> bool:
+        nonlocal reply
+        if reply.status == 503:
+            reply = post(trial, body, quiet=True)
+        return reply.status != 503
+
+    poll_until(answered, RETRIES_WITHIN, every=0.2)
+    return reply
 
 
 def get(trial: CheckRun, task_id: str) -> Reply:
@@ -69,15 +83,17 @@ def get_page(trial: CheckRun, path: str) -> Reply:
     return _request(trial, "GET", path)
 
 
-def queued(trial: CheckRun, task_id: str, count: int = 1) -> Expectation:
-    """Expect `count` messages of a task in queue:tasks."""
+def queued(trial: CheckRun, task_id: str, count: int = 1, **fields: object) -> Expectation:
+    """Expect `count` messages of a task in queue:tasks, with these fields."""
 
     def look() -> tuple[bool, str]:
         there = [str(one) for one in trial.redis.lrange("queue:tasks", 0, -1)]
-        found = [one for one in there if task_id and _task_of(one) == task_id]
-        return len(found) == count, "\n".join(found)
+        found = [one for one in there if task_id and str(_object(one).get("taskId")) == task_id]
+        complete = all(_object(one).items() >= fields.items() for one in found)
+        return len(found) == count and complete, "\n".join(found)
 
-    return Expectation(f'{count} × {{"taskId":"{task_id}", …}}', look, "redis-cli LRANGE queue:tasks 0 -1")
+    wanted = json.dumps({"taskId": task_id, **fields}).removesuffix("}")
+    return Expectation(f"{count} × {wanted}, …}}", look, "redis-cli LRANGE queue:tasks 0 -1")
 
 
 def pending(trial: CheckRun, task_id: str) -> Expectation:
@@ -85,19 +101,19 @@ def pending(trial: CheckRun, task_id: str) -> Expectation:
     return trial.fields(JournaledTask(task_id, "", trial.servers.notes), status="PENDING")
 
 
-def _task_of(message: str) -> str:
+def _object(text: str) -> Mapping[str, object]:
     with suppress(ValueError):
-        found = json.loads(message)
-        return str(found.get("taskId", "")) if isinstance(found, dict) else ""
-    return ""
+        found = json.loads(text)
+        return found if isinstance(found, dict) else {}
+    return {}
 
 
-def _address(trial: CheckRun) -> str:
-    return f"{LOOPBACK}:{trial.programs[API].port}"
+def _address(trial: CheckRun, name: str = API) -> str:
+    return f"{LOOPBACK}:{trial.programs[name].port}"
 
 
-def _request(trial: CheckRun, method: str, path: str, raw: bytes | None = None) -> Reply:
-    program = trial.programs[API]
+def _request(trial: CheckRun, method: str, path: str, raw: bytes | None = None, to: str = API) -> Reply:
+    program = trial.programs[to]
     connection = HTTPConnection(LOOPBACK, program.port, timeout=ANSWERS_WITHIN)
 
     def connected() -> bool:

@@ -1,10 +1,11 @@
-"""Helpers for checks in which all programs work together: API, scheduler, agent and manager."""
+"""Helpers for checks in which all programs work together: API, service, scheduler, agent and manager."""
 
 import json
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
-from dts_tools.course.stage4.requests import CREATED, PATH, Reply, post
+from dts_tools.course.stage4.providers import FIRST, start_providers, with_service
+from dts_tools.course.stage4.requests import AS_JSON, CREATED, PATH, Reply, post
 from dts_tools.course.tasks import JournaledTask
 from dts_tools.lab.fair_clock import poll_until
 
@@ -15,10 +16,16 @@ ENDED_WITHIN = 20.0
 """The time limit for a task, in seconds. It is enough if all programs have just started or lost a server."""
 
 
+def start_with_service(trial: CheckRun, *names: str) -> None:
+    """Start these programs, after a provider if the student has written the service."""
+    start_providers(trial, *with_service(trial, FIRST))
+    trial.start_all(*names)
+
+
 def submitted(trial: CheckRun, task: JournaledTask) -> JournaledTask:
     """Submit a task to the API, and repeat the request until it is accepted."""
     shown = json.dumps({"taskId": task.id, "content": task.shown}, ensure_ascii=False)
-    trial.did(f"curl 127.0.0.1:{trial.programs['api-1'].port}{PATH} -d '{shown}'")
+    trial.did(f"curl 127.0.0.1:{trial.programs['api-1'].port}{PATH} {AS_JSON} -d '{shown}'")
     reply = Reply(0)
 
     def accepted() -> bool:

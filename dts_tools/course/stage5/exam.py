@@ -13,8 +13,9 @@ from dts_tools.course.expectations import Expectation, format_fields
 from dts_tools.course.processes import process_of
 from dts_tools.course.readiness import await_entries
 from dts_tools.course.servers import SESSION
-from dts_tools.course.stage5.end_to_end import ENDED_WITHIN, ended, submitted
-from dts_tools.course.stage5.faults import AGENTS, FAULTS, MANAGERS, SCHEDULERS, SERVERS
+from dts_tools.course.stage4.providers import FIRST, with_service
+from dts_tools.course.stage5.end_to_end import ENDED_WITHIN, ended, start_with_service, submitted
+from dts_tools.course.stage5.faults import AGENTS, FAULTS, MANAGERS, SCHEDULERS, SERVERS, SERVICE_KILLED
 from dts_tools.course.step import ALL, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import END, JournaledTask
@@ -75,7 +76,9 @@ class TaskMonitor:
             return
         if task.id in self._ends or now["status"] == "SUCCESS":
             before, then = self._ends.setdefault(task.id, (format_fields(now), runs))
-            if before != format_fields(now):
+            if not task.seen(END):
+                self._break(time.monotonic(), CheckFailed("never", seen=format_fields(now), task=task.id))
+            elif before != format_fields(now):
                 expectation = Expectation(before, lambda: (False, ""), f"redis-cli HGETALL {task.key}")
                 self._break(time.monotonic(), CheckFailed("changed", expectation, format_fields(now), task=task.id))
             elif runs > then:
@@ -96,11 +99,13 @@ def _done_before(trial: CheckRun, moment: float) -> Sequence[str]:
 
 def check(trial: CheckRun) -> None:
     """Submit tasks for a minute, while each part fails once."""
-    trial.start_all("api-1", *SCHEDULERS, *MANAGERS, *AGENTS)
+    start_with_service(trial, "api-1", *SCHEDULERS, *MANAGERS, *AGENTS)
     first = submitted(trial, trial.task("first", "echo first"))
     trial.expect("works", ended(trial, first), within=ENDED_WITHIN)
-    ready = await_entries(trial, len(SCHEDULERS + MANAGERS + AGENTS))
+    ready = await_entries(trial, len((*SCHEDULERS, *MANAGERS, *AGENTS, *with_service(trial, FIRST))))
     faults = [name for name in sorted(FAULTS) if not (trial.brief and name in SERVERS)]
+    if not with_service(trial, FIRST):
+        faults.remove(SERVICE_KILLED)
     order = trial.dice.sample(faults, len(faults))
     # Create all tasks now: another thread must not take random values in between.
     tasks = [trial.task("t", "sleep 0.1; echo by $TASK_ATTEMPT") for _ in range(MOST)]
@@ -111,6 +116,8 @@ def check(trial: CheckRun) -> None:
             # Other programs may have restarted themselves, like an agent that has lost its lease.
             await_entries(trial, ready)
             _judge(trial, witness)
+    # An API that has refused everything since a fault would have no task to lose.
+    witness.tasks.append(submitted(trial, trial.task("last", "echo last")))
     expectation = ended(trial, *witness.tasks)
     there, seen = trial.wait_for(expectation, SETTLED_WITHIN)
     witness.look()
@@ -154,7 +161,7 @@ def _load(trial: CheckRun, tasks: Sequence[JournaledTask]) -> Iterator[TaskMonit
 
 def show(trial: CheckRun) -> None:
     """An agent is killed. Its command runs on beside the next attempt."""
-    trial.start_all("api-1", "scheduler-1", "manager-1", *AGENTS)
+    start_with_service(trial, "api-1", "scheduler-1", "manager-1", *AGENTS)
     task = submitted(trial, trial.task("pay", "sleep 15; echo paid"))
     trial.await_(trial.runs(task, 1), within=ENDED_WITHIN)
     victim = str(trial.redis.hget(task.key, "agent"))

@@ -1,12 +1,15 @@
 """The faults of the exam. Each stops or disconnects one part, and then restores it."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import cast
 
 from dts_tools.course.check_run import CheckRun
+from dts_tools.course.redis_proxy import Command
 from dts_tools.course.servers import SESSION
 from dts_tools.course.stage2.election import moves
-from dts_tools.course.stage5.end_to_end import submitted
+from dts_tools.course.stage4.providers import FIRST
+from dts_tools.course.stage5.end_to_end import ENDED_WITHIN, submitted
+from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import JournaledTask
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.fair_clock import poll_until
@@ -15,9 +18,10 @@ AGENTS, SCHEDULERS, MANAGERS = (
     tuple(f"{role}-{number}" for number in (1, 2)) for role in ("agent", "scheduler", "manager")
 )
 SERVERS = ("redis", "zookeeper", "kafka")
+SERVICE_KILLED = "service killed"
 LONG = "[ $TASK_ATTEMPT -gt 1 ] || sleep 2"
 """The task of an agent that fails. It prints nothing, because nobody reads the output."""
-AGAIN_WITHIN = 10.0
+AGAIN_WITHIN = 20.0
 """The time limit for its second attempt to begin, in seconds."""
 AWAY = 2.0
 """How long a program or server is away, in seconds."""
@@ -31,9 +35,10 @@ def _busy_agent(trial: CheckRun, tasks: list[JournaledTask]) -> tuple[str, Journ
     """Submit a task that lasts until `_go_on`. Returns the agent that runs it, and the task."""
     task = submitted(trial, trial.task("long", LONG, held=True))
     tasks.append(task)
-    poll_until(lambda: bool(task.seen()), within=10)
-    agent = str(trial.redis.hget(task.key, "agent"))
-    return (agent if agent in AGENTS else AGENTS[0]), task
+    if not poll_until(task.seen, ENDED_WITHIN):
+        raise CheckFailed("works", trial.runs(task, 1))
+    trial.expect("works", trial.one_of(task, "agent", AGENTS))
+    return str(trial.redis.hget(task.key, "agent")), task
 
 
 def _go_on(task: JournaledTask) -> None:
@@ -60,27 +65,30 @@ def _cut_agent(trial: CheckRun, tasks: list[JournaledTask]) -> None:
 
 
 def _kill_leader(trial: CheckRun, _: list[JournaledTask]) -> None:
-    """Restart the scheduler that moves tasks."""
-    for name in SCHEDULERS:
-        trial.cables[name].seen.clear()
-    found: list[str] = []
-
-    def leads() -> list[str]:
-        found[:] = [name for name in SCHEDULERS if any(map(moves, tuple(trial.cables[name].seen)))]
-        return found
-
-    poll_until(leads, within=5)
-    _restart(trial, (found or [trial.dice.choice(SCHEDULERS)])[0])
+    _restart(trial, *_working(trial, SCHEDULERS, moves))
 
 
 def _kill_manager(trial: CheckRun, _: list[JournaledTask]) -> None:
-    _restart(trial, trial.dice.choice(MANAGERS))
+    _restart(trial, *_working(trial, MANAGERS, bool))
 
 
-def _restart(trial: CheckRun, name: str) -> None:
-    trial.kill(name)
+def _kill_service(trial: CheckRun, _: list[JournaledTask]) -> None:
+    _restart(trial, FIRST)
+
+
+def _working(trial: CheckRun, names: Sequence[str], works: Callable[[Command], bool]) -> Sequence[str]:
+    """Return one of these programs that sends such commands now. If none does, return all, so that a fault hits."""
+    for name in names:
+        trial.cables[name].seen.clear()
+    found = poll_until(lambda: [name for name in names if any(map(works, tuple(trial.cables[name].seen)))], within=5)
+    return found[:1] if found else names
+
+
+def _restart(trial: CheckRun, *names: str) -> None:
+    for name in names:
+        trial.kill(name)
     trial.wait(AWAY)
-    trial.start(name)
+    trial.start_all(*names)
 
 
 def _server(name: str) -> Fault:
@@ -100,6 +108,7 @@ FAULTS: Mapping[str, Fault] = {
     "agent cut off": _cut_agent,
     "leader killed": _kill_leader,
     "manager killed": _kill_manager,
+    SERVICE_KILLED: _kill_service,
     **{server: _server(server) for server in SERVERS},
 }
 """All faults, by name."""

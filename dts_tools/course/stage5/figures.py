@@ -8,9 +8,11 @@ from common.domain.attempt import FinishedAttempt
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.stage3.fake_scheduler import bus_of
+from dts_tools.course.stage4.providers import kill_api, start_api
 from dts_tools.course.stage4.requests import get_page
-from dts_tools.course.stage5.end_to_end import ENDED_WITHIN, ONE_OF_EACH, ended, submitted
+from dts_tools.course.stage5.end_to_end import ENDED_WITHIN, ONE_OF_EACH, ended, start_with_service, submitted
 from dts_tools.course.step import ALL, SourceRef, Step
+from dts_tools.course.student_programs import CheckFailed
 from dts_tools.lab.fair_clock import poll_until
 
 if TYPE_CHECKING:
@@ -24,19 +26,22 @@ TASKS = 5
 def check(trial: CheckRun) -> None:
     """Compare the metrics with what happened: without an agent, with one, after restarts and after repeated reports."""
     agent = "agent-1"
-    trial.start_all(*(name for name in ONE_OF_EACH if name != agent))
+    start_with_service(trial, *(name for name in ONE_OF_EACH if name != agent))
     trial.expect("there", _expect_metrics(trial, (ENDED, WAITING), {}), within=2)
     good = [submitted(trial, trial.task(name, "echo done")) for name in ("pay", "mail", "report", "backup")]
     bad = submitted(trial, trial.task("import", "exit 3"))
     trial.expect("waits", _expect_metrics(trial, (ENDED, WAITING), {ENDED: 0, WAITING: TASKS}))
+    kill_api(trial)
+    start_api(trial)
+    trial.expect("forgot", _expect_metrics(trial, (WAITING,), {WAITING: TASKS}), within=2)
     trial.start(agent)
     trial.expect("works", ended(trial, *good), within=ENDED_WITHIN)
     trial.expect("works", ended(trial, bad, status="FAILED"), within=ENDED_WITHIN)
     trial.expect("counted", _expect_metrics(trial, (ENDED, WAITING), {ENDED: TASKS, WAITING: 0}), within=2)
-    for name in ("api-1", "manager-1"):
-        trial.kill(name)
-    trial.start_all("api-1", "manager-1")
-    trial.expect("fell", _expect_metrics(trial, (ENDED,), {ENDED: TASKS}), within=1)
+    kill_api(trial)
+    trial.kill("manager-1")
+    start_with_service(trial, "api-1", "manager-1")
+    trial.expect("fell", _expect_metrics(trial, (ENDED,), {ENDED: TASKS}), within=2)
     trial.did("# all reports of the agent arrive again")
     for report in _all_reports(trial):
         bus_of(trial).report(report.body)
@@ -46,14 +51,17 @@ def check(trial: CheckRun) -> None:
 
 
 def _all_reports(trial: CheckRun) -> "Sequence[ReceivedMessage]":
-    """Return all reports of the agent, when they include the ends of five tasks."""
+    """Return all reports of the agent, when they include the ends of five tasks. Raises CheckFailed."""
 
     def found() -> "Sequence[ReceivedMessage]":
         reports = bus_of(trial).reports()
         ends = [one for report in reports for one in report.updates if isinstance(one, FinishedAttempt)]
         return tuple(reports) if len(ends) >= TASKS else ()
 
-    return poll_until(found, within=10) or ()
+    reports = poll_until(found, within=10)
+    if not reports:
+        raise CheckFailed("unreported")
+    return reports
 
 
 def _expect_metrics(trial: CheckRun, names: tuple[str, ...], wanted: dict[str, int]) -> Expectation:
@@ -81,7 +89,7 @@ def _read(text: str) -> dict[str, float]:
 
 def show(trial: CheckRun) -> None:
     """A counter falls when its program restarts."""
-    trial.start_all(*ONE_OF_EACH)
+    start_with_service(trial, *ONE_OF_EACH)
     tasks = [submitted(trial, trial.task(name, "echo done")) for name in ("pay", "mail", "report")]
     trial.await_(ended(trial, *tasks), within=ENDED_WITHIN)
     trial.see(_logged(trial, len(tasks)))

@@ -6,17 +6,19 @@ import time
 from collections import Counter
 from contextlib import suppress
 
+from common.domain.attempt import FinishedAttempt
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.programs import LONGEST, Program
-from dts_tools.course.stage5.end_to_end import ENDED_WITHIN, ONE_OF_EACH, ended, submitted
+from dts_tools.course.stage3.fake_scheduler import bus_of
+from dts_tools.course.stage5.end_to_end import ENDED_WITHIN, ONE_OF_EACH, ended, start_with_service, submitted
 from dts_tools.course.step import ALL, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import JournaledTask
 from dts_tools.lab.fair_clock import poll_until
 
-AWAY = 3.0
-"""How long Redis is away, in seconds."""
+AWAY = 2.0
+"""How long Redis is away, in seconds. Leases last longer: a second attempt would hide a lost report."""
 IDLE = 2.0
 """A pause without tasks, in seconds, in which nothing should be logged."""
 FLOOD = 30
@@ -25,7 +27,7 @@ FLOOD = 30
 
 def check(trial: CheckRun) -> None:
     """Run three tasks, and expect each program to log each of them. Then take Redis away for a while."""
-    trial.start_all(*ONE_OF_EACH)
+    start_with_service(trial, *ONE_OF_EACH)
     tasks = [submitted(trial, trial.task(name, "echo done")) for name in ("pay", "mail", "report")]
     trial.expect("works", ended(trial, *tasks), within=ENDED_WITHIN)
     for program in trial.programs.values():
@@ -58,15 +60,29 @@ def _named(program: Program, task: JournaledTask) -> Expectation:
 
 
 def _outage(trial: CheckRun) -> None:
-    """Disconnect all programs from Redis for a while."""
+    """Disconnect all programs from Redis while a task ends, so that the manager has a report to store."""
+    running = submitted(trial, trial.task("during", "echo done", held=True))
+    trial.expect("began", trial.fields(running, status="RUNNING"), within=ENDED_WITHIN)
     trial.did(f"# Redis is away for {AWAY:.0f} seconds")
     for cable in trial.cables.values():
         cable.take_away()
+    running.go_on()
     trial.wait(AWAY)
-    for cable in trial.cables.values():
-        cable.bring_back()
+    for name in trial.cables.keys() - {"manager-1"}:
+        trial.cables[name].bring_back()
+    # However slow the agent is, its report has to reach the manager during the outage.
+    poll_until(lambda: trial.gave_up() or _reported(trial, running), ENDED_WITHIN)
+    trial.wait(1)
+    trial.cables["manager-1"].bring_back()
     after = submitted(trial, trial.task("after", "echo done"))
     trial.expect("back", ended(trial, after), within=ENDED_WITHIN)
+    trial.expect("kept", ended(trial, running))
+
+
+def _reported(trial: CheckRun, task: JournaledTask) -> bool:
+    """Return whether Kafka has the report of the task's end."""
+    reports = [report for report in bus_of(trial).reports() if task.id.encode() in report.body]
+    return any(isinstance(one, FinishedAttempt) for report in reports for one in report.updates)
 
 
 def _expect_no_flood(trial: CheckRun) -> None:
@@ -83,7 +99,7 @@ def _expect_no_flood(trial: CheckRun) -> None:
 
 def show(trial: CheckRun) -> None:
     """A task has passed through four programs, and no log has its id."""
-    trial.start_all(*ONE_OF_EACH)
+    start_with_service(trial, *ONE_OF_EACH)
     tasks = [submitted(trial, trial.task(name, "echo done")) for name in ("pay", "mail", "report")]
     trial.await_(ended(trial, *tasks), within=ENDED_WITHIN)
     agent = trial.programs["agent-1"]

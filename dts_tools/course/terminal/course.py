@@ -1,7 +1,7 @@
 """CourseSession: checks and demonstrates steps for a student's folder, and stores which ones are passed."""
 
 import secrets
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
 from itertools import groupby
@@ -10,14 +10,17 @@ from rich.console import Console
 from rich.text import Text
 
 from dts_tools.cli.exit_codes import ExitCode
-from dts_tools.course.course import Lesson, lessons, solutions_of
+from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.folder import BadFolder, StudentFolder
 from dts_tools.course.grading import StepResult, check
 from dts_tools.course.servers import Servers, private_servers
-from dts_tools.course.source import excerpt
 from dts_tools.course.terminal.demonstration import DemonstrationPage
 from dts_tools.course.terminal.page import StepPage
+from dts_tools.course.terminal.solution import SolutionPage
 from dts_tools.demo.terminal.pace import Pace, Quit
+
+STUCK = 3
+"""After so many failed checks of a step, the solution is offered."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,12 +41,12 @@ class CourseSession:
     def verdict(self, lesson: Lesson) -> StepResult:
         """Check a step without storing the result."""
         self._demand(lesson)
-        with private_servers(lesson.servers) as servers:
+        with private_servers(self._servers(lesson)) as servers:
             return self._verdict(lesson, servers)
 
     def check_stage(self, stage: int) -> ExitCode:
         """Check all steps of a stage, up to the first mistake."""
-        groups = groupby(lessons(stage), lambda lesson: lesson.servers)
+        groups = groupby(lessons(stage), self._servers)
         return next((ExitCode.FAILED for _, steps in groups if self._check(steps, again=False)), ExitCode.OK)
 
     def announce(self, lesson: Lesson | None = None) -> None:
@@ -75,21 +78,17 @@ class CourseSession:
         page = StepPage(self.console, lesson, self.language)
         page.title()
         page.hint()
+        page.offer_solution()
         return ExitCode.OK
 
-    def solution(self, lesson: Lesson) -> ExitCode:
-        """Print our programs for a step and the code of dts that does the same, but only if the step is passed."""
-        page = StepPage(self.console, lesson, self.language)
-        if str(lesson) not in self.folder.passed():
-            page.locked()
-            return ExitCode.REFUSED
-        page.title()
-        for role, path in solutions_of(lesson.stage, lesson.number).items():
-            if role in lesson.step.roles:
-                page.code(path.name, path.read_text(encoding="utf-8"))
-        for found in filter(None, map(excerpt, lesson.step.source)):
-            page.code(str(found), found.text)
+    def solution(self, lesson: Lesson, form: str = "solution") -> ExitCode:
+        """Print our programs for a step. The form "diff" prints only the changes, and "save" writes a new folder."""
+        page = SolutionPage(self.console, lesson, self.language)
+        {"solution": page.whole, "diff": page.diff, "save": lambda: page.save(self.folder.path)}[form]()
         return ExitCode.OK
+
+    def _servers(self, lesson: Lesson) -> Sequence[str]:
+        return lesson.servers_for(self.folder.commands())
 
     def _check(self, steps: Iterable[Lesson], *, again: bool) -> ExitCode:
         """Check steps up to the first mistake, all on the same servers."""
@@ -100,10 +99,12 @@ class CourseSession:
                 page.title()
                 self._demand(lesson, page)
                 with self._busy(lesson):
-                    servers = servers or running.enter_context(private_servers(lesson.servers))
+                    servers = servers or running.enter_context(private_servers(self._servers(lesson)))
                     verdict = self._verdict(lesson, servers, page)
                     if verdict.wrong:
                         page.wrong(verdict)
+                        if self.folder.note_failure(lesson) >= STUCK:
+                            page.offer_solution()
                         return ExitCode.FAILED
                     first_time = str(lesson) not in self.folder.passed()
                     if again and first_time and not self._still_pass(lesson, servers):

@@ -66,6 +66,8 @@ def _learn(number: str, texts: Texts, wanted: LearnOptions) -> ExitCode:
     stay = _stay(page, texts) if wanted.stay else None
     course = CourseSession(folder, page, wanted.language, wanted.seed, stay)
     if number.isdigit() and int(number) in STAGES:
+        if wanted.mode in ("show", "hint", "solution", "diff", "save"):
+            raise click.UsageError(f"--{wanted.mode} needs a step, like `dts learn {number}.1 --{wanted.mode}`")
         return course.check_stage(int(number))
     one = lesson(number) if number else folder.current()
     if one is None:
@@ -79,6 +81,8 @@ def _on_step(course: CourseSession, one: Lesson, texts: Texts, wanted: LearnOpti
         "show": lambda: _show(course, one),
         "hint": lambda: course.hint(one),
         "solution": lambda: course.solution(one),
+        "diff": lambda: course.solution(one, "diff"),
+        "save": lambda: course.solution(one, "save"),
     }
     if wanted.mode in modes:
         return modes[wanted.mode]()

@@ -51,11 +51,12 @@ class StepPage:
     def invite(self) -> None:
         """Print how to see the problem."""
         self._console.print()
-        self._console.print(Text(self._texts("step.see"), style="dim"))
+        self._console.print(Text(self._texts("step.see", number=self._lesson), style="dim"))
 
-    def locked(self) -> None:
-        """Print why our solution is not shown."""
-        self.prose(self._texts("step.locked", number=self._lesson))
+    def offer_solution(self) -> None:
+        """Print how to get our solution."""
+        self._console.print()
+        self.prose(self._texts("solution.way" if self._lesson.step.answer else "solution.offer", number=self._lesson))
 
     def code(self, name: str, text: str) -> None:
         """Print a program, in colours on a terminal."""

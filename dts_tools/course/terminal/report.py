@@ -37,7 +37,8 @@ def report(folders: Sequence[Path], language: str, *, as_json: bool) -> ExitCode
         steps = [lesson for lesson in lessons(stage) if not lesson.step.answer]
         able = [one for one in found if _can_be_checked(one, steps)]
         if able:
-            with private_servers(steps[0].servers) as servers:
+            roles = {role for one in able for role in StudentFolder(one.folder).commands()}
+            with private_servers(steps[0].servers_for(roles)) as servers:
                 for one in able:
                     print_note(f"{one.folder} …")
                     _check_stage(one, steps, servers, language)
@@ -80,7 +81,12 @@ def _recorded_as_passed(one: StudentResult, steps: Sequence[Lesson]) -> Sequence
 def _check_stage(one: StudentResult, steps: Sequence[Lesson], servers: Servers, language: str) -> None:
     """Check the steps of a stage up to the first mistake, or the first without a program."""
     commands = StudentFolder(one.folder).commands()
+    # A student who is moving code into the service may have no working API right now.
+    moving = "service" in commands and any("service" in lesson.step.roles for lesson in steps)
     for lesson in steps:
+        if moving and "service" not in lesson.step.roles and _recorded_as_passed(one, [lesson]):
+            one.passed.append(str(lesson))
+            continue
         verdict = check(lesson, servers, commands, one.folder, SEED) if lesson.step.roles <= commands.keys() else None
         if verdict is None or verdict.wrong:
             one.at_end = True

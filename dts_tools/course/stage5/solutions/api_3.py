@@ -1,17 +1,20 @@
-"""Also says how many tasks have ended, and how many wait. Both numbers come from Redis, and survive a restart."""
+"""Also says how many tasks have ended, and how many wait. It gets both numbers from the service."""
 
 import json
 import os
+import random
 import re
 import time
 import uuid
+from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from redis import Redis
-from redis.exceptions import RedisError
+import rpyc
+from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException
 
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True)
+zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 RULES = {
     "content": (lambda value: isinstance(value, str) and value.strip(), "a command"),
     "timeout": (lambda value: type(value) in (int, float) and value > 0, "a number of seconds above 0"),
@@ -46,42 +49,36 @@ def checked(raw: bytes) -> dict[str, Any]:
     return task
 
 
-# KEYS: the request, the task, the queue. ARGV: the task's id, its message, and whether there is a requestId.
-# Returns the id of the task that the request has made, or '' where another task has the id.
-store = redis.register_script("""
-local known = ARGV[3] == '1' and redis.call('GET', KEYS[1])
-if known then return known end
-if redis.call('HSETNX', KEYS[2], 'status', 'PENDING') == 0 then return '' end
-if ARGV[3] == '1' then redis.call('SET', KEYS[1], ARGV[1]) end
-redis.call('LPUSH', KEYS[3], ARGV[2])
-return ARGV[1]
-""")
+def providers() -> list[str]:
+    """Return the addresses in the registry, in random order. A dead provider stays there until its session ends."""
+    try:
+        found = zookeeper.get_children("/dts/task-manager/providers")
+    except KazooException:
+        # No provider has registered so far, or ZooKeeper is away.
+        return []
+    return random.sample(found, len(found))
 
 
-def submit(task: dict[str, Any]) -> tuple[int, dict[str, Any]]:
-    """Store and queue a task, all or nothing. Return the status and the body of the answer. Raises Refused."""
-    task_id, request = task.pop("taskId", None) or uuid.uuid4().hex, task.pop("requestId", None)
-    message = json.dumps({"taskId": task_id, "type": "SHELL", **task})
-    keys = [f"request:{request or task_id}", f"task:{task_id}", "queue:tasks"]
-    made = store(keys, [task_id, message, int(bool(request))])
-    if not made:
-        raise Refused(409, f"there is a task {task_id} already")
-    log("accepted", taskId=made)
-    return 201 if made == task_id else 200, {"taskId": made, "status": "PENDING"}
+def call(method: str, *arguments: str) -> tuple[int, Any]:
+    """Call a method of the service. Return the status and the body of the answer. Raises Refused."""
+    for address in providers():
+        host, port = address.split(":")
+        with suppress(OSError, EOFError), closing(rpyc.SocketStream.connect(host, int(port))) as stream:
+            # After 3 seconds the call raises TimeoutError, which is an OSError.
+            connection = rpyc.connect_stream(stream, config={"sync_request_timeout": 3})
+            status, body = json.loads(getattr(connection.root, method)(*arguments))
+            return status, body
+    raise Refused(503, "no task-manager answers; try again later")
 
 
-def read(task_id: str) -> tuple[int, dict[str, Any]]:
-    """Return what is known of a task. Raises Refused."""
-    task = redis.hgetall(f"task:{task_id}")
-    if not task:
-        raise Refused(404, f"there is no task {task_id}")
-    return 200, {"taskId": task_id, **task}
-
-
-def metrics() -> tuple[int, str]:
-    """Return what monitoring reads."""
-    ended, waiting = redis.get("tasks:ended") or 0, redis.llen("queue:tasks")
-    return 200, f"# TYPE ended counter\nended {ended}\n# TYPE waiting gauge\nwaiting {waiting}\n"
+def submit(task: dict[str, Any]) -> tuple[int, Any]:
+    """Let the service store a task. Raises Refused."""
+    # A provider that did not answer may have stored the task. The next one recognizes it by this id.
+    task.setdefault("requestId", uuid.uuid4().hex)
+    status, body = call("submit", json.dumps(task))
+    if status in (200, 201):
+        log("accepted", taskId=body["taskId"])
+    return status, body
 
 
 class Api(BaseHTTPRequestHandler):
@@ -92,7 +89,10 @@ class Api(BaseHTTPRequestHandler):
         self.answer(lambda: submit(checked(raw)))
 
     def do_GET(self) -> None:
-        self.answer(metrics if self.path == "/metrics" else lambda: read(self.path.rpartition("/")[2]))
+        if self.path == "/metrics":
+            self.answer(lambda: call("metrics"))
+        else:
+            self.answer(lambda: call("read", self.path.rpartition("/")[2]))
 
     def log_message(self, *_: Any) -> None:
         """Print no line for each request."""
@@ -103,8 +103,6 @@ class Api(BaseHTTPRequestHandler):
             status, body = handle()
         except Refused as refused:
             status, body = refused.args[0], {"error": refused.args[1]}
-        except RedisError as error:
-            status, body = 503, {"error": f"Redis is away: {error}"}
         raw = (body if isinstance(body, str) else json.dumps(body)).encode()
         self.send_response(status)
         self.send_header("Content-Type", "text/plain" if isinstance(body, str) else "application/json")
@@ -113,4 +111,5 @@ class Api(BaseHTTPRequestHandler):
         self.wfile.write(raw)
 
 
+zookeeper.start(timeout=120)
 ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Api).serve_forever()

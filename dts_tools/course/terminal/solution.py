@@ -1,0 +1,42 @@
+"""SolutionPage: prints our solution of a step, or saves it."""
+
+from pathlib import Path
+
+from dts_tools.course.solution import changes, save
+from dts_tools.course.source import excerpt
+from dts_tools.course.terminal.page import StepPage
+
+
+class SolutionPage(StepPage):
+    """A step that a person solves has a text instead of programs."""
+
+    def whole(self) -> None:
+        """Print our programs, then the code of dts that does the same."""
+        if self._has_programs():
+            for role, path in self._lesson.solution().items():
+                self.code(f"{role}.py", path.read_text(encoding="utf-8"))
+        for found in filter(None, map(excerpt, self._lesson.step.source)):
+            self.code(str(found), found.text)
+
+    def diff(self) -> None:
+        """Print what this step changes in each of our programs."""
+        if not self._has_programs():
+            return
+        for role, (before, text) in changes(self._lesson).items():
+            if text:
+                self.code(f"{role}.diff" if before else f"{role}.py", text)
+            else:
+                self._console.print()
+                self.prose(self._texts("solution.unchanged", file=f"{role}.py", number=before))
+
+    def save(self, parent: Path) -> None:
+        """Write our programs into a new folder. Raises BadFolder."""
+        if self._has_programs():
+            self.prose(self._texts("solution.saved", folder=save(self._lesson, parent).name, number=self._lesson))
+
+    def _has_programs(self) -> bool:
+        """Print the title, and the text of a step without programs."""
+        self.title()
+        if self._lesson.step.answer:
+            self.prose(self._texts(f"solution.{self._name}"))
+        return not self._lesson.step.answer
