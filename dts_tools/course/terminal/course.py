@@ -84,7 +84,12 @@ class CourseSession:
     def solution(self, lesson: Lesson, form: str = "solution") -> ExitCode:
         """Print our programs for a step. The form "diff" prints only the changes, and "save" writes a new folder."""
         page = SolutionPage(self.console, lesson, self.language)
-        {"solution": page.whole, "diff": page.diff, "save": lambda: page.save(self.folder.path)}[form]()
+        if form == "save":
+            page.save(self.folder.path)
+        elif form == "diff":
+            page.diff()
+        else:
+            page.whole()
         return ExitCode.OK
 
     def _servers(self, lesson: Lesson) -> Sequence[str]:

@@ -21,8 +21,7 @@ from redis.exceptions import RedisError
 
 me, boot = os.environ["DTS_AGENT"], secrets.token_hex(4)
 node, lease = f"/live-agents/{me}", f"agent:{me}"
-# Bytes that are no text raise no error, and go back to Redis unchanged.
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 # This agent may start while Kafka is away. Wait for it for two minutes instead of ending.
 kafka = {"bootstrap_servers": os.environ["DTS_KAFKA"], "bootstrap_timeout_ms": 120_000}
