@@ -6,6 +6,8 @@ So a check knows what really ran, whatever a student's program has stored.
 from dataclasses import dataclass
 from pathlib import Path
 
+from common.process.linux import is_linux
+
 BEGIN, END = "begin", "end"
 NOTES = "DTS_LEARN_NOTES"
 ONLY_FIRST = "[ $TASK_ATTEMPT -gt 1 ] || exec sleep 60; echo by $TASK_ATTEMPT"
@@ -36,6 +38,9 @@ class JournaledTask:
         """The complete command, as it is sent."""
         # The path is also in the environment of all its processes, so the check finds them.
         notes = f"export {NOTES}='{self.notes}'"
+        if not is_linux():
+            # macOS hides the environment of `sh` and `sleep`, but shows their open files.
+            notes += f'; exec 8>>"${NOTES}"'
         wait = f'until [ -e "${NOTES}.go" ]; do sleep 0.05; done; ' if self.held else ""
         return f"{notes}; {_note(BEGIN)}; {wait}{self.shown}; code=$?; {_note(END)}; exit $code"
 

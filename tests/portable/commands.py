@@ -7,11 +7,14 @@ import signal
 import sys
 import tempfile
 from collections.abc import Iterable
+from importlib import import_module
 from pathlib import Path
 
 from tests.macos import run_on_macos
 
 ROOT = Path(__file__).parents[2]
+SLOW = ("redis", "rich.table", "common.process.settings", "common.service.client", "common.service.documents")
+"""Most commands import these late."""
 WITHIN = 90
 """A command that hangs is ended after so many seconds."""
 
@@ -25,9 +28,10 @@ def run_all(lines: Iterable[str], cwd: Path, **variables: str) -> dict[str, tupl
 
 
 def main() -> None:
-    import dts_tools.cli.connection  # noqa: F401  most commands need it, and it takes long to load
     from dts_tools.cli.root import root
 
+    for module in SLOW:
+        import_module(module)
     root.list_commands(root.context_class(root))
     for line in sys.argv[1:]:
         with tempfile.TemporaryFile("w+") as output:

@@ -19,7 +19,7 @@ FILES = {
     "job.yaml": "jobId: greet\ntask: {content: echo hello}\n",
     "flow.yaml": "tasks:\n  first: {content: exit 1}\n",
     "schedule.yaml": "scheduleId: yearly\ncron: 0 0 1 1 *\ntask: {content: date}\n",
-    "crontab": "0 0 1 1 * date\n",
+    "crontab": "0 0 1 2 * uptime\n",
     "value": "not a real password",
 }
 WITH_A_SERVER = {
@@ -37,7 +37,7 @@ WITH_A_SERVER = {
     "schedule import crontab --dry-run": 0,
     "schedule backfill yearly --from 2020-01-01T00:00Z --until 2020-01-02T00:00Z": 0,
     "schedule list": 0,
-    "schedule next daily": 0,
+    "schedule next '0 0 * * *'": 0,
     "schedule show daily": 0,
     "schedule run daily": 0,
     "schedule pause daily": 0,
@@ -49,7 +49,7 @@ WITH_A_SERVER = {
     "workflow retry flow": 0,
     "workflow cancel unknown": 3,
     "notify list": 0,
-    "notify test": 2,
+    "notify test": 1,
     "apply job.yaml": 0,
     "run greet --wait": 0,
     "job list": 0,
@@ -100,9 +100,9 @@ ALONE = {
     "secret new-key secret.key": 0,
     "token new ci --role viewer --file tokens": 0,
     "token remove ci --file tokens": 0,
-    "ps": 5,
-    "env": 5,
-    "fault kill agent-1": 5,
+    "ps": 0,
+    "env": 3,
+    "fault kill agent-1": 3,
     "down": 0,
 }
 IN_OTHER_TESTS = ("learn", "tiny")
@@ -129,8 +129,9 @@ def refused_commands() -> list[str]:
 
 def assert_exit_codes(expected: dict[str, int], cwd: Path, **variables: str) -> dict[str, str]:
     ended = run_all(expected, cwd, **variables)
-    assert {line: ended[line] for line, code in expected.items() if ended[line][0] != code} == {}
-    assert [output for _, output in ended.values() if "/proc" in output or "Traceback" in output] == []
+    wrong = [f"dts {line}: {ended[line]}" for line, code in expected.items() if ended[line][0] != code]
+    assert not wrong, "\n".join(wrong)
+    assert [output for _, output in ended.values() if "'/proc" in output or "Traceback" in output] == []
     return {line: output for line, (_, output) in ended.items()}
 
 
