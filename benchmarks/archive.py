@@ -38,6 +38,7 @@ from stage5_ops.archive.keys import ArchiveKeys
 from tests.stage5.roles import roles
 
 OUTPUT = 20_000
+COMMAND = "/usr/local/bin/backup --all"
 PORTION = 10_000
 """So many runs wait at once, which keeps Redis below 1 GB."""
 BATCH = 200
@@ -47,14 +48,14 @@ BEHIND = 1000
 WORDS = ("copied", "checked", "skipped", "uploaded", "retrying", "connected to", "compressed", "verified")
 
 
-def log_text(rng: random.Random) -> str:
-    """Return OUTPUT bytes that compress like a real log, to about a quarter."""
+def log_text(rng: random.Random, size: int = OUTPUT) -> str:
+    """Return `size` bytes that compress like a real log, to about a quarter."""
     lines = (
         f"2027-01-01T02:{line // 60:02}:{line % 60:02}.{rng.randrange(1000):03}Z INFO {rng.choice(WORDS)} "
         f"/srv/data/part-{rng.randrange(10**6):06}.csv ({rng.randrange(10**7)} bytes)\n"
-        for line in range(OUTPUT // 60)
+        for line in range(size // 60 + 1)
     )
-    return "".join(lines)[:OUTPUT]
+    return "".join(lines)[:size]
 
 
 class NewArchive(NamedTuple):
@@ -77,17 +78,19 @@ def new_archive(*, on_servers: bool) -> Iterator[NewArchive]:
             )
 
 
-def end_runs(store: TaskStore, count: int, texts: list[str]) -> None:
+def end_runs(store: TaskStore, count: int, texts: list[str], command: str = COMMAND) -> None:
     """Store runs as an agent would, but without running them."""
     Leases(store.redis, store.keys).take("agent-1", "boot-1", WITHIN, {"slots": BATCH})
     ids = IdGenerator(SystemClock())
     for first in range(0, count, BATCH):
-        task = Submission(content="/usr/local/bin/backup --all", name="backup")
+        task = Submission(content=command, name="backup")
         store.submit([task] * min(BATCH, count - first), "benchmark", ids)
         ends = []
         for granted, text in zip(store.claim("agent-1", "boot-1", BATCH) or (), texts, strict=False):
             # An agent's result has the first KiB and the last three of such output.
-            result = Result(Status.SUCCESS, exit_code=0, output=text[:1024] + text[-3072:], output_bytes=OUTPUT)
+            result = Result(
+                Status.SUCCESS, exit_code=0, output=text[:1024] + text[1024:][-3072:], output_bytes=len(text)
+            )
             ends.append(FinishedAttempt(granted, result, LogChunk(granted, 0, text)))
         store.report(ends, "agent-1")
 

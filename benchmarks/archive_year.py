@@ -1,7 +1,9 @@
-"""Generates a year of runs in an archive, and measures its database.
+"""Generates a year of runs in an archive, and measures it.
 
+\b
 python -m benchmarks.archive_year make DIR --runs 2000000    then browse it with `dts server --data DIR`
 python -m benchmarks.archive_year read DIR [SMALLER_DIR]     lists, filters, counts and a job's page
+python -m benchmarks.archive_year pages DIR [SMALLER_DIR]    whole pages and searches, from a real `dts server`
 python -m benchmarks.archive_year write DIR                  how many tasks it stores in a second; it adds them
 
 If DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES are set, these are used instead of the archive in DIR.
@@ -21,6 +23,7 @@ from pathlib import Path
 
 import click
 
+from benchmarks.archive_pages import page_times
 from benchmarks.year_of_runs import KINDS, YEAR_MS, Year
 from common.domain.audit import AuditQuery
 from common.domain.query import Query
@@ -33,7 +36,7 @@ from stage5_ops.archive.sql.database import ArchiveDatabase
 from stage5_ops.archive.sql.records import TaskKey
 from tests.server.running import ServerProcess
 
-AIM_MS, AIM_RATIO, AIM_RATE = 200, 2, 1000
+AIM_MS, AIM_SEARCH_MS, AIM_RATIO, AIM_RATE = 200, 2000, 2, 1000
 NOISE_MS = 10
 """Times below this count as this in the ratio."""
 HOUR_MS = 3_600_000
@@ -166,6 +169,7 @@ def reads(database: ArchiveDatabase) -> dict[str, Callable[[], object]]:
     calls |= {f"count: {name}": partial(database.count, query) for name, query in QUERIES.items()}
     calls["count: 200 days"] = partial(database.count, Query(since=now - 300 * 86_400, until=now - 100 * 86_400))
     calls |= {f"job: {job}": partial(job_page, job) for job in ("health-check", "etl", "backup-db")}
+    calls["job: the last runs of all"] = lambda: len(database.runs_of_jobs([kind.name for kind in KINDS], 11))
     calls["audit: a user"] = lambda: len(database.audit_page(AuditQuery(user="bob"))[0])
     calls["audit: no such verb"] = lambda: len(database.audit_page(AuditQuery(verb="job.nothing"))[0])
     return calls
@@ -178,6 +182,12 @@ def _milliseconds(call: Callable[[], object]) -> float:
         call()
         times.append(1000 * (time.perf_counter() - began))
     return statistics.median(times)
+
+
+def _report(name: str, took: float, base: float | None, aim: float, found: object = "") -> None:
+    ratio = max(took, NOISE_MS) / max(base or took, NOISE_MS)
+    compared = f"{base:7.1f} ms {ratio:4.1f} x" if base else ""
+    click.echo(f"{name:40}{took:7.1f} ms {compared}  {found}{'  MISSED' if took > aim or ratio > AIM_RATIO else ''}")
 
 
 @main.command()
@@ -194,11 +204,18 @@ def read(directory: Path, smaller: Path | None) -> None:
     with opened(directory) as archive:
         click.echo(f"tasks: {archive.tables.totals()}")
         for name, call in reads(archive.tables).items():
-            found, took = call(), _milliseconds(call)
-            ratio = max(took, NOISE_MS) / max(base.get(name, took), NOISE_MS)
-            compared = f"{base[name]:7.1f} ms {ratio:4.1f} x" if base else ""
-            missed = "  MISSED" if took > AIM_MS or ratio > AIM_RATIO else ""
-            click.echo(f"{name:32}{took:7.1f} ms {compared}  {found}{missed}")
+            found = call()
+            _report(name, _milliseconds(call), base.get(name), AIM_MS, found)
+
+
+@main.command()
+@click.argument("directory", type=DIRECTORY)
+@click.argument("smaller", type=DIRECTORY, required=False)
+def pages(directory: Path, smaller: Path | None) -> None:
+    """Like `read`, for whole pages of the console."""
+    base = page_times(smaller) if smaller else {}
+    for path, took in page_times(directory).items():
+        _report(path, took, base.get(path), AIM_SEARCH_MS if "grep=" in path else AIM_MS)
 
 
 @main.command()

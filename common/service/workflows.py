@@ -87,7 +87,8 @@ class StoreWorkflows(Operations):
         Returns up to `limit` of them without their tasks, and the next cursor ('' at the end).
         """
         found, following = self._store.workflow_page(limit, cursor)
-        return [workflow_document(stored, self._store.members(stored), whole=False) for stored in found], following
+        pairs = zip(found, self._store.members_of_each(found), strict=True)
+        return [workflow_document(stored, members, whole=False) for stored, members in pairs], following
 
     @changes("workflow.cancel", Role.OPERATOR, f"DELETE {PATH}", first="id", result=ANSWER)
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:

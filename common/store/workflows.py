@@ -144,6 +144,10 @@ class WorkflowOperations(TaskWriter):
         hashes = [dict(zip(MEMBER_FIELDS, one, strict=True)) if isinstance(one, list) else {} for one in answers]
         return decode_members(kept, hashes)
 
+    def members_of_each(self, workflows: Sequence[StoredWorkflow]) -> list[list[WorkflowTaskState]]:
+        """Like `members`, for a page of workflows."""
+        return [self.members(one) for one in workflows]
+
     def workflow_status(self, workflow_id: str) -> Status | None:
         """Return the status of a workflow, or None if it does not exist."""
         stored = self.workflows([workflow_id])[0] if workflow_id else None

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from common.domain.workflows.dependencies import WorkflowTaskState
@@ -16,6 +17,9 @@ from stage5_ops.archive.sql.records import TaskKey
 
 if TYPE_CHECKING:
     from stage5_ops.archive.sql.database import ArchiveDatabase
+
+MEMBERS_AT_ONCE = 1000
+"""How many tasks of workflows one call to Redis or the archive reads."""
 
 
 class WorkflowReads(TaskReads):
@@ -33,15 +37,30 @@ class WorkflowReads(TaskReads):
         ]
 
     def members(self, kept: StoredWorkflow) -> list[WorkflowTaskState]:
-        created, task_ids = key_of(kept.workflow_id, kept.fields).created_ms, kept.task_ids
-        keys = [TaskKey(task_id, created) for task_id in task_ids]
-        found = dict(zip(keys, self.known_fields(task_ids, "createdAt", *MEMBER_FIELDS), strict=True))
-        if created <= self.source.border():
-            # A later workflow may have the same id, and so may its tasks.
-            left = [key for key, fields in found.items() if has_left(fields) or key_of(key.task_id, fields) != key]
-            rows = self.source.tasks(left)
-            found |= {key: rows[key].fields if key in rows else {} for key in left}
-        return decode_members(kept, list(found.values()))
+        return self.members_of_each([kept])[0]
+
+    def members_of_each(self, workflows: Sequence[StoredWorkflow]) -> list[list[WorkflowTaskState]]:
+        created = [key_of(one.workflow_id, one.fields).created_ms for one in workflows]
+        keys = [[TaskKey(task_id, at) for task_id in one.task_ids] for one, at in zip(workflows, created, strict=True)]
+        every, found = list(chain.from_iterable(keys)), dict[TaskKey, Mapping[str, str]]()
+        for first in range(0, len(every), MEMBERS_AT_ONCE):
+            found |= self._member_fields(every[first : first + MEMBERS_AT_ONCE])
+        return [decode_members(one, [found[key] for key in own]) for one, own in zip(workflows, keys, strict=True)]
+
+    def _member_fields(self, keys: Sequence[TaskKey]) -> dict[TaskKey, Mapping[str, str]]:
+        """Return the MEMBER_FIELDS of each task; none for one that was deleted."""
+        live = self.known_fields([key.task_id for key in keys], "createdAt", *MEMBER_FIELDS)
+        found, border = dict(zip(keys, live, strict=True)), self.source.border()
+        # A later workflow may have the same id, and so may its tasks.
+        left = [
+            key
+            for key, fields in found.items()
+            if key.created_ms <= border and (has_left(fields) or key_of(key.task_id, fields) != key)
+        ]
+        rows = {key: row.fields for key, row in self.source.tasks(left).items()}
+        return found | {
+            key: {name: text for name, text in rows.get(key, {}).items() if name in MEMBER_FIELDS} for key in left
+        }
 
     def workflow_page(self, limit: int, cursor: str = "") -> tuple[list[StoredWorkflow], str]:
         """Cursors have a time, because an id can recur. While the archive is away, a page may end early."""

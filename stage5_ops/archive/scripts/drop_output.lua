@@ -32,16 +32,11 @@ local function needed_by_workflow(workflow)
   return needed_in[workflow]
 end
 
--- Redis stores a hash in a third of the memory while all its values are short, but never converts one back.
-local SHORT_VALUE, MOST_FIELDS = 64, 128
+-- Writes the hash anew. Redis uses a third of the memory while all values are short, but never converts a hash back.
+local MOST_FIELDS = 512
 local function compact(task)
-  local hash = redis.call('HGETALL', task)
-  for _, text in ipairs(hash) do
-    if #text > SHORT_VALUE then
-      return
-    end
-  end
-  if #hash <= 2 * MOST_FIELDS then
+  if redis.call('HLEN', task) <= MOST_FIELDS then
+    local hash = redis.call('HGETALL', task)
     redis.call('UNLINK', task)
     redis.call('HSET', task, unpack(hash))
   end

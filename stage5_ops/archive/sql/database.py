@@ -170,11 +170,8 @@ class ArchiveDatabase:
         self, job_ids: Sequence[str], limit: int, before: tuple[int, str] | None = None
     ) -> dict[str, list[ArchivedRun]]:
         """Like `job_runs`, for many jobs. Workflows of which only some tasks are archived are left out."""
-        run = schema.runs.c
         with self.reading() as connection:
-            return {
-                job: lookups.runs(connection, (run.job == job) & (run.status != ""), limit, before) for job in job_ids
-            }
+            return lookups.runs_of_jobs(connection, job_ids, limit, before)
 
     def schedule_runs(self, schedule_id: str, limit: int, before: tuple[int, str] | None = None) -> list[ArchivedRun]:
         """Like `job_runs`, for a schedule."""

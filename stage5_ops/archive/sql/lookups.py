@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
 from typing import Any
 
 import sqlalchemy as sa
@@ -20,6 +21,8 @@ from stage5_ops.archive.sql.schema import outputs, task_bodies, tasks, workflows
 
 MAX_VALUES = 1000
 """The most values in one IN."""
+JOBS_AT_ONCE = 25
+"""For how many jobs one statement reads the newest runs."""
 
 
 def where_in(
@@ -99,3 +102,29 @@ def runs(
         select = select.where(sa.tuple_(run.created_ms, run.run) < tuple(before))
     rows = connection.execute(select.order_by(run.created_ms.desc(), run.run.desc()).limit(limit))
     return [ArchivedRun(*row) for row in rows]
+
+
+def runs_of_jobs(
+    connection: sa.Connection, job_ids: Sequence[str], limit: int, before: tuple[int, str] | None
+) -> dict[str, list[ArchivedRun]]:
+    """See ArchiveDatabase.runs_of_jobs."""
+    found: dict[str, list[ArchivedRun]] = {job: [] for job in job_ids}
+    created_ms, run = before or (2**63 - 1, "")
+    distinct, values = list(found), {"most": limit, "created_ms": created_ms, "run": safe_text(run)}
+    for first in range(0, len(distinct), JOBS_AT_ONCE):
+        part = distinct[first : first + JOBS_AT_ONCE]
+        names = {f"job_{number}": safe_text(job) for number, job in enumerate(part)}
+        for number, *columns in connection.execute(_newest_runs(len(part)), values | names):
+            found[part[number]].append(ArchivedRun(*columns))
+    return {job: sorted(own, reverse=True) for job, own in found.items()}
+
+
+@cache
+def _newest_runs(jobs: int) -> sa.TextClause:
+    """Return one statement that reads the end of the index for each job. Building it took longer than running it."""
+    one = (
+        "SELECT * FROM (SELECT {0} AS number, created_ms, run, status, started_ms, finished_ms FROM runs"
+        " WHERE job = :job_{0} AND status != '' AND (created_ms, run) < (:created_ms, :run)"
+        " ORDER BY created_ms DESC, run DESC LIMIT :most) AS newest"
+    )
+    return sa.text(" UNION ALL ".join(one.format(number) for number in range(jobs)))

@@ -49,6 +49,17 @@ def test_a_task_leaves_redis_step_by_step_and_comes_back(redis: Redis, keys: Key
     assert world.counts() == {"SUCCESS": 1}
 
 
+@pytest.mark.parametrize("name", ["short", "long" * 20])
+def test_a_hash_keeps_its_fields_and_shrinks_when_its_result_leaves(world: World, name: str) -> None:
+    world.ended("a", LONG, name=name)
+    world.settle(KEEP_ALL)
+    fields = world.hash("a")
+    del fields["result"]
+    world.settle(OUTPUT_LEAVES)
+    assert world.hash("a") == fields | {"outputLeft": "1", "resultLeft": "1"}
+    assert world.redis.object("encoding", world.keys.task("a")) == ("listpack" if name == "short" else "hashtable")
+
+
 def test_without_an_archive_nothing_is_queued(unbound: World) -> None:
     unbound.ended("a")
     assert "revision" not in unbound.hash("a")

@@ -14,6 +14,7 @@ from common.domain.query import Query
 from stage5_ops.archive.opening import Archive
 from stage5_ops.archive.sql import rows, schema
 from stage5_ops.archive.sql.database import ArchiveDatabase
+from stage5_ops.archive.sql.lookups import JOBS_AT_ONCE
 from stage5_ops.archive.sql.records import ArchivedOutput, TaskKey
 from tests.archive.sql.made import NOW, task, workflow
 
@@ -48,6 +49,15 @@ def test_only_a_higher_revision_replaces_a_task_and_it_keeps_earlier_output(arch
     database.store([again])
     assert database.newest(["a"]) == {"a": again}
     assert database.revisions([new.key, again.key, TaskKey("a", 1)]) == {new.key: new.revision, again.key: 1}
+
+
+def test_the_newest_runs_of_many_jobs_are_those_of_each(archive: Archive) -> None:
+    database, jobs = archive.tables, [f"job-{number}" for number in range(JOBS_AT_ONCE + 2)]
+    database.store([task(f"{job}.{run}", NOW + run // 2, job=job) for job in jobs[1:] for run in range(5)])
+    for before in (None, (NOW + 1, "task:job-2.3")):
+        found = database.runs_of_jobs(jobs, 3, before)
+        assert found == {job: database.job_runs(job, 3, before) for job in jobs}
+        assert (len(found["job-0"]), len(found["job-2"])) == (0, 3)
 
 
 def test_a_workflow_is_one_run_with_the_status_of_all_its_tasks(archive: Archive) -> None:
