@@ -3,7 +3,8 @@
 A query planner can't know whether a filter matches a million rows or none, and a wrong guess reads the whole table.
 So each statement here names the rows that it may read in a subquery with a LIMIT:
 
-1. Read a few tasks in the order of the list. Most lists are complete after that.
+1. Read a few tasks in the order of the list, and some more if that is likely to fill the page. Most lists are complete
+   after that.
 2. If an index has few rows for one of the filters, read all of those and sort them.
 3. Otherwise each filter is common, so read on in order. As in Redis, the page is short if too few tasks match.
 """
@@ -23,6 +24,8 @@ from stage5_ops.archive.sql.schema import task_tags, tasks
 
 FIRST_WINDOW = 1000
 """How many tasks step 1 reads, in addition to the page's size."""
+LIKELY = 16
+"""Step 1 reads on if it has filled 1/LIKELY of the page. In a large archive, an index would name too many rows."""
 FEW = 5000
 """The most rows that step 2 reads."""
 WINDOWS = (8000, 32_000)
@@ -62,6 +65,17 @@ def for_counting(connection: sa.Connection, query: Query) -> ListPage:
     return _Finder(connection, exact, COUNTED, None).page(None, ()) if exact else ListPage([], "")
 
 
+def prefer_indexes(connection: sa.Connection) -> None:
+    """Keep PostgreSQL from scanning tables for the rest of this transaction.
+
+    It expects matches to be spread evenly, and would scan a table for those that are all at its end.
+    """
+    if connection.dialect.name == "postgresql":
+        connection.exec_driver_sql(
+            "SET LOCAL enable_seqscan = off; SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off"
+        )
+
+
 class _Finder:
     def __init__(self, connection: sa.Connection, query: Query, limit: int, also: Narrowing | None) -> None:
         self._connection, self._query, self._limit = connection, query, limit
@@ -69,6 +83,9 @@ class _Finder:
 
     def page(self, after: Place | None, windows: Sequence[int]) -> ListPage:
         found, after = self._window(after, FIRST_WINDOW + self._limit)
+        if windows and after and self._limit / LIKELY <= len(found) <= self._limit:
+            entries, after = self._window(after, (FIRST_WINDOW + self._limit) * self._limit // len(found))
+            found += entries
         if after and len(found) <= self._limit and (few := self._few_candidates()) is not None:
             found, after = found + self._matching(few, after, None), None
         for size in windows:
@@ -96,11 +113,7 @@ class _Finder:
 
     def _few_candidates(self) -> Select | None:
         """Return at most FEW tasks that include all matches, if an index can name them."""
-        if self._connection.dialect.name == "postgresql":
-            # It expects matches to be spread evenly, and would scan the table for those that are all at its end.
-            self._connection.exec_driver_sql(
-                "SET LOCAL enable_seqscan = off; SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off"
-            )
+        prefer_indexes(self._connection)
         for ids in _candidates(self._query, self._connection.dialect.name):
             limited = ids.limit(FEW).subquery()
             if (self._connection.scalar(sa.select(sa.func.count()).select_from(limited)) or 0) < FEW:

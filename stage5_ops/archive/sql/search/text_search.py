@@ -83,6 +83,7 @@ class TextSearch:
             .join_from(tasks, output_texts, column.task == tasks.c.id)
             .where(tasks.c.task_id.in_([one.task_id for one in entries]), text_index.has_words(self._words))
         )
+        finding.prefer_indexes(connection)
         for task_id, created_ms, attempt, excerpt in connection.execute(select) if entries else ():
             found.setdefault(TaskKey(task_id, created_ms), []).append((attempt, excerpt))
         return {key: sorted(texts, reverse=True) for key, texts in found.items()}
