@@ -30,7 +30,7 @@ from stage5_ops.log_search.results import MatchPage
 AT_ONCE = 50
 RANGES = (900, 3600, 86_400, 7 * 86_400, 30 * 86_400)
 """The time ranges to choose from, in seconds."""
-FILTERS = ("status", "search", "grep", "name", "type", "agent", "tag", "within", "from", "to")
+FILTERS = ("status", "search", "grep", "name", "job", "type", "agent", "tag", "within", "from", "to")
 FIELDS = (*FILTERS, "order", "limit", "cursor", "trail")
 WAY_BACK = 10
 """How many previous pages can be opened again."""
@@ -81,7 +81,7 @@ def list_tasks(visit: PageRequest) -> Response:
         previous=f"/tasks?{_query(asked, cursor=trail[-1], trail=' '.join(trail[:-1]))}" if trail else "",
         first=f"/tasks?{_query(asked)}" if here else "",
         filtered=any(name in asked for name in FILTERS),
-        more=any(name in asked for name in ("name", "type", "agent", "tag", "from", "to")),
+        more=any(name in asked for name in ("name", "job", "type", "agent", "tag", "from", "to")),
     )
 
 

@@ -5,8 +5,9 @@ import json
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from datetime import date, timedelta
+from datetime import UTC, date, datetime, timedelta
 from typing import Any
+from urllib.parse import urlencode
 
 from flask import Response, request
 
@@ -126,6 +127,7 @@ def _show(visit: PageRequest, job: Document | None, form: RunForm | None, status
         cursor=cursor,
         older=page.get("cursor"),
         day=day and day.isoformat(),
+        failed_tasks=day and visit.may("viewer") and _failed_tasks_path(job_id, year, day),
         year=year,
         months=months_of(year) if year.get("days") else [],
         chart=chart_of(year.get("days") or []),
@@ -148,6 +150,15 @@ def _runs_of_day(visit: PageRequest, job: Document | None, day: date, cursor: st
     page = jobs_of(visit).job_runs(id_of(visit), LISTED, cursor) or {}
     runs = [one for one in page.get("runs", []) if (parse_timestamp(one["createdAt"]) or 0) >= begins]
     return {"runs": runs, "cursor": page.get("cursor") if len(runs) == len(page.get("runs", [])) else ""}
+
+
+def _failed_tasks_path(job_id: str, year: Document, day: date) -> str:
+    """Return the list of the job's tasks that failed on a day; '' if none of its runs did."""
+    if not any(one["day"] == day.isoformat() and one["failed"] for one in year.get("days") or ()):
+        return ""
+    zone = load_zone(year["timezone"]).info
+    first, end = (f"{datetime.fromtimestamp(start_of(one, zone), UTC):%FT%H:%M}" for one in (day, day + timedelta(1)))
+    return "/tasks?" + urlencode({"job": job_id, "status": "FAILED", "from": first, "to": end})
 
 
 def _year(visit: PageRequest) -> Document:

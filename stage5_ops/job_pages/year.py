@@ -15,6 +15,8 @@ from stage5_ops.job_pages.usual import MARGIN, Run, duration_of, times_usual
 
 WIDTH, HEIGHT = 1000, 100
 """The size of the chart in its own units."""
+RARE = 0.01
+"""Days with a smaller share of failures are marked lightly. Otherwise each day of a frequent job would look bad."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +30,8 @@ class Day:
     def kind(self) -> str:
         if not self.runs:
             return "idle"
+        if 0 < self.runs["failed"] < RARE * (self.runs["failed"] + self.runs["succeeded"]):
+            return "few"
         if self.runs["failed"]:
             return "mixed" if self.runs["succeeded"] else "bad"
         return "good" if self.runs["succeeded"] else "cancelled"

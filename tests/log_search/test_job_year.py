@@ -13,6 +13,7 @@ from stage5_ops.archive.sql.lists.run_totals import Totals, totals_between
 from stage5_ops.archive.sql.records import ArchivedTask
 from stage5_ops.job_pages.operations import start_of
 from stage5_ops.job_pages.usual import times_usual
+from stage5_ops.job_pages.year import Day
 from stage5_ops.runners.service import RunnerService
 from tests.log_search.conftest import ArchivedBackend
 from tests.stage5.console.conftest import Browser
@@ -88,6 +89,26 @@ def test_each_day_of_the_calendar_leads_to_its_runs(backend: ArchivedBackend, br
         400,
         200,
     ]
+
+
+def test_a_day_with_failures_links_to_the_failed_tasks_of_its_job(backend: ArchivedBackend, browser: Browser) -> None:
+    midnight, minute = add_report(backend), timedelta(minutes=1)
+    run(backend, midnight - minute, 1, "FAILED")
+    failed = run(backend, midnight + minute, 1, "FAILED")
+    run(backend, midnight + 2 * minute, 1)
+    run(backend, midnight + timedelta(1), 1)
+    pages = [browser.get(f"/jobs/report?day={(midnight + timedelta(days)).date()}").text for days in (0, 1)]
+    (path,), none = (re.findall(r'href="([^"]+)">Tasks that failed on this day', page) for page in pages)
+    path = path.replace("&amp;", "&")
+    assert (re.findall(r'<tr data-key="([^"]+)"', browser.get(path).text), none) == ([failed], [])
+    assert failed not in browser.get(path.replace("job=report", "job=other")).text
+
+
+@pytest.mark.parametrize(
+    ("succeeded", "failed", "kind"), [(1440, 0, "good"), (1435, 5, "few"), (99, 1, "mixed"), (0, 1, "bad")]
+)
+def test_a_few_failures_of_a_frequent_job_dont_make_a_bad_day(succeeded: int, failed: int, kind: str) -> None:
+    assert Day(date(2027, 1, 1), {"succeeded": succeeded, "failed": failed}).kind == kind
 
 
 def test_a_slow_run_is_compared_with_the_runs_before_it(backend: ArchivedBackend, browser: Browser) -> None:
