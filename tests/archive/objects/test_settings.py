@@ -85,4 +85,4 @@ def test_a_process_that_deletes_tasks_refuses_a_short_retention(
     env = {"DTS_RETENTION": "60", "DTS_REDIS_URL": own_redis().url, "DTS_HOME": str(tmp_path)}
     command = [sys.executable, "-m", *process.split()]
     done = subprocess.run(command, env=env, capture_output=True, text=True, check=False, timeout=60)
-    assert (done.returncode, "DTS_RETENTION: must be at least" in done.stderr) == (2, True), done.stderr
+    assert (done.returncode, "DTS_RETENTION: must be at least" in done.stderr) == (1, True), done.stderr
