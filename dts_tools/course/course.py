@@ -10,6 +10,7 @@ from typing import Protocol, cast
 
 from common.domain.errors import DtsError
 from common.process.catalogue import read_catalogue
+from common.process.linux import is_linux, require_linux
 from dts_tools.course.step import Step
 from dts_tools.demo.engine.texts import Texts
 
@@ -62,6 +63,16 @@ class Lesson:
         return {
             role: path for role, path in sorted(solutions_of(self.stage, self.number).items()) if role in self.roles
         }
+
+    @property
+    def runs_here(self) -> bool:
+        """Whether it can be checked and shown on this operating system."""
+        return is_linux() or not self.step.needs_linux
+
+    def check_platform(self) -> None:
+        """Raise NeedsLinux unless it runs here."""
+        if not self.runs_here:
+            require_linux(f"Step {self}", f"Or go on with `dts learn {self.stage}.{self.number + 1}`.")
 
     def mistaken(self) -> Mapping[str, Path]:
         """Return our programs for the step before, by role. They have the problem that this step solves."""

@@ -5,7 +5,6 @@ import shlex
 from pathlib import Path
 
 from common.process.environment import without_settings
-from common.process.linux import require_linux
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.processes import RUN
 from dts_tools.course.servers import SESSION
@@ -27,7 +26,6 @@ def start_dts_processes(trial: CheckRun, *names: str) -> None:
 
     They use the servers of this check and end with it. Raises StartFailed, which is not the student's mistake.
     """
-    require_linux("This step")
     known = {one.name: one for one in stage("3").members(RoleCounts(agents=2))}
     _load(trial)
     for name in names:

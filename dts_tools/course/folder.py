@@ -64,9 +64,9 @@ class StudentFolder:
         return [str(one) for one in lessons() if str(one) in done]
 
     def current(self) -> Lesson | None:
-        """Return the first step that is not passed, or None."""
+        """Return the first step that is not passed and can run on this system, or None."""
         done = self._read()
-        return next((one for one in lessons() if str(one) not in done), None)
+        return next((one for one in lessons() if str(one) not in done and one.runs_here), None)
 
     def note(self, one: Lesson, *, passed: bool) -> None:
         """Store whether a step is passed. Raises BadFolder if the file can't be written."""

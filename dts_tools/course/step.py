@@ -36,3 +36,5 @@ class Step:
     """The roles of the student's programs that it needs."""
     answer: Callable[[Sequence[str]], None] | None = None
     """Checks a person's answer while `check` waits for it. Raises CheckFailed. None if the step checks programs."""
+    needs_linux: bool = False
+    """Whether it runs processes of dts itself. Other systems leave it out."""

@@ -145,4 +145,4 @@ def _agents(trial: CheckRun) -> str:
     return subprocess.run([*dts, "agent", "list"], env=environment, capture_output=True, text=True, check=False).stdout
 
 
-STEP = Step("joins", check, show, (SourceRef("stage3_kafka/agent/heartbeat.py", "HeartbeatSender"),))
+STEP = Step("joins", check, show, (SourceRef("stage3_kafka/agent/heartbeat.py", "HeartbeatSender"),), needs_linux=True)

@@ -148,4 +148,12 @@ def show(trial: CheckRun) -> None:
         trial.tell("show.end")
 
 
-STEP = Step("broken", check, show, (SourceRef("stage5_ops/monitoring/alerts.yml"),), roles=frozenset(), answer=answer)
+STEP = Step(
+    "broken",
+    check,
+    show,
+    (SourceRef("stage5_ops/monitoring/alerts.yml"),),
+    roles=frozenset(),
+    answer=answer,
+    needs_linux=True,
+)

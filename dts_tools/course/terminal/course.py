@@ -46,14 +46,19 @@ class CourseSession:
 
     def check_stage(self, stage: int) -> ExitCode:
         """Check all steps of a stage, up to the first mistake."""
-        groups = groupby(lessons(stage), self._servers)
+        for one in lessons(stage):
+            if not one.runs_here:
+                self.console.print(Text(one.texts(self.language)("step.needs_linux", number=one), style="yellow"))
+        groups = groupby((one for one in lessons(stage) if one.runs_here), self._servers)
         return next((ExitCode.FAILED for _, steps in groups if self._check(steps, again=False)), ExitCode.OK)
 
     def announce(self, lesson: Lesson | None = None) -> None:
         """Print the assignment of a step, or of the first one that is not passed."""
         lesson = lesson or self.folder.current()
         if lesson is None:
-            self.console.print(lessons()[0].texts(self.language)("course.finished"))
+            texts, passed = lessons()[0].texts(self.language), self.folder.passed()
+            left = [texts("step.needs_linux", number=one) for one in lessons() if str(one) not in passed]
+            self.console.print("\n".join(left) or texts("course.finished"))
             return
         page = StepPage(self.console, lesson, self.language)
         page.title()
@@ -62,6 +67,7 @@ class CourseSession:
 
     def show(self, lesson: Lesson, pace: Pace) -> ExitCode:
         """Demonstrate the problem with one of our programs, then print the assignment."""
+        lesson.check_platform()
         stage = DemonstrationPage(self.console, lesson, self.language, pace)
         stage.title()
         try:
@@ -125,7 +131,11 @@ class CourseSession:
         return self.console.status(lesson.texts(self.language)("step.checking", number=lesson))
 
     def _demand(self, lesson: Lesson, page: StepPage | None = None) -> None:
-        """Print the assignment and raise BadFolder if learn.toml lacks a program that the step needs."""
+        """Print the assignment and raise BadFolder if learn.toml lacks a program that the step needs.
+
+        Raises NeedsLinux.
+        """
+        lesson.check_platform()
         for role in sorted(lesson.step.roles - self.folder.commands().keys()):
             if page:
                 page.assignment()
@@ -143,7 +153,7 @@ class CourseSession:
         """Check the passed steps before this one again, because a change for one step may break another."""
         there, passed = self.folder.commands().keys(), self.folder.passed()
         earlier = [one for one in lessons(lesson.stage) if one.number < lesson.number and str(one) in passed]
-        earlier = [one for one in earlier if one.step.roles and one.step.roles <= there]
+        earlier = [one for one in earlier if one.runs_here and one.step.roles and one.step.roles <= there]
         if not earlier:
             return True
         self.console.print()
