@@ -95,4 +95,8 @@ def request(settings: Settings, method: str, path: str, body: str | None = None)
     headers = {"Authorization": f"Bearer {settings['DTS_API_TOKEN']}", "Content-Type": "application/json"}
     options: dict[str, Any] = {"headers": headers, "retries": False, "timeout": LIMIT}
     answer = urllib3.request(method, settings["DTS_API_URL"] + path, body=body.encode() if body else None, **options)
-    return f"{answer.status} {answer.data.decode(errors='replace').strip()}"
+    text = answer.data.decode(errors="replace").strip()
+    with suppress(ValueError):
+        # Flask escapes all characters outside of ASCII.
+        text = json.dumps(json.loads(text), ensure_ascii=False, separators=(",", ":"))
+    return f"{answer.status} {text}"

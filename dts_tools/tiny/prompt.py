@@ -152,4 +152,5 @@ class Prompt:
     def _require(self, server: str) -> None:
         """Fail at once where a client would retry for half a minute."""
         if (state := self._playground.states()[server]) != "running":
-            raise Mistake(self._texts("mistake.server", name=server, state=self._texts(f"state.{state}")))
+            verb = "thaw" if state == "frozen" else "start"
+            raise Mistake(self._texts("mistake.server", name=server, verb=verb, state=self._texts(f"state.{state}")))

@@ -19,7 +19,7 @@ def store(redis: Redis, report: dict[str, str]) -> None:
     if "load" in report:
         redis.hset(f"agent:{report['agent']}", "load", report["load"])
         return
-    redis.hset(f"task:{report['taskId']}", mapping={f: report.get(f, "") for f in ("status", "exitCode", "result")})
+    redis.hset(f"task:{report['taskId']}", mapping={k: report.get(k, "") for k in ("status", "exitCode", "result")})
     print(report["taskId"], "is stored as", report["status"])
 
 

@@ -33,7 +33,7 @@ class TaskService(rpyc.Service):  # type: ignore[misc]
         return task_id
 
     def exposed_get(self, task_id: str) -> str:
-        return json.dumps(self.redis.hgetall(f"task:{task_id}"))  # rpyc copies a text; a dict would stay here.
+        return json.dumps(self.redis.hgetall(f"task:{task_id}"))  # rpyc would pass a dict by reference.
 
 
 def check_secret(caller: socket.socket) -> tuple[socket.socket, None]:
@@ -59,7 +59,7 @@ def store(redis: Redis, report: dict[str, str]) -> None:
     if "load" in report:
         redis.hset(f"agent:{report['agent']}", "load", report["load"])
         return
-    redis.hset(f"task:{report['taskId']}", mapping={f: report.get(f, "") for f in ("status", "exitCode", "result")})
+    redis.hset(f"task:{report['taskId']}", mapping={k: report.get(k, "") for k in ("status", "exitCode", "result")})
     print(report["taskId"], "is stored as", report["status"])
 
 
