@@ -13,7 +13,7 @@ from redis import Redis
 
 me = os.environ["DTS_AGENT"]
 in_hand, node = f"queue:agent:{me}", f"/live-agents/{me}"
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 
 # Compares and writes in one step: KEYS is the task; ARGV is the attempt, then fields and their values.

@@ -14,7 +14,7 @@ from redis.exceptions import RedisError
 
 me = os.environ["DTS_AGENT"]
 in_hand, node = f"queue:agent:{me}", f"/live-agents/{me}"
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 command: subprocess.Popen[str] | None = None
 

@@ -15,7 +15,7 @@ from redis import Redis
 
 me, boot = os.environ["DTS_AGENT"], secrets.token_hex(4)
 node = f"/live-agents/{me}"
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 # From the beginning of the topic: whatever is sent while this agent registers is in there.
 orders = KafkaConsumer(bootstrap_servers=os.environ["DTS_KAFKA"], auto_offset_reset="earliest")
