@@ -18,8 +18,8 @@ class Page:
 
     @property
     def name(self) -> str:
-        """The name for `dts docs`, which has only the pages directly in docs/."""
-        return self.path.removesuffix(".md")
+        """The name for `dts docs`, which has only the pages directly in docs/, and the Chinese README."""
+        return self.path.removeprefix("../").removesuffix(".md")
 
 
 def groups() -> dict[str, list[Page]]:
