@@ -1,4 +1,4 @@
-"""Our solution of a step for a student: whole, as the change since the step before, or in a folder of its own."""
+"""Internal. Our solution of a step: whole, as the change since the step before, or in a folder of its own."""
 
 import difflib
 from collections.abc import Mapping

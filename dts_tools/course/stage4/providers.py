@@ -1,4 +1,4 @@
-"""Starts a student's API and, from step 4.5 on, the providers of the service that it calls."""
+"""Internal. Starts a student's API and, from step 4.5 on, the providers of the service that it calls."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -13,7 +13,7 @@ from dts_tools.lab.ports import LOOPBACK, free_ports
 
 PROVIDERS = "/dts/task-manager/providers"
 FIRST, SECOND = "service-1", "service-2"
-LISTED_WITHIN = 15.0
+LISTED_WITHIN = 8.0
 """The time limit for a provider to register, in seconds."""
 
 

@@ -1,4 +1,4 @@
-"""SolutionPage: prints our solution of a step, or saves it."""
+"""Internal. SolutionPage: prints our solution of a step, or saves it."""
 
 from pathlib import Path
 
