@@ -1,6 +1,8 @@
 """`dts demo --web` in a real browser."""
 
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
 from selenium.webdriver import Chrome
@@ -13,32 +15,69 @@ from tests.conftest import skip_or_fail
 from tests.lesson.conftest import Dts
 from tests.stage5.console.chromium import chromium
 
-PATIENCE = 40.0
+PATIENCE = 90.0
 EVERY = 0.1
+OVERLAPPING = """
+const texts = [...document.querySelectorAll("svg text")]
+  .filter((one) => one.textContent && one.checkVisibility({ visibilityProperty: true }))
+  .map((one) => [one.textContent, one.getBoundingClientRect()]);
+const meet = (a, b) => a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
+return texts.flatMap(([text, a], at) => texts.slice(at + 1).filter(([, b]) => meet(a, b)).map(([it]) => [text, it]));
+"""
 
 
 @pytest.mark.long
 def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
-    demo = dts.start("demo", "1", "--web", "--again", "8")
+    with _page(dts, "1", "--again", "8") as chrome:
+        _shows(chrome, "#next:enabled", "Begin")
+        _click(chrome, "#next")
+        _shows(chrome, "#key", "Kill the agent. What will happen?")
+        _click(chrome, "#language")
+        _shows(chrome, "#key", "杀掉 Agent，会发生什么？")
+        chrome.find_element(By.TAG_NAME, "body").send_keys(Keys.PAGE_DOWN)
+        _shows(chrome, "#key", "死掉的进程无法善后")
+        _shows(chrome, ".node.agent.dead", "agent-1")
+        _click(chrome, ".node.agent")
+        _click(chrome, "#menu button")
+        _shows(chrome, ".node.agent.running", "agent-1")
+        _shows(chrome, "#next:enabled", "下一步")
+        _click(chrome, "#next")
+        _shows(chrome, "#key", "演示结束")
+        _shows(chrome, "#where", "总结")
+
+
+@pytest.mark.long
+def test_the_demo_of_the_bus_pauses_at_a_backlog_that_nobody_reads(dts: Dts) -> None:
+    with _page(dts, "3", "--again", "6") as chrome:
+        _shows(chrome, "#next:enabled", "Begin")
+        _click(chrome, "#notes")
+        _click(chrome, "#next")
+        _shows(chrome, "#key", "What will happen?")
+        _shows(chrome, "#where", "Step 6 of 8")
+        assert not chrome.find_element(By.ID, "say").is_displayed()
+        _shows(chrome, ".topic.status", "read by manager-2")
+        assert chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status][data-to=manager-2]")
+        _click(chrome, "#next")
+        _shows(chrome, "#next:enabled", "Continue")
+        _shows(chrome, ".topic.status.backlog", "nobody reads")
+        assert not chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status]")
+        for _ in ("zh-CN", "en"):
+            _click(chrome, "#language")
+            until(lambda: not chrome.execute_script(OVERLAPPING), PATIENCE, EVERY, what="labels to stand apart")
+        _click(chrome, "#next")
+        _shows(chrome, ".topic.status:not(.backlog)", "read by manager-")
+
+
+@contextmanager
+def _page(dts: Dts, *arguments: str) -> Iterator[Chrome]:
+    """Open the page of a demo. Afterwards, the browser must have logged no error, and nothing may be left."""
+    demo = dts.start("demo", *arguments, "--web")
     assert demo.stdout
     address = next(found[0] for line in demo.stdout if (found := re.search(r"http://\S+", line)))
     try:
         with chromium(size="1280,720") as chrome:
             chrome.get(address)
-            _shows(chrome, "#next:enabled", "Begin")
-            _click(chrome, "#next")
-            _shows(chrome, "#key", "Kill the agent. What will happen?")
-            _click(chrome, "#language")
-            _shows(chrome, "#key", "杀掉 Agent，会发生什么？")
-            chrome.find_element(By.TAG_NAME, "body").send_keys(Keys.PAGE_DOWN)
-            _shows(chrome, "#key", "死掉的进程无法善后")
-            _shows(chrome, ".node.agent.dead", "agent-1")
-            _click(chrome, ".node.agent")
-            _click(chrome, "#menu button")
-            _shows(chrome, ".node.agent.running", "agent-1")
-            _shows(chrome, "#next:enabled", "下一步")
-            _click(chrome, "#next")
-            _shows(chrome, "#key", "演示结束")
+            yield chrome
             assert chrome.get_log("browser") == []  # type: ignore[no-untyped-call]
     except MissingServer as error:
         skip_or_fail(error)

@@ -1,7 +1,7 @@
 // Draws the processes and servers. wiring.js connects them, servers.js fills bus and registry, tasks.js moves the tasks.
 import { layout } from "./layout.js";
 import { drawRegistry, drawTopics } from "./servers.js";
-import { draw } from "./svg.js";
+import { draw, STILL } from "./svg.js";
 import { Tasks } from "./tasks.js";
 import { Wires } from "./wires.js";
 import { wiring } from "./wiring.js";
@@ -140,7 +140,8 @@ export class Picture {
     if (renewals !== bar.renewals) {
       bar.renewals = renewals;
       bar.getAnimations().forEach((one) => one.cancel());
-      bar.animate([{ transform: "scaleX(1)" }, { transform: "scaleX(0)" }], { duration: seconds * 1000, fill: "forwards" });
+      const timing = { duration: seconds * 1000, fill: "forwards", easing: STILL ? "steps(2)" : "linear" };
+      bar.animate([{ transform: "scaleX(1)" }, { transform: "scaleX(0)" }], timing);
       if (!instant && this.stage < 3) this.wires.spark([agent.name, "redis"]);
     }
     if (instant || agent.beat === undefined || agent.beat === before?.beat) return;

@@ -1,6 +1,6 @@
 // Moves tasks along the way that their history tells. Each step is shown, however quickly it happened.
 import { centre } from "./layout.js";
-import { draw } from "./svg.js";
+import { draw, STILL } from "./svg.js";
 import { frames } from "./wires.js";
 
 const FINAL = ["SUCCESS", "FAILED", "CANCELLED", "SKIPPED"];
@@ -69,7 +69,7 @@ export class Tasks {
       task.flies = way.length > 1;
       for (let index = 1; index < way.length; index += 1) {
         const points = this.picture.wires.travel(way[index - 1], way[index], pace);
-        task.element.animate(frames(points), { duration: pace, easing: "ease-in-out" });
+        if (!STILL) task.element.animate(frames(points), { duration: pace, easing: "ease-in-out" });
         this.move(task, points.at(-1), 0);
         await pause(pace);
       }

@@ -1,6 +1,6 @@
 // Draws the wires that wiring.js lists, and lets messages run along them.
 import { centre } from "./layout.js";
-import { draw } from "./svg.js";
+import { draw, STILL } from "./svg.js";
 
 const HEAD = 14;
 
@@ -51,7 +51,7 @@ export class Wires {
   async spark(way, milliseconds = 350) {
     for (let index = 1; index < way.length; index += 1) {
       const wire = this.between(way[index - 1], way[index]);
-      if (!wire || wire.broken) return;
+      if (STILL || !wire || wire.broken) return;
       const dot = draw(this.picture.layers.sparks, "circle", { class: "spark", r: 6 });
       await dot.animate(frames(wire.points), { duration: milliseconds, fill: "forwards" }).finished;
       dot.remove();
