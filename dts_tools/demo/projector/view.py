@@ -48,6 +48,9 @@ class ProjectorView:
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Take pictures during the block whenever nobody else does: people look at the page between steps too."""
+        # The first picture takes longest, because it connects to the bus. The page should not open without one.
+        with suppress(DtsError):
+            self.look()
         watcher = threading.Thread(target=self._watch, name="projector", daemon=True)
         watcher.start()
         try:

@@ -21,13 +21,15 @@ export function drawTopics(picture, parent, topics) {
     const large = topic.kind === "status", y = large ? 58 : 51, end = box.width - 12;
     draw(group, "text", { class: "note count", x: 12, y }, answers ? count(picture, topic) : say("bus.unknown"));
     if (!answers) continue;
-    const shared = ["status", "logs"].includes(topic.kind), unread = shared && !topic.readers.length;
+    // The bus lists a dead reader until its session ends.
+    const readers = topic.readers.filter((name) => picture.runs(name));
+    const unread = ["status", "logs"].includes(topic.kind) && !readers.length;
     const aside = unread ? say("bus.unread") : topic.dead_letters ? say("page.letters", { count: topic.dead_letters })
       : topic.sent !== null && topic.waiting !== null ? say("bus.sent", { count: topic.sent }) : "";
     draw(group, "text", { class: `note end ${unread || topic.dead_letters ? "alarm" : ""}`, x: end, y }, aside);
     if (!large) continue;
     if (!unread && !topic.waiting) {
-      draw(group, "text", { class: "note", x: 12, y: 96 }, say("bus.read_by", { names: topic.readers.join(", ") }));
+      draw(group, "text", { class: "note", x: 12, y: 96 }, say("bus.read_by", { names: readers.join(", ") }));
     }
     const inRow = Math.floor((box.width - 24 + GAP) / (MESSAGE + GAP));
     for (let index = 0; index < Math.min(topic.waiting, 2 * inRow); index += 1) {
