@@ -63,7 +63,7 @@ class SceneBuilder:
             drawn["term"] = picture.term(known.epoch)
         if name in picture.beats:
             drawn["beat"] = picture.beats[name].number
-        if name in self._renewals:
+        if name in self._renewals and (picture.away or picture.leases[name].left):
             drawn["lease"] = self._renewals[name]
         return drawn
 

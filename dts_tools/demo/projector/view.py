@@ -9,7 +9,7 @@ from typing import Any
 
 from common.domain.errors import DtsError
 from dts_tools.demo.engine.player import ClaimOutcome
-from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Gap, Scenario
+from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Do, Gap, Scenario
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.projector.scene import SceneBuilder
 from dts_tools.demo.terminal.pace import Pace
@@ -95,7 +95,9 @@ class ProjectorView:
 
     def opened(self, beat: Beat) -> None:
         with self._changed:
-            self._scenes.begin()
+            # A step without acts is about the tasks of the step before it.
+            if any(isinstance(step, Do | Disrupt) for step in beat.steps):
+                self._scenes.begin()
             self._first, self._documents = self._end, []
             faults = sum(isinstance(step, Disrupt) for step in beat.steps)
             self._put(step=1 + self._scenario.beats.index(beat), beat=beat.id, lines=[], told=not faults, faults=faults)

@@ -1,5 +1,7 @@
 // Where everything is drawn, in a picture of 1360 × 830. The gaps between the boxes are kept free for wires.
 const box = (x, y, width, height) => ({ x, y, width, height });
+/** Stage 1 has little to show, so its picture is magnified. */
+export const viewBox = (stage) => (stage === 1 ? "0 0 950 580" : "0 0 1360 830");
 const TOPICS = { heartbeats: [448, 64], status: [546, 118], logs: [674, 64] };
 
 export const right = (one) => one.x + one.width;
@@ -16,8 +18,8 @@ export function layout(stage, members) {
     places[`${role}s`] = box(area.x - 9, area.y - 9, area.width + 18, area.height + 18);
   };
   if (stage === 1) {
-    Object.assign(places, { you: box(24, 365, 170, 70), redis: box(380, 70, 380, 660) });
-    stack("agent", box(1000, 260, 340, 280));
+    Object.assign(places, { you: box(10, 255, 140, 70), redis: box(270, 20, 280, 540) });
+    stack("agent", box(680, 190, 260, 200));
     return places;
   }
   places.registry = box(4, 4, 1352, 96);

@@ -71,7 +71,7 @@ function head(now) {
   // The explanation says what a fault does, so it waits until the last "What will happen?" has its answer.
   const asks = now.waits === "guess" || now.lines.filter((one) => one.kind === "hurt").length < now.faults;
   at("say").hidden = over || asks || !(explains || !now.step);
-  const paragraphs = text.split("\n\n").map((one) => make("p", one.replace(/([\u2e80-\uffef])\n/g, "$1").replaceAll("\n", " ")));
+  const paragraphs = text.split("\n\n").map((one) => make("p", one.replace(/([\u2e80-\uffef])\n/g, "$1").replaceAll("\n", " ").replaceAll("`", "")));
   if (at("say").textContent !== paragraphs.map((one) => one.textContent).join("")) at("say").replaceChildren(...paragraphs);
 }
 
@@ -91,7 +91,7 @@ function line(one) {
   if (one.more) item.append(make("small", say("page.more", { count: one.more })));
   if (one.kind === "mended") item.textContent = say("page.mended", one);
   if (one.kind === "claim") {
-    item.append(say(one.text, one.about), one.stage ? ` – ${say("page.closed_by", one)}` : "");
+    item.append(say(one.text, one.about), one.stage ? say("page.closed_by", one) : "");
     if (one.command) item.append(command(one.command, "ask"));
   }
   return item;
@@ -114,7 +114,7 @@ function ledger() {
   const number = about.stage, lacks = Object.entries(about.lacks);
   return [make("li", say("page.holds", { number }), "head"), ...about.holds.map((id) => make("li", say(`ledger.${id}`), "held")),
     ...(lacks.length ? [make("li", say("page.lacks"), "head")] : []),
-    ...lacks.map(([id, stage]) => make("li", `${say(`ledger.${id}`)} – ${say("page.closed_by", { stage })}`, "gap")),
+    ...lacks.map(([id, stage]) => make("li", say(`ledger.${id}`) + say("page.closed_by", { stage }), "gap")),
     ...about.skipped.map((id) =>
       make("li", say("page.skipped", { step: about.steps.indexOf(id) + 1, title: say(`${id}.title`) }), "skipped"))];
 }
@@ -132,7 +132,7 @@ function controls() {
   at("theme").title = say("page.theme");
   at("hint").textContent = repeating ? say("page.repeating") : waits === "pause" ? say("page.paused")
     : waits && waits !== "over" ? say("page.hint") : "";
-  at("terminal").replaceChildren(`${say("page.terminal")}: `, command(`export DTS_HOME=${about.home}; eval "$(dts env)"`));
+  at("terminal").replaceChildren(say("page.terminal"), command(`export DTS_HOME=${about.home}; eval "$(dts env)"`));
   at("terminal").hidden = !about.home || waits === "over";
   document.documentElement.lang = language;
 }

@@ -1,5 +1,5 @@
 // Draws the processes and servers. wiring.js connects them, servers.js fills bus and registry, tasks.js moves the tasks.
-import { layout } from "./layout.js";
+import { layout, viewBox } from "./layout.js";
 import { drawRegistry, drawTopics } from "./servers.js";
 import { draw, STILL } from "./svg.js";
 import { Tasks } from "./tasks.js";
@@ -14,6 +14,7 @@ const TOPIC = /^(orders .*|heartbeats|status|logs)$/;
 export class Picture {
   constructor(svg, stage, say, clicked) {
     Object.assign(this, { stage, say, clicked, places: {}, known: "", members: [] });
+    svg.setAttribute("viewBox", viewBox(stage));
     this.layers = Object.fromEntries(["servers", "wires", "sparks", "nodes", "tasks"].map((name) => [name, draw(svg, "g")]));
     this.wires = new Wires(this);
     this.tasks = new Tasks(this);
