@@ -102,8 +102,10 @@ def _task_cells(task: TaskSnapshot, statuses: int) -> Sequence[Content]:
 
 
 def _status_history(task: TaskSnapshot, many: int) -> Iterator[Cell]:
-    last = task.trail[-many:] or [task.status]
-    if len(task.trail) > many:
+    cut = len(task.trail) > many
+    # The ellipsis takes the place of one status, so that the next column has room to say who made the change.
+    last = task.trail[-(max(FEW, many - 1) if cut else many) :] or [task.status]
+    if cut:
         yield Cell("… → ", "dim")
     for place, status in enumerate(last):
         if place:
