@@ -117,7 +117,9 @@ export class Picture {
 
   update(one, shown) {
     const group = this.nodes[one.name], leads = one.term && one.state === "running";
-    const usual = leads ? `★ ${this.say("page.leads", one)}` : one.role === "scheduler" ? this.say("page.standby") : "";
+    // While the registry does not answer, nobody can see who leads.
+    const standsBy = one.role === "scheduler" && shown.registry;
+    const usual = leads ? `★ ${this.say("page.leads", one)}` : standsBy ? this.say("page.standby") : "";
     this.state(group, `${one.role} ${leads ? "leader" : ""}`, one, usual);
     if (group.count) group.count.textContent = shown.letters ? this.say("page.letters", { count: shown.letters }) : "";
   }

@@ -5,11 +5,13 @@ import { frames } from "./wires.js";
 
 const FINAL = ["SUCCESS", "FAILED", "CANCELLED", "SKIPPED"];
 const STEP = 420, APART = 140, PILL = 28, DOT = 16, GAP = 6, BY = 74;
+/** How many tasks are shown on their way at once. More would hide the picture, so the others only change places. */
+const CROWD = 10;
 const pause = (milliseconds) => new Promise((done) => setTimeout(done, milliseconds));
 
 export class Tasks {
   constructor(picture) {
-    Object.assign(this, { picture, all: new Map() });
+    Object.assign(this, { picture, all: new Map(), widths: new Map(), due: 0 });
   }
 
   show(tasks, instant) {
@@ -19,9 +21,9 @@ export class Tasks {
       const task = this.all.get(one.id) ?? this.add(one);
       const steps = one.trail.slice(task.known);
       task.known = one.trail.length;
-      if (instant) {
+      if (instant || (!task.busy && this.moving() >= CROWD)) {
         for (const step of steps) this.enter(task, step);
-      } else {
+      } else if (steps.length) {
         task.steps.push(...steps);
         this.run(task);
       }
@@ -33,11 +35,17 @@ export class Tasks {
     for (const [id, task] of this.all) this.remove(id, task);
   }
 
+  moving() {
+    return [...this.all.values()].filter((one) => one.busy).length;
+  }
+
   add(one) {
     const element = draw(this.picture.layers.tasks, "g", { class: "task" });
     const rect = draw(element, "rect"), label = draw(element, "text"), by = draw(element, "text", { class: "by" });
     const task = { wide: 0, name: one.name, element, rect, label, by, known: 0, steps: [], place: "redis", shelf: "waiting", busy: false };
     this.all.set(one.id, task);
+    // Until its first move, so that new tasks don't pile up on "you".
+    element.style.visibility = "hidden";
     this.jump(task, centre(this.picture.places.you));
     this.name(task, 1);
     this.size(task, false);
@@ -52,9 +60,14 @@ export class Tasks {
   }
 
   name(task, attempt) {
-    const name = task.name.length > 15 ? `${task.name.slice(0, 14)}…` : task.name;
-    task.label.textContent = attempt > 1 ? `${name} · ${attempt}` : name;
-    task.wide = 22 + task.label.getComputedTextLength();
+    const name = task.name.length > 13 ? `${task.name.slice(0, 12)}…` : task.name;
+    const text = attempt > 1 ? `${name} · ${attempt}` : name;
+    if (text === task.label.textContent) return;
+    task.label.textContent = text;
+    // To measure a text, the browser lays out the whole picture. All digits are equally wide.
+    const shape = text.replace(/\d/g, "0");
+    if (!this.widths.has(shape)) this.widths.set(shape, task.label.getComputedTextLength());
+    task.wide = 22 + this.widths.get(shape);
   }
 
   async run(task) {
@@ -106,14 +119,21 @@ export class Tasks {
     const withAgent = ["DISPATCHED", "RUNNING"].includes(status) || (status === "SCHEDULED" && this.picture.stage === 1);
     task.place = withAgent ? agent : "redis";
     task.shelf = FINAL.includes(status) ? "done" : "waiting";
-    task.element.setAttribute("class", `task known ${status}`);
+    task.element.setAttribute("class", `task known ${status} ${task.small ? "small" : ""}`);
     this.name(task, attempt);
-    this.size(task, false);
+    this.size(task, task.small);
     task.by.textContent = task.shelf === "done" && this.picture.stage > 1 && agent ? agent : "";
   }
 
-  /** Gives each task that is not on its way a slot in its box. */
+  /** Gives each task that is not on its way a slot in its box: soon, and once for all changes until then. */
   arrange() {
+    this.due ||= setTimeout(() => {
+      this.due = 0;
+      this.place();
+    }, 30);
+  }
+
+  place() {
     const boxes = new Map();
     const settled = [...this.all.values()].filter((task) => !task.flies && task.element.classList.contains("known"));
     for (const task of settled) {
@@ -158,8 +178,10 @@ export class Tasks {
   }
 
   size(task, small) {
-    task.element.classList.toggle("small", small);
     const wide = small ? DOT : task.wide, high = small ? DOT : PILL;
+    if (wide === task.drawn) return;
+    Object.assign(task, { small, drawn: wide });
+    task.element.classList.toggle("small", small);
     task.by.setAttribute("x", wide / 2 + 8);
     for (const [name, value] of Object.entries({ x: -wide / 2, y: -high / 2, width: wide, height: high, rx: high / 2 })) {
       task.rect.setAttribute(name, value);
@@ -171,6 +193,7 @@ export class Tasks {
   }
 
   move(task, at, milliseconds) {
+    task.element.style.visibility = "";
     task.element.style.transition = `transform ${milliseconds}ms ease-in-out, opacity .4s`;
     this.jump(task, at);
   }
