@@ -19,10 +19,11 @@ from dts_tools.demo.engine.scenario import (
 from dts_tools.demo.probes.assignments import assigned_to, avoided
 from dts_tools.demo.probes.bus import busy, heartbeats_from, manager_dead_letters, refused, waits_for_managers
 from dts_tools.demo.probes.members import has_leader, process, registered
-from dts_tools.demo.probes.tasks import all_ended, explained, fields, ran_once, status_sequence, written_by
+from dts_tools.demo.probes.tasks import all_ended, explained, fields, ran_once, status_sequence, taken_over, written_by
 
 SPIN = "while :; do :; done & while :; do :; done"
 STANDS = "exec sleep 600"
+SAME_AGENT = {"strategy": "consistent-hash", "name": "mine"}
 SHARED = tuple(f"shared-{number}" for number in range(1, 7))
 QUIET = ("quiet-1", "quiet-2")
 LIGHT = ("light-1", "light-2")
@@ -79,14 +80,18 @@ BEATS = (
     ),
     Beat(
         "kill-manager",
-        Disrupt(InjectFault("kill", "manager-1")),
-        Do(Push("after", "echo the other one does it")),
+        Do(Push("before", "echo one of them does it", more=SAME_AGENT)),
+        Claim("first", written_by("before", "report", "manager")),
+        Disrupt(InjectFault("kill", writer_of="before")),
+        Do(Push("after", "echo the other one does it", more=SAME_AGENT)),
         Claim("runs", fields("after", status="SUCCESS", attempt="1"), shows="manager-failover"),
-        Claim("other", written_by("after", "report", "manager-2"), shows="manager-failover"),
+        Claim("other", taken_over("before", "after"), shows="manager-failover"),
         look=(BUS, TASKS, PROCESSES),
     ),
     Beat(
         "no-manager",
+        Do(InjectFault("start", "dead")),
+        Do(InjectFault("stop", "manager-1")),
         Disrupt(InjectFault("stop", "manager-2")),
         Do(Push("early", STANDS)),
         Gap(

@@ -59,6 +59,10 @@ def task(name: str, *agents: str, epoch: int = 1, at: int = 0, why: str = "idle"
     return TaskSnapshot({"taskId": name, "status": before[-1]} | ({"agent": agents[-1]} if agents else {}), history)
 
 
+def written(found: TaskSnapshot, by: str) -> TaskSnapshot:
+    return replace(found, history=[{**entry, "by": by} for entry in found.history])
+
+
 def answers(*found: tuple[int, Mapping[str, Any]]) -> SystemSnapshot:
     seen = picture()
     for status, body in found:
@@ -99,7 +103,7 @@ def state(of: str) -> list[MemberSnapshot]:
 
 
 A, WAITS, MOVED = task("a", "x"), task("a"), task("a", "x", "y")
-UNSIGNED = replace(A, history=[{**entry, "by": ""} for entry in A.history])
+UNSIGNED = written(A, "")
 TAKEN_BACK = replace(A, fields={**A.fields, "status": "PENDING"})
 LEADS = RegistrySnapshot(schedulers={"x": {}}, leader="x", epoch=3)
 STEPPED_DOWN = '{"time": "2026-01-01T00:00:00.000Z", "event": "stepped down", "epoch": 2}'
@@ -184,6 +188,14 @@ CASES: list[tuple[Probe, SystemSnapshot, list[SystemSnapshot]]] = [
     (tasks.all_ended("SUCCESS", "a", "b"), picture(A, task("b", "x")), [picture(A), picture(A, task("b"))]),
     (tasks.explained("a", "b"), picture(A, task("b", "x")), [picture(A, task("b", "x", why=""))]),
     (tasks.written_by("a", "report", "x"), picture(A), [picture(WAITS), picture(MOVED)]),
+    (
+        tasks.taken_over("a", "b"),
+        picture(written(A, "manager-1"), written(task("b", "x"), "manager-2")),
+        [
+            picture(written(A, "manager-2"), written(task("b", "x"), "manager-2")),
+            picture(written(A, "manager-1"), written(task("b", "y"), "manager-2")),
+        ],
+    ),
     (tasks.ran_once("a"), picture(A), [picture(WAITS), picture(MOVED)]),
     (
         tasks.valid_histories("a"),

@@ -14,6 +14,7 @@ from common.domain.result import Reason, failure
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.names import ScenarioNames
+from dts_tools.demo.engine.snapshot import parsed
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.aliases import LEADER
 from dts_tools.lab.cluster.bus_tap import BusTap
@@ -162,6 +163,7 @@ class InjectFault:
     """Does something to a member of the cluster: kill, freeze, thaw, stop or start.
 
     The member can be one of ALIASES, or the agent that has a task: `InjectFault("kill", task="report")`.
+    With `writer_of`, it is the task-manager that stored the result of that task.
     `releases` is a held task that continues a moment after the fault has begun: to stop an agent waits for its tasks.
     """
 
@@ -169,6 +171,7 @@ class InjectFault:
     member: str = ""
     task: str = ""
     releases: str = ""
+    writer_of: str = ""
 
     @property
     def needs_processes(self) -> bool:
@@ -176,7 +179,10 @@ class InjectFault:
         return self.kind in ("freeze", "thaw")
 
     def command(self, names: ScenarioNames) -> str:
-        member = self.member or f"$(dts get {names.id(self.task)} --json | jq -r .agent)"
+        if self.writer_of:
+            member = f"$({names.redis_cli('LINDEX', names.history(self.writer_of), -1)} | jq -r .by)"
+        else:
+            member = self.member or f"$(dts get {names.id(self.task)} --json | jq -r .agent)"
         fault = f"dts fault {self.kind} {member}"
         return f"{fault} & sleep {RELEASE_AFTER}; {Release(self.releases).command(names)}" if self.releases else fault
 
@@ -185,7 +191,7 @@ class InjectFault:
         if self.member == LEADER and registry:
             # On a busy machine, there may be no leader for a moment. Then wait for the next one.
             until(lambda: registry.leader("scheduler"), within=LEADS_WITHIN, what="a scheduler to lead")
-        member = self.member or self._agent(world, names)
+        member = self.member or self._member_of_task(world, names)
         if not self.releases:
             world.fault(self.kind, member)
             return
@@ -197,6 +203,8 @@ class InjectFault:
             # A task that its agent has left behind must not finish after all.
             release.cancel()
 
-    def _agent(self, world: World, names: ScenarioNames) -> str:
+    def _member_of_task(self, world: World, names: ScenarioNames) -> str:
         with redis_errors():
+            if self.writer_of:
+                return str(parsed(str(world.redis.lindex(names.history(self.writer_of), -1))).get("by", ""))
             return str(world.redis.hget(names.task(self.task), "agent") or "")

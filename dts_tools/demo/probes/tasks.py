@@ -102,6 +102,22 @@ def written_by(task: str, verb: str, author: str) -> Probe:
     return Probe(see, True, lambda names: names.redis_cli("LRANGE", names.history(task), 0, -1))
 
 
+def taken_over(before: str, after: str) -> Probe:
+    """The two tasks ran on the same agent, and different task-managers stored their results."""
+
+    def see(picture: SystemSnapshot) -> bool:
+        found = (picture.task(before), picture.task(after))
+        agents = {task.agent_of(1) for task in found}
+        writers = {str(entry.get("by")) for task in found for entry in task.history if entry.get("verb") == "report"}
+        return len(agents) == 1 and len(writers) == 2 and all(name.startswith("manager") for name in writers)
+
+    return Probe(
+        see,
+        True,
+        lambda names: " ; ".join(names.redis_cli("LINDEX", names.history(task), -1) for task in (before, after)),
+    )
+
+
 def ran_once(*tasks: str) -> Probe:
     """Each of these tasks started once and ended once, and has no later changes."""
     at_least_one(tasks)
