@@ -44,7 +44,7 @@ OUTPUT_LIMIT, LARGEST_OUTPUT = 8 * 1_048_576, 64 * 1_048_576
 _set = object.__setattr__
 _LATER = (
     *("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs"),
-    *("user", "secrets", "secret_files"),
+    *("user", "secrets", "secret_files", "reuse", "dependencies"),
 )
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
@@ -90,6 +90,9 @@ class TaskSpec(BaseModel):
     or is skipped (common.domain.workflows.dependencies).
 
     `notify` says who is notified when the task fails (common.domain.notify).
+
+    With `reuse`, a CALL task runs in a long-lived worker process instead of a process of its own. With
+    `dependencies="inline"`, a PYTHON script runs with the packages that its PEP 723 header names.
 
     Only stage 5 takes `user`, the account that runs the task, and `on_agent_lost="wait"`, with which the task keeps
     running while its agent is unreachable. So it is with `secrets` and `secret_files`, which map variables to the names
@@ -139,6 +142,8 @@ class TaskSpec(BaseModel):
     user: UserName = ""
     secrets: dict[EnvName, SecretName] = Field(default_factory=dict, max_length=50)
     secret_files: dict[EnvName, SecretName] = Field(default_factory=dict, max_length=50)
+    reuse: bool = False
+    dependencies: Literal["inline"] | None = None
 
     @property
     def secret_names(self) -> list[str]:
@@ -191,7 +196,14 @@ class TaskSpec(BaseModel):
             self._check_needs()
         if self.secrets or self.secret_files:
             self._check_variables()
+        if self.reuse or self.dependencies:
+            self._check_type()
         return self
+
+    def _check_type(self) -> None:
+        for name, type_ in (("reuse", CALL), ("dependencies", "PYTHON")):
+            if getattr(self, name) and self.type != type_:
+                raise ValueError(f"{name}: only {type_} tasks take it, and this task's type is {self.type}")
 
     def _check_variables(self) -> None:
         both = self.secrets.keys() & self.secret_files.keys()

@@ -19,6 +19,7 @@ from common.domain.task import TaskSpec
 
 WAIT, USER = "onAgentLost:wait", "user"
 SECRETS, SECRET_FILES = "secrets", "secretFiles"
+REUSE, DEPENDENCIES = "reuse", "dependencies"
 STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     WAIT: lambda spec: spec.on_agent_lost == "wait",
     USER: lambda spec: spec.user,
@@ -33,7 +34,7 @@ STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOB
 FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in STAGE_5_FIELDS)
 """The fields of a task that all agents of this version understand."""
 _SINCE_0_2 = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify")
-_ADDED = _SINCE_0_2
+_ADDED = (*_SINCE_0_2, REUSE, DEPENDENCIES)
 """The fields that version 0.1.0 lacks. Their defaults must be empty. `kwargs` comes only with the type CALL."""
 STORED_BY_AGENT = frozenset({"limits", "notify"})
 """Fields that take effect when the result is stored. An agent that reports to a task-manager does not need them."""
@@ -41,13 +42,18 @@ _added = itemgetter(*_ADDED)
 _NOT_EVERYWHERE = frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS))
 
 NOTIFY_0_3 = "notify-0.3"
-FEATURES = {NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0"}
-"""The features that a scheduler or task-manager of 0.2.0 would break, and how to name them to users."""
+FEATURES = {
+    NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0",
+    REUSE: "the field `reuse`",
+    DEPENDENCIES: "the field `dependencies`",
+}
+"""The features that an older scheduler or task-manager would break, and how to name them to users."""
+_FIELD_FEATURES = frozenset({*STAGE_5_FIELDS, REUSE, DEPENDENCIES})
 
 
 def features_used(notify: Iterable[NotifyValue | None], tasks: Iterable[TaskSpec] = ()) -> list[str]:
     """Return the features that a submission needs, given all its `notify` fields and all its tasks."""
-    features = sorted({name for task in tasks for name in stage_5_fields_used(task)})
+    features = sorted({name for task in tasks for name in fields_used(task) & _FIELD_FEATURES})
     if newer := [value for value in notify if value and needs_0_3(value)]:
         features += [NOTIFY_SECRET, NOTIFY_0_3] if any(map(secrets_of_receivers, newer)) else [NOTIFY_0_3]
     return features

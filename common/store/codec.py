@@ -200,7 +200,7 @@ _KINDS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded", "jobRevision"), int),
     **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin"), float),
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
-    **dict.fromkeys(("secrets", "secretFiles"), json.loads),
+    **dict.fromkeys(("secrets", "secretFiles", "reuse"), json.loads),
     "jobParams": json.loads,
     "status": Status,
     "reason": Reason,
@@ -280,9 +280,9 @@ def _number(value: float) -> str:
 
 _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify"), _json),
-    **dict.fromkeys(("secrets", "secret_files"), _json),
+    **dict.fromkeys(("secrets", "secret_files", "reuse"), _json),
     **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when"), str),
-    **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user"), str),
+    **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user", "dependencies"), str),
     **dict.fromkeys(("max_retry_delay", "delay", "start_within"), _number),
 }
 _DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}

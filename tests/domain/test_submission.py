@@ -426,6 +426,8 @@ def test_the_digest_includes_every_field_of_a_request() -> None:
             "user",
             "secrets",
             "secret_files",
+            "reuse",
+            "dependencies",
         )
     }
     assert set(Submission.model_fields) - set(TaskSpec.model_fields) == {"task_id", "request_id"}

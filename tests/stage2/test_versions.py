@@ -15,6 +15,7 @@ from stage2_zk.agent.registration import REGISTER_WITHIN, AgentRegistration
 from stage2_zk.scheduler.live_agents import LiveAgents
 from tests.stage2.conftest import LeaderHarness
 
+SINCE_0_5 = {"reuse", "dependencies"}
 LEASES = {
     "0.1.0": {"types": "SHELL"},
     "0.2.0": {"types": "SHELL", "version": "0.1.0"},
@@ -45,7 +46,7 @@ def test_the_version_of_each_release_is_recognised(harness: LeaderHarness) -> No
         arrive(harness, release)
     found = agent_documents(harness.store)
     assert [one["version"] for one in found] == list(LEASES)
-    assert [bool(set(one["lacks"]) - set(STAGE_5_FIELDS)) for one in found] == [True, False, False]
+    assert [bool(set(one["lacks"]) - set(STAGE_5_FIELDS) - SINCE_0_5) for one in found] == [True, False, False]
 
 
 @pytest.mark.parametrize(
@@ -73,7 +74,8 @@ def test_a_task_waits_for_an_agent_that_understands_it_and_holds_up_no_other(
 def test_an_agent_that_reports_to_a_manager_needs_no_fields_that_only_the_store_uses(harness: LeaderHarness) -> None:
     harness.live = LiveAgents(harness.registry, harness.store.leases, harness.clock, STORED_BY_AGENT)
     arrive(harness, "0.1.0")
-    assert harness.live.agents()[0].lacks == {"cwd", "scriptEncoding", "outputEncoding", "needs", *STAGE_5_FIELDS}
+    lacks = harness.live.agents()[0].lacks
+    assert lacks == {"cwd", "scriptEncoding", "outputEncoding", "needs", *SINCE_0_5, *STAGE_5_FIELDS}
 
 
 def test_an_unready_agent_gets_no_task_until_it_is_ready(harness: LeaderHarness) -> None:
