@@ -11,6 +11,7 @@ from pydantic_core import ErrorDetails, to_json
 from common.domain.coercion import coerce, first_valid, parse_json
 from common.domain.errors import BadText, Rejected
 from common.domain.names import WORKFLOW_FIELDS, error_message
+from common.domain.phrases import Phrase, in_sequence, phrase
 from common.domain.syntax.values import TOO_DEEP, BadSyntax, DuplicateKey, line_of
 from common.domain.text import json_document
 
@@ -82,7 +83,14 @@ class DocumentReader:
     def check_size(self, document: Mapping[str, Any]) -> None:
         """Raise the refusal if `parse` could not read this document once it is stored."""
         if (size := len(to_json(document))) > self._largest:
-            raise self._refusal(f"it is {size:,} bytes long as JSON; at most {self._largest:,} are taken")
+            raise self._refusal(
+                Phrase(
+                    f"it is {size:,} bytes long as JSON; at most {self._largest:,} are taken",
+                    "document.large",
+                    size,
+                    self._largest,
+                )
+            )
 
     def _refused(self, model: type[BaseModel], error: ValidationError, values: Any) -> Rejected:
         sentences: dict[str, str] = {}
@@ -91,20 +99,23 @@ class DocumentReader:
             where = ".".join(part for part in parts if "function-" not in part)[:100]
             line = line_of(values, detail["loc"])
             # A field with several types has an error for each. One is enough.
-            sentences.setdefault(where, self._error_message(model, detail, where) + (f" (line {line})" if line else ""))
-        return self._refusal("; ".join(sentences.values()))
+            message = self._error_message(model, detail, where)
+            sentences.setdefault(where, phrase("document.line", "{} (line {})", message, line) if line else message)
+        return self._refusal(in_sequence(sentences.values()))
 
     def _error_message(self, model: type[BaseModel], detail: ErrorDetails, where: str) -> str:
         if detail["type"] == "extra_forbidden":
-            return f"{where!r} is not a field of a {self._what}{self._suggestion(model, where)}"
-        message = error_message(detail)[:500]
-        return f"{where}: {message}" if where and not message.startswith(where) else message
+            hint = self._suggestion(model, where)
+            return Phrase(f"{where!r} is not a field of a {self._what}{hint}", "document.unknown", where, hint)
+        message = error_message(detail)
+        message = message if len(message) <= 500 else message[:500]
+        return phrase("in-field", "{}: {}", where, message) if where and not message.startswith(where) else message
 
     def _suggestion(self, model: type[BaseModel], where: str) -> str:
         path, _, name = where.rpartition(".")
         if name in WORKFLOW_FIELDS:
-            return "; tasks in a `workflow` have it"
+            return phrase("document.in-workflow", "; tasks in a `workflow` have it")
         part = self._other_parts.get(path.partition(".")[0], self._parts) if path else model
         known = [info.alias or field for field, info in part.model_fields.items()]
         near = get_close_matches(name, known, n=1)
-        return f"; did you mean {near[0]!r}?" if near else ""
+        return Phrase(f"; did you mean {near[0]!r}?", "document.near", near[0]) if near else ""

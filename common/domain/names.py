@@ -21,6 +21,7 @@ _STRATEGY = r"^([a-z0-9][a-z0-9._-]{0,63})?$"
 _USER = r"^([A-Za-z_][A-Za-z0-9._-]{0,30}[A-Za-z0-9._$-]?)?$"
 _MEMBER = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
 _SECRET = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$"  # noqa: S105
+_JOB_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$"
 _WORKFLOW_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,83}$"
 _TAG = rf"^[^{_UNSEEN}:=,]{{1,63}}$"
 _TAG_VALUE = rf"^[^{_UNSEEN}]{{0,200}}$"
@@ -59,7 +60,13 @@ WORDS: Mapping[str, str] = {
         "must be the name of a secret, like reports-db: a letter or digit, then letters, digits, '.', '_' and '-', "
         "100 at most",
     ),
-    _MEMBER: "must begin with a letter or digit (A to Z, 0 to 9); then up to 63 letters, digits, '.', '_' and '-'",
+    _MEMBER: phrase(
+        "document.name",
+        "must begin with a letter or digit (A to Z, 0 to 9); then up to 63 letters, digits, '.', '_' and '-'",
+    ),
+    _JOB_ID: phrase(
+        "document.id", "must be up to 63 letters (A to Z), digits, '.', '_' and '-', with a letter or digit first"
+    ),
     _WORKFLOW_ID: "must be up to 84 letters (A to Z), digits, '.', '_' and '-', with a letter or digit first",
     _TAG: phrase("field.tag", "must have 1 to 63 characters, none of them ':', '=', ',' or a control character"),
     _TAG_VALUE: phrase("field.tag-value", "must have at most 200 characters and no control characters"),
@@ -77,7 +84,7 @@ def _shown(name: str) -> str:
     # Only these names are trimmed. Other names were always stored with a trailing blank, and must stay the same.
     name = trimmed(name)
     if not name or UNSAFE.search(name):
-        raise ValueError("must not contain control characters")
+        raise ValueError(phrase("document.control", "must not contain control characters"))
     return name
 
 
@@ -120,8 +127,8 @@ def error_message(detail: ErrorDetails) -> str:
 
 
 def _plain(value: object) -> str:
-    """Return a limit as pydantic prints it: 60, not 60.0."""
-    return str(int(value) if isinstance(value, float) and value.is_integer() else value)
+    """Return a limit as pydantic prints it: 60, not 60.0. Choices have no English "or" between them."""
+    return str(int(value) if isinstance(value, float) and value.is_integer() else value).replace("' or '", "', '")
 
 
 def _advice(detail: ErrorDetails) -> str:
@@ -131,16 +138,16 @@ def _advice(detail: ErrorDetails) -> str:
     name = to_camel(name) if "_" in name else name
     if kind in ("int_type", "float_type"):
         if name in DURATIONS:
-            return f"write seconds, or a duration {EXAMPLES}"
+            return Phrase(f"write seconds, or a duration {EXAMPLES}", "document.seconds")
         if name in SIZES:
             return phrase("field.bytes", "write bytes, or a size like 16MiB")
-        return "write a whole number like 3"
+        return phrase("document.number", "write a whole number like 3")
     if kind == "string_type" and given is None:
-        return 'write a value in quotes; "" is an empty text'
+        return phrase("document.empty", 'write a value in quotes; "" is an empty text')
     if kind == "string_type" and isinstance(given, dict | list):
-        return "if its brackets or colons are text, put it in quotes"
+        return phrase("document.text", "if its brackets or colons are text, put it in quotes")
     if kind == "model_type" and (name == "task" or detail["loc"][-2:-1] == ("tasks",)):
-        return "write its fields, like {content: ./run.sh}"
+        return Phrase("write its fields, like {content: ./run.sh}", "document.fields")
     if kind in ("dict_type", "model_type") and name:
-        return "write names with their values, like {name: value}"
-    return "write a list like [a, b]" if kind == "list_type" else ""
+        return Phrase("write names with their values, like {name: value}", "document.pairs")
+    return phrase("document.list", "write a list like [a, b]") if kind == "list_type" else ""

@@ -6,6 +6,7 @@ The translations are in stage5_ops/console/words/messages/.
 
 import json
 from collections.abc import Iterable, Mapping
+from functools import reduce
 from typing import Any, Self
 
 
@@ -33,6 +34,11 @@ class Phrase(str):  # noqa: SLOT000  a str can have no slots of its own
 def phrase(phrase_id: str, english: str, *values: str | float) -> Phrase:
     """Create a message, like `phrase("needs", "needs {}", name)`."""
     return Phrase(english.format(*values), phrase_id, *values)
+
+
+def in_sequence(messages: Iterable[str]) -> str:
+    """Join one or more messages with semicolons, and keep their ids."""
+    return reduce(lambda first, second: Phrase(f"{first}; {second}", "noted", first, second), messages)
 
 
 def id_of(text: str) -> str:

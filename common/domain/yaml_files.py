@@ -7,6 +7,7 @@ from typing import IO, Any
 import yaml
 
 from common.domain.errors import BadText, Rejected
+from common.domain.phrases import Phrase
 from common.domain.syntax.json_reader import load_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey, to_plain
 from common.domain.syntax.yaml_reader import parse_yaml
@@ -44,7 +45,7 @@ def parse_typed_documents(text: str, name: str, refusal: type[Rejected]) -> list
     try:
         return _json_or_yaml(text) if text.lstrip()[:1] in ("{", "[", "/") else parse_yaml(text)
     except BadSyntax as error:
-        raise refusal(f"{name} can't be read: {error}") from None
+        raise refusal(Phrase(f"{name} can't be read: {error}", "document.unreadable", str(error))) from None
 
 
 def yaml_text(documents: Iterable[Any]) -> str:

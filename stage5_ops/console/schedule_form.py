@@ -7,6 +7,7 @@ from zoneinfo import available_timezones
 from flask import Response, request
 
 from common.domain.errors import InvalidSchedule, InvalidTask
+from common.domain.phrases import phrase
 from common.domain.schedules.files import schedule_from_document
 from common.domain.schedules.schedule import Schedule, Timetable, check_id
 from common.domain.text import trimmed, with_unix_lines
@@ -57,7 +58,7 @@ def save(visit: PageRequest) -> Response:
         schedule_id = check_id(trimmed(given["scheduleId"]))
         found = visit.context.service.schedule(schedule_id)
         if found and not given["revision"]:
-            raise InvalidSchedule(f"a schedule {schedule_id!r} already exists")
+            raise InvalidSchedule(phrase("schedule.exists", "a schedule {} already exists", repr(schedule_id)))
         refuse_if_from_git(visit, found)
         schedule = _schedule(given, schedule_from_document(found).document() if found else {})
         put = visit.context.service.put_schedule

@@ -14,6 +14,7 @@ from common.service.operations import Document
 from stage4_api.api.routes import retry_once
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.sources import refuse_if_from_git
+from stage5_ops.console.translation import translated
 from stage5_ops.job_pages.definition import as_yaml, changes
 from stage5_ops.job_pages.lookup import find_job, id_of, jobs_of, unknown
 from stage5_ops.jobs.errors import InvalidJob, NeedsAdmin
@@ -86,7 +87,7 @@ def delete(visit: PageRequest) -> Response:
     try:
         answer = retry_once(lambda: jobs_of(visit).delete_job(job_id, visit.by, revision, visit.may("admin")))
     except Rejected as error:
-        refused = FlashMessage("jobs.delete-refused", "note", {"why": str(error)[:1000]})
+        refused = FlashMessage("jobs.delete-refused", "note", {"why": translated(str(error), visit.words)[:1000]})
         return visit.then(f"/jobs/{job_id}/definition", refused)
     if answer is Answer.NOT_FOUND:
         raise unknown(job_id)

@@ -13,6 +13,7 @@ from pydantic_core import to_json
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.durations import parse_duration
 from common.domain.notify import NotifyField
+from common.domain.phrases import Phrase, in_sequence, phrase
 from common.domain.schedules.schedule import ID, LARGEST, Timetable
 from common.domain.syntax.json_reader import load_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey
@@ -37,11 +38,11 @@ RESPONSE_FIELDS = frozenset(
 """The fields that answers have beside the definition."""
 _PARAMETER_NAME = "[A-Za-z][A-Za-z0-9_]{0,62}"
 _NOT_IN_TASKS = {
-    "taskId": "each run gets its own id",
-    "requestId": "give it when you start a run",
-    "startAt": "it would fit only one run; give the job a `schedule`",
-    "startBy": "it would fit only one run; write startWithin",
-    "needs": "it would fit only one run; write a `workflow` instead of `task`",
+    "taskId": phrase("job.own-id", "each run gets its own id"),
+    "requestId": phrase("job.request-id", "give it when you start a run"),
+    "startAt": phrase("job.start-at", "it would fit only one run; give the job a `schedule`"),
+    "startBy": phrase("job.start-by", "it would fit only one run; write startWithin"),
+    "needs": phrase("job.needs", "it would fit only one run; write a `workflow` instead of `task`"),
 }
 
 
@@ -92,7 +93,7 @@ class Job(BaseModel):
     def _a_duration(cls, keep: Any) -> Any:
         # A bare number is refused: who writes `keep: 30` may mean days or runs, and would lose both.
         if keep is not None and not (isinstance(keep, str) and (parse_duration(keep) or 0) >= MIN_KEEP):
-            raise ValueError("must be a duration of at least one hour, like 12h, 30d or 520w")
+            raise ValueError(phrase("job.keep", "must be a duration of at least one hour, like 12h, 30d or 520w"))
         return keep
 
     @field_validator("params")
@@ -102,13 +103,26 @@ class Job(BaseModel):
         for name in params:
             if not re.fullmatch(_PARAMETER_NAME, name):
                 raise ValueError(
-                    f"{name[:70]!r} can't be the name of a parameter: use up to 63 letters (A to Z), digits and '_', "
-                    "with a letter first"
+                    Phrase(
+                        f"{name[:70]!r} can't be the name of a parameter: use up to 63 letters (A to Z), "
+                        "digits and '_', with a letter first",
+                        "job.param-name",
+                        name[:70],
+                    )
                 )
             if (other := seen.setdefault(variable_of(name), name)) != name:
-                raise ValueError(f"{other!r} and {name!r} would both be {variable_of(name)}: rename one")
+                raise ValueError(
+                    Phrase(
+                        f"{other!r} and {name!r} would both be {variable_of(name)}: rename one",
+                        "job.param-twice",
+                        other,
+                        name,
+                    )
+                )
         if sum(size_of(one.pattern) for one in params.values() if one.pattern) > 2 * MAX_SIZE:
-            raise ValueError("their patterns are too large together; write + or * instead of {n,m}")
+            raise ValueError(
+                Phrase("their patterns are too large together; write + or * instead of {n,m}", "job.patterns")
+            )
         return params
 
     @field_validator("task", mode="before")
@@ -116,21 +130,24 @@ class Job(BaseModel):
     def _for_many_runs(cls, task: Any) -> Any:
         for name, instead in _NOT_IN_TASKS.items():
             if isinstance(task, dict) and task.get(name):
-                raise ValueError(f"{name}: {instead}")
+                raise ValueError(phrase("in-field", "{}: {}", name, instead))
         return task
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
         if (self.task is None) == (self.workflow is None):
-            raise ValueError('say what it runs: either `task`, like {"content": "./report"}, or `workflow`')
+            raise ValueError(
+                Phrase('say what it runs: either `task`, like {"content": "./report"}, or `workflow`', "job.what")
+            )
         if self.workflow and self.workflow.workflow_id:
-            raise ValueError("workflow.workflowId: each run gets its own id")
+            raise ValueError(phrase("job.workflow-id", "workflow.workflowId: each run gets its own id"))
         for place, task in self.tasks.items():
             self._check_collisions(place, task)
             if self.params:
                 _check_room(place, task)
         if self.schedule and (problems := problems_of(self.params, self.schedule.params)):
-            raise ValueError("; ".join(f"schedule.params.{name}: {problem}" for name, problem in problems.items()))
+            each = (phrase("in-field", "{}: {}", f"schedule.params.{name}", why) for name, why in problems.items())
+            raise ValueError(in_sequence(each))
         return self
 
     def _check_collisions(self, place: str, task: TaskSpec) -> None:
@@ -138,9 +155,24 @@ class Job(BaseModel):
         for name in self.params:
             for field, used in variables.items():
                 if variable_of(name) in used:
-                    raise ValueError(f"{place}.{field}: {variable_of(name)} is the parameter {name!r}; rename one")
+                    raise ValueError(
+                        Phrase(
+                            f"{place}.{field}: {variable_of(name)} is the parameter {name!r}; rename one",
+                            "job.variable",
+                            place,
+                            field,
+                            name,
+                        )
+                    )
             if name in task.kwargs:
-                raise ValueError(f"{place}.kwargs: {name!r} is also a parameter; give the parameter a default instead")
+                raise ValueError(
+                    Phrase(
+                        f"{place}.kwargs: {name!r} is also a parameter; give the parameter a default instead",
+                        "job.kwargs",
+                        place,
+                        name,
+                    )
+                )
 
     @property
     def tasks(self) -> dict[str, TaskSpec]:
@@ -225,8 +257,15 @@ def _check_room(place: str, task: TaskSpec) -> None:
     size = len(to_json([task.content, task.args, task.kwargs, task.env]))
     if size > MAX_TASK_BYTES or max(len(task.env), len(task.kwargs)) > MAX_VARIABLES:
         raise ValueError(
-            f"{place}: it leaves no room for the parameters; content, args and env can have {MAX_TASK_BYTES:,} bytes "
-            f"and {MAX_VARIABLES} variables. {TOO_LARGE_HINT}"
+            Phrase(
+                f"{place}: it leaves no room for the parameters; content, args and env can have "
+                f"{MAX_TASK_BYTES:,} bytes "
+                f"and {MAX_VARIABLES} variables. {TOO_LARGE_HINT}",
+                "job.no-room",
+                place,
+                MAX_TASK_BYTES,
+                MAX_VARIABLES,
+            )
         )
 
 

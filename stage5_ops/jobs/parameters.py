@@ -10,7 +10,7 @@ from pydantic.alias_generators import to_camel
 
 from common.domain.documents import DOCUMENT_CONFIG
 from common.domain.job_reference import value_of
-from common.domain.phrases import phrase
+from common.domain.phrases import Phrase, phrase
 from stage5_ops.jobs.patterns import MAX_PATTERN, anchored, check_pattern, longest_text, matches
 
 Value = str | int | bool
@@ -62,17 +62,32 @@ class Parameter(BaseModel):
     def _consistent(self) -> Self:
         for kind, options in _OPTIONS.items():
             if kind != self.type and (foreign := sorted(options & self.model_fields_set)):
-                raise ValueError(f"{to_camel(foreign[0])} is only for `type: {kind}`, and this is `type: {self.type}`")
+                raise ValueError(
+                    Phrase(
+                        f"{to_camel(foreign[0])} is only for `type: {kind}`, and this is `type: {self.type}`",
+                        "job.option",
+                        to_camel(foreign[0]),
+                        kind,
+                    )
+                )
         if self.type == "choice" and not self.choices:
-            raise ValueError("list its values, like `choices: [eu, us]`")
+            raise ValueError(phrase("job.choices", "list its values, like `choices: [eu, us]`"))
         if len(set(self.choices)) < len(self.choices) or any("\0" in one for one in self.choices):
-            raise ValueError("choices must differ from each other, and must not contain NUL")
+            raise ValueError(
+                phrase("job.same-choices", "choices must differ from each other, and must not contain NUL")
+            )
         if self.min is not None and self.max is not None and self.min > self.max:
-            raise ValueError("min is larger than max")
+            raise ValueError(phrase("job.range", "min is larger than max"))
         if "max_length" in self.model_fields_set and self.longest < self.max_length:
-            raise ValueError(f"with a pattern of this size, maxLength can be {self.longest:,} at most")
+            raise ValueError(
+                Phrase(
+                    f"with a pattern of this size, maxLength can be {self.longest:,} at most",
+                    "job.max-length",
+                    self.longest,
+                )
+            )
         if not self.required and (problem := self.problem(self.default)):
-            raise ValueError(f"its default is invalid: {problem}")
+            raise ValueError(Phrase(f"its default is invalid: {problem}", "job.default", problem))
         return self
 
     @property

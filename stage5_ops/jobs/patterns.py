@@ -10,6 +10,8 @@ from functools import lru_cache
 
 from pydantic_core import SchemaError, SchemaValidator, core_schema
 
+from common.domain.phrases import Phrase
+
 MAX_PATTERN = 500
 """Characters of a pattern."""
 MAX_SIZE = 1000
@@ -29,8 +31,11 @@ def check_pattern(pattern: str) -> str:
     """Return the pattern if it is valid. Raises ValueError."""
     if size_of(pattern) > MAX_SIZE:
         raise ValueError(
-            f"is too large: with its repetitions written out, it has more than {MAX_SIZE:,} parts. "
-            "Write + or * instead of {n,m}, and limit the length with maxLength"
+            Phrase(
+                f"is too large: with its repetitions written out, it has more than {MAX_SIZE:,} parts. "
+                "Write + or * instead of {n,m}, and limit the length with maxLength",
+                "job.large-pattern",
+            )
         )
     try:
         # Also alone, because `a)|(b` is valid only between the brackets of `anchored`.
@@ -38,7 +43,7 @@ def check_pattern(pattern: str) -> str:
         _compiled(anchored(pattern))
     except SchemaError as error:
         why = str(error).splitlines()[-1].strip().removeprefix("SchemaError: ").removeprefix("error: ")
-        raise ValueError(f"is not a valid regular expression: {why}") from None
+        raise ValueError(Phrase(f"is not a valid regular expression: {why}", "job.bad-pattern", why)) from None
     return pattern
 
 

@@ -8,6 +8,7 @@ from functools import lru_cache
 from typing import Any
 
 from common.domain.durations import parse_duration
+from common.domain.phrases import Phrase
 from common.domain.status import Answer
 from common.service.operations import Document
 from common.store.scripts import Scripts
@@ -179,8 +180,12 @@ def _stored(fields: Any) -> StoredJob | None:
 def _permitted(answer: str, job_id: str) -> Answer:
     if answer == Answer.FENCED:
         raise NeedsAdmin(
-            f"the job {job_id!r} has secrets, or would get some: only an admin may write or delete it, "
-            "because whoever edits a job can read its secrets"
+            Phrase(
+                f"the job {job_id!r} has secrets, or would get some: only an admin may write or delete it, "
+                "because whoever edits a job can read its secrets",
+                "job.needs-admin",
+                job_id,
+            )
         )
     return Answer(answer)
 

@@ -12,6 +12,7 @@ from zoneinfo import ZoneInfo
 
 from cronsim import CronSim, CronSimError
 
+from common.domain.phrases import Phrase
 from common.domain.schedules.cron_syntax import normalize_cron
 
 MINUTE, DAY = 60, 86_400
@@ -52,7 +53,7 @@ class Cron:
     def __init__(self, text: str, zone: Zone) -> None:
         fields = normalize_cron(text)
         self._zone = zone
-        never = ValueError(f"{text!r} never runs: no month has such a day")
+        never = ValueError(Phrase(f"{text!r} never runs: no month has such a day", "cron.never", text))
         try:
             self._days = CronSim(fields, datetime(2000, 1, 1, tzinfo=UTC))
         except CronSimError:

@@ -3,6 +3,8 @@
 import re
 from dataclasses import dataclass
 
+from common.domain.phrases import Phrase, phrase
+
 LONGEST = 1000
 """The longest expression, in characters."""
 MACROS = {
@@ -37,19 +39,37 @@ class CronField:
             return self.names.index(word) + self.low
         if not re.fullmatch(r"[0-9]{1,4}", word):
             known = f" or {self.names[0]} to {self.names[-1]}" if self.names else ""
-            raise ValueError(f"{word!r} is not a {self.name}: write {self.low} to {self.high}{known}")
+            raise ValueError(
+                Phrase(
+                    f"{word!r} is not a {self.name}: write {self.low} to {self.high}{known}",
+                    "cron.word",
+                    word,
+                    self.name,
+                    self.low,
+                    self.high,
+                )
+            )
         value = int(word)
         if not self.low <= value <= self.high:
-            raise ValueError(f"{value} is not a {self.name}: it goes from {self.low} to {self.high}")
+            raise ValueError(
+                Phrase(
+                    f"{value} is not a {self.name}: it goes from {self.low} to {self.high}",
+                    "cron.range",
+                    value,
+                    self.name,
+                    self.low,
+                    self.high,
+                )
+            )
         return value
 
 
 FIELDS = (
-    CronField("minute", 0, 59),
-    CronField("hour", 0, 23),
-    CronField("day of month", 1, 31),
-    CronField("month", 1, 12, MONTHS),
-    CronField("day of week", 0, 7, DAYS),
+    CronField(phrase("cron.minute", "minute"), 0, 59),
+    CronField(phrase("cron.hour", "hour"), 0, 23),
+    CronField(phrase("cron.day", "day of month"), 1, 31),
+    CronField(phrase("cron.month", "month"), 1, 12, MONTHS),
+    CronField(phrase("cron.weekday", "day of week"), 0, 7, DAYS),
 )
 _DAY, _WEEKDAY = FIELDS[2], FIELDS[4]
 
@@ -63,7 +83,11 @@ def split_zone(text: str) -> tuple[str, str]:
 def normalize_cron(text: str) -> str:
     """Return the five fields with names replaced by numbers. Raises ValueError, which says what to write instead."""
     if len(text) > LONGEST:
-        raise ValueError(f"the expression has {len(text):,} characters; at most {LONGEST:,} are allowed")
+        raise ValueError(
+            Phrase(
+                f"the expression has {len(text):,} characters; at most {LONGEST:,} are allowed", "cron.long", LONGEST
+            )
+        )
     words = text.split()
     if len(words) == 1 and words[0].startswith("@"):
         return _macro(words[0].lower())
@@ -83,22 +107,33 @@ def dialect_warning(text: str) -> str:
 def _macro(word: str) -> str:
     if word == "@reboot":
         raise ValueError(
-            "@reboot is not supported, because a schedule belongs to no single machine. "
-            "Use a systemd unit on that machine that calls `dts submit`"
+            phrase(
+                "cron.reboot",
+                "@reboot is not supported, because a schedule belongs to no single machine. "
+                "Use a systemd unit on that machine that calls `dts submit`",
+            )
         )
     if word not in MACROS:
-        raise ValueError(f"{word!r} is unknown; use one of {', '.join(MACROS)}")
+        raise ValueError(
+            Phrase(f"{word!r} is unknown; use one of {', '.join(MACROS)}", "cron.macro", word, ", ".join(MACROS))
+        )
     return MACROS[word]
 
 
 def _count(words: list[str]) -> str:
     if words and words[0] == "@every":
-        return f"'@every' is not cron: leave `cron` out and write `every: {words[1]}`"
+        return Phrase(f"'@every' is not cron: leave `cron` out and write `every: {words[1]}`", "cron.every", words[1])
     if words and words[0].startswith("@"):
-        return f"{words[0][:20]!r} takes the place of all five fields: remove what follows it"
+        return Phrase(
+            f"{words[0][:20]!r} takes the place of all five fields: remove what follows it",
+            "cron.after-macro",
+            words[0][:20],
+        )
     if len(words) > len(FIELDS):
         return _surplus(words)
-    return f"{len(words)} field{'' if len(words) == 1 else 's'}; {FIVE}, like `30 2 * * *`"
+    return Phrase(
+        f"{len(words)} field{'' if len(words) == 1 else 's'}; {FIVE}, like `30 2 * * *`", "cron.few", len(words)
+    )
 
 
 def _surplus(words: list[str]) -> str:
@@ -117,7 +152,7 @@ def _surplus(words: list[str]) -> str:
     if hints and year and words[-1] != "*":
         hints.append("Limit the years with `from` and `until`")
     advice = ". ".join(hints) or "Remove seconds, a year, a user or a command, and blanks within a field"
-    return f"{len(words)} fields; {FIVE}. {advice}"
+    return Phrase(f"{len(words)} fields; {FIVE}. {advice}", "cron.many", len(words))
 
 
 def _portable(five: list[str]) -> str:
@@ -132,7 +167,11 @@ def _portable(five: list[str]) -> str:
 def _field(field: CronField, word: str) -> str:
     if word == "?":
         if field not in (_DAY, _WEEKDAY):
-            raise ValueError(f"'?' is for the two day fields only: write '*' as the {field.name}")
+            raise ValueError(
+                Phrase(
+                    f"'?' is for the two day fields only: write '*' as the {field.name}", "cron.question", field.name
+                )
+            )
         return "*"
     return ",".join(_term(field, term) for term in word.split(","))
 
@@ -146,7 +185,9 @@ def _term(field: CronField, term: str) -> str:
         return term
     if field is _WEEKDAY and (found := re.fullmatch(r"(\w+?)(L|#[0-9]+)", term)):
         if found[2] not in ("L", "#1", "#2", "#3", "#4", "#5"):
-            raise ValueError(f"{term!r}: a month has at most five of each day of the week, write #1 to #5")
+            raise ValueError(
+                Phrase(f"{term!r}: a month has at most five of each day of the week, write #1 to #5", "cron.nth", term)
+            )
         return f"{field.number(found[1])}{found[2]}"
     first, dash, last = body.partition("-")
     low = field.number(first)
@@ -161,7 +202,13 @@ def _range_end(field: CronField, low: int, last: str) -> int:
         # At the end of a range, Sunday is the last day of the week.
         high = 7
     if high < low:
-        raise ValueError(f"the range {low}-{high} runs backwards: write {_forwards(field, low, high)}")
+        raise ValueError(
+            Phrase(
+                f"the range {low}-{high} runs backwards: write {_forwards(field, low, high)}",
+                "cron.backwards",
+                _forwards(field, low, high),
+            )
+        )
     return high
 
 
@@ -174,23 +221,48 @@ def _forwards(field: CronField, low: int, high: int) -> str:
 def _check_step(field: CronField, step: str) -> None:
     values = field.high - field.low + 1
     if not re.fullmatch(r"[0-9]{1,4}", step) or int(step) == 0:
-        raise ValueError(f"'/{step}' is not a step: write a number from 1 on, like */5")
+        raise ValueError(Phrase(f"'/{step}' is not a step: write a number from 1 on, like */5", "cron.step", step))
     if int(step) > values:
         raise ValueError(
-            f"'/{step}' is more than the {values} values of a {field.name}, so it would not mean every {step}: "
-            "write `every: 90m` or the like instead of `cron`"
+            Phrase(
+                f"'/{step}' is more than the {values} values of a {field.name}, so it would not mean every {step}: "
+                "write `every: 90m` or the like instead of `cron`",
+                "cron.large-step",
+                step,
+                field.name,
+            )
         )
 
 
 def _refuse_dialects(field: CronField, term: str) -> None:
     """Refuse the syntax of other systems, with a hint what to write instead."""
     if re.match(r"H\b", term):
-        raise ValueError(f"'H' is not cron: write a {field.name}, and `jitter: 3600` to spread schedules over an hour")
+        raise ValueError(
+            Phrase(
+                f"'H' is not cron: write a {field.name}, and `jitter: 3600` to spread schedules over an hour",
+                "cron.hash",
+                field.name,
+            )
+        )
     if "~" in term:
-        raise ValueError("'~' is not cron: write one value, and `jitter: 600` to spread schedules over ten minutes")
+        raise ValueError(
+            phrase(
+                "cron.tilde", "'~' is not cron: write one value, and `jitter: 600` to spread schedules over ten minutes"
+            )
+        )
     if field is _DAY and re.fullmatch(r"[0-9]+W", term):
         raise ValueError(
-            f"{term!r} (the nearest working day) is not supported: write the day itself, or LW for the last one"
+            Phrase(
+                f"{term!r} (the nearest working day) is not supported: write the day itself, or LW for the last one",
+                "cron.working-day",
+                term,
+            )
         )
     if field is _DAY and re.match(r"L-", term):
-        raise ValueError(f"{term!r} (days before the last one) is not supported: write L, or a day like 28")
+        raise ValueError(
+            Phrase(
+                f"{term!r} (days before the last one) is not supported: write L, or a day like 28",
+                "cron.before-last",
+                term,
+            )
+        )

@@ -24,6 +24,7 @@ from common.domain.errors import InvalidSchedule
 from common.domain.fields import Instant
 from common.domain.job_reference import JobName, Params
 from common.domain.notify import NotifyField
+from common.domain.phrases import Phrase, phrase
 from common.domain.schedules.cron import Cron, Zone
 from common.domain.schedules.cron_syntax import split_zone
 from common.domain.schedules.timing import Interval, Timing, parse_interval, parse_time, stored_span
@@ -53,10 +54,18 @@ def _days(text: str) -> str:
         days = [date.fromisoformat(part.strip()) for part in ((first, last) if slash else (first,))]
     except ValueError:
         raise ValueError(
-            f"{text[:50]!r} is neither a date like 2027-12-24 nor a range like 2027-12-24/2028-01-02"
+            Phrase(
+                f"{text[:50]!r} is neither a date like 2027-12-24 nor a range like 2027-12-24/2028-01-02",
+                "schedule.date",
+                text[:50],
+            )
         ) from None
     if days != sorted(days) or days[-1] > LAST_DAY:
-        raise ValueError(f"{text[:50]!r} ends before it begins, or after {LAST_DAY}")
+        raise ValueError(
+            Phrase(
+                f"{text[:50]!r} ends before it begins, or after {LAST_DAY}", "schedule.dates", text[:50], str(LAST_DAY)
+            )
+        )
     return "/".join(day.isoformat() for day in days)
 
 
@@ -112,7 +121,14 @@ class Timetable(BaseModel):
         named = zone_name(named)
         if zones != {named}:
             others = ", ".join(sorted(zones - {named}))
-            raise ValueError(f"there are several time zones, {named!r} and {others}: use only one")
+            raise ValueError(
+                Phrase(
+                    f"there are several time zones, {named!r} and {others}: use only one",
+                    "schedule.zones",
+                    named,
+                    others,
+                )
+            )
         plain = [text for text, _ in split]
         return {**values, "timezone": named, "cron": plain if isinstance(given, list) else plain[0]}
 
@@ -125,7 +141,11 @@ class Timetable(BaseModel):
     @classmethod
     def _some(cls, cron: str | list[str] | None) -> str | list[str] | None:
         if isinstance(cron, list) and not 1 <= len(cron) <= MOST_EXPRESSIONS:
-            raise ValueError(f"{len(cron)} expressions: write 1 to {MOST_EXPRESSIONS}")
+            raise ValueError(
+                Phrase(
+                    f"{len(cron)} expressions: write 1 to {MOST_EXPRESSIONS}", "schedule.expressions", MOST_EXPRESSIONS
+                )
+            )
         return cron
 
     @field_validator("excepted")
@@ -136,13 +156,20 @@ class Timetable(BaseModel):
     @model_validator(mode="after")
     def _runs(self) -> Self:
         if (self.cron is None) == (self.every is None):
-            raise ValueError("say when it runs: either `cron`, like '30 2 * * *', or `every`, like '15m'")
+            raise ValueError(
+                phrase("schedule.when", "say when it runs: either `cron`, like '30 2 * * *', or `every`, like '15m'")
+            )
         if self.offset and not self.every:
-            raise ValueError("offset: it can only be used with `every`; with `cron`, write the minutes themselves")
+            raise ValueError(
+                phrase(
+                    "schedule.offset",
+                    "offset: it can only be used with `every`; with `cron`, write the minutes themselves",
+                )
+            )
         if self.start and self.end and self.end < self.start:
-            raise ValueError("until: it is before `from`, so there would be no run")
+            raise ValueError(phrase("schedule.until", "until: it is before `from`, so there would be no run"))
         if max(self.start or "", self.end or "")[:10] > LAST_DAY.isoformat():
-            raise ValueError(f"from, until: the last day is {LAST_DAY}")
+            raise ValueError(Phrase(f"from, until: the last day is {LAST_DAY}", "schedule.last-day", str(LAST_DAY)))
         # This checks the expressions and the time zone.
         _ = self.timing
         return self
@@ -155,7 +182,7 @@ class Timetable(BaseModel):
         if self.every:
             seconds = parse_interval(self.every)
             if not seconds:
-                raise ValueError("every: at least 1s")
+                raise ValueError(phrase("schedule.every", "every: at least 1s"))
             sources = [Interval(seconds, parse_interval(self.offset or "0s") % seconds)]
         else:
             sources = [_cron(text, self.timezone) for text in self.expressions]
@@ -232,7 +259,11 @@ class Schedule(Timetable):
     def _can_start(self) -> Self:
         within = self.start_within
         if within is not None and self.jitter >= within:
-            raise ValueError("jitter: it must be less than startWithin, because both count from the same time")
+            raise ValueError(
+                phrase(
+                    "schedule.jitter", "jitter: it must be less than startWithin, because both count from the same time"
+                )
+            )
         return self
 
     def document(self) -> dict[str, Any]:
@@ -268,7 +299,11 @@ def check_id(schedule_id: str) -> str:
     """Return the id if it is valid. Raises InvalidSchedule."""
     if not re.fullmatch(ID, schedule_id):
         raise InvalidSchedule(
-            f"{schedule_id[:100]!r} is not a valid schedule id: use up to 63 letters, digits, dots, '_' and '-'"
+            Phrase(
+                f"{schedule_id[:100]!r} is not a valid schedule id: use up to 63 letters, digits, dots, '_' and '-'",
+                "schedule.id",
+                schedule_id[:100],
+            )
         )
     return schedule_id
 

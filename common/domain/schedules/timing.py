@@ -12,6 +12,7 @@ from itertools import islice
 from operator import itemgetter
 
 from common.domain.durations import parse_duration
+from common.domain.phrases import Phrase
 from common.domain.schedules.cron import Cron, Zone
 
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
@@ -101,9 +102,21 @@ def parse_interval(text: str) -> int:
     """Convert a duration like 90s, 15m, 1h30m or 1d to seconds. Raises ValueError."""
     seconds = parse_duration(text)
     if seconds is None:
-        raise ValueError(f"{text[:50]!r} is not a duration: write a number and s, m, h or d, like 90s, 15m, 1h30m, 1d")
+        raise ValueError(
+            Phrase(
+                f"{text[:50]!r} is not a duration: write a number and s, m, h or d, like 90s, 15m, 1h30m, 1d",
+                "schedule.duration",
+                text[:50],
+            )
+        )
     if not seconds.is_integer():
-        raise ValueError(f"{text[:50]!r} has a fraction of a second: write whole seconds, like 90s")
+        raise ValueError(
+            Phrase(
+                f"{text[:50]!r} has a fraction of a second: write whole seconds, like 90s",
+                "schedule.fraction",
+                text[:50],
+            )
+        )
     return int(seconds)
 
 

@@ -4,6 +4,8 @@ from difflib import get_close_matches
 from functools import cache
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
+from common.domain.phrases import Phrase
+
 
 def zone_name(name: str) -> str:
     """Return the name as the time zone database spells it: Europe/Berlin for europe/berlin. Raises ValueError."""
@@ -18,7 +20,14 @@ def zone_name(name: str) -> str:
     places = [one for one in names if "/" in one and not one.startswith("etc/")]
     near = [one for one in places if one.endswith(f"/{wanted}")] or get_close_matches(wanted, places, 1, 0.8)
     example = names[near[0]] if near else "Europe/Berlin"
-    raise ValueError(f"timezone: {name[:64]!r} is not a time zone that this machine knows; write a name like {example}")
+    raise ValueError(
+        Phrase(
+            f"timezone: {name[:64]!r} is not a time zone that this machine knows; write a name like {example}",
+            "schedule.zone",
+            name[:64],
+            example,
+        )
+    )
 
 
 @cache

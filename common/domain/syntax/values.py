@@ -4,11 +4,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Self
 
-from common.domain.phrases import phrase
+from common.domain.phrases import Phrase, phrase
 
 MAX_DEPTH = 200
 """How deeply lists and objects may be nested. pydantic's JSON parser has the same limit."""
-TOO_DEEP = f"lists and objects are nested more than {MAX_DEPTH} levels deep; use fewer levels"
+TOO_DEEP = Phrase(
+    f"lists and objects are nested more than {MAX_DEPTH} levels deep; use fewer levels", "document.deep", MAX_DEPTH
+)
 _RENAME = phrase("syntax.rename", "remove or rename one")
 
 

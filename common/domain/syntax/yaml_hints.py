@@ -9,6 +9,7 @@ from typing import Any
 
 import yaml
 
+from common.domain.phrases import Phrase, phrase
 from common.domain.syntax.values import TOO_DEEP, BadSyntax
 
 Path = tuple[str, ...]
@@ -21,26 +22,37 @@ _UNPRINTABLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ud800-\
 _LINE_END = re.compile("\r\n|[\r\n\x85\u2028\u2029]")
 _ODD_BLANKS = "\xa0\u2002\u2003\u2009\u202f\u3000"
 _ODD_LINE = rf"[ -]*+([^\s:]++:)?[{_ODD_BLANKS}]"
-_ODD_BLANK = "it has a non-breaking or wide space, as in text from a web page; replace it with ordinary spaces"
+_ODD_BLANK = phrase(
+    "yaml.odd-space", "it has a non-breaking or wide space, as in text from a web page; replace it with ordinary spaces"
+)
 _VALUE = r"[ -]*+[^\s:]++: ++"
 """The start of a line, up to its value."""
 _MISTAKES = (
-    (r"\s*+(```|~~~)", "remove the Markdown fence; the file must have only the YAML inside it"),
-    (r"(<{7}|={7}|>{7})", "resolve the merge conflict"),
-    (r"[ -]*+\t", "it is indented with a tab; use spaces"),
+    (r"\s*+(```|~~~)", phrase("yaml.fence", "remove the Markdown fence; the file must have only the YAML inside it")),
+    (r"(<{7}|={7}|>{7})", phrase("yaml.conflict", "resolve the merge conflict")),
+    (r"[ -]*+\t", phrase("yaml.tab", "it is indented with a tab; use spaces")),
     (_ODD_LINE, _ODD_BLANK),
-    (r"\s*+(//|/\*|;)", "a comment starts with # in YAML"),
-    (r"[ -]*+[\w-]++：", "write the colon in ASCII, with a space after it"),
-    (r"[ -]*+[\w-]++:[^\s/]", "put a space after the colon"),
-    (r" *+[\w-]++ *+=", "write a colon and a space instead of =, like `name: value`"),
-    (_VALUE + r"([*@`%!&,]|[|>][-+]? *+[^\s#]|[-?] )", f"YAML gives the value's first character a meaning; {QUOTE}"),
-    (r" *+- ++[*@`%!&]", f"YAML gives the value's first character a meaning; {QUOTE}"),
+    (r"\s*+(//|/\*|;)", phrase("yaml.comment", "a comment starts with # in YAML")),
+    (r"[ -]*+[\w-]++：", phrase("yaml.wide-colon", "write the colon in ASCII, with a space after it")),
+    (r"[ -]*+[\w-]++:[^\s/]", phrase("yaml.space", "put a space after the colon")),
+    (r" *+[\w-]++ *+=", phrase("yaml.equals", "write a colon and a space instead of =, like `name: value`")),
+    (
+        _VALUE + r"([*@`%!&,]|[|>][-+]? *+[^\s#]|[-?] )",
+        Phrase(f"YAML gives the value's first character a meaning; {QUOTE}", "yaml.first"),
+    ),
+    (r" *+- ++[*@`%!&]", Phrase(f"YAML gives the value's first character a meaning; {QUOTE}", "yaml.first")),
     (
         _VALUE + r"""('[^']*+'|"([^"\\]|\\.)*+") *+[^\s#]""",
-        "the value goes on after its closing quote; put it in quotes as a whole, and write each ' inside as ''",
+        phrase(
+            "yaml.after-quote",
+            "the value goes on after its closing quote; put it in quotes as a whole, and write each ' inside as ''",
+        ),
     ),
-    (_VALUE + r"\[\[? [^\]]*+\]++ *+[^\s#]", f"YAML takes the brackets for a list; {QUOTE}"),
-    (_VALUE + r"""[^\s'"\[{].*:(\s|$)""", f"YAML takes a colon before a space for the end of a key; {QUOTE}"),
+    (_VALUE + r"\[\[? [^\]]*+\]++ *+[^\s#]", Phrase(f"YAML takes the brackets for a list; {QUOTE}", "yaml.list")),
+    (
+        _VALUE + r"""[^\s'"\[{].*:(\s|$)""",
+        Phrase(f"YAML takes a colon before a space for the end of a key; {QUOTE}", "yaml.inner-colon"),
+    ),
 )
 """Patterns of lines that the parser refuses, in the order in which they are tried."""
 _FREE_TEXT = frozenset({"env", "tags", "labels", "args", "kwargs", "content", "headers"})
@@ -57,7 +69,14 @@ class YamlSource:
         self._lines = _LINE_END.split(text)
         if found := _UNPRINTABLE.search(text):
             line = len(_LINE_END.split(text[: found.start()]))
-            raise BadSyntax(line, f"it has the invisible character U+{ord(found[0]):04X}; remove it")
+            raise BadSyntax(
+                line,
+                Phrase(
+                    f"it has the invisible character U+{ord(found[0]):04X}; remove it",
+                    "yaml.invisible",
+                    f"{ord(found[0]):04X}",
+                ),
+            )
 
     def explained(self, error: yaml.MarkedYAMLError) -> BadSyntax:
         """Return the error in plain words. The line itself is not shown, because it may have a secret."""
@@ -68,10 +87,15 @@ class YamlSource:
             return BadSyntax(stop + 1, TOO_DEEP)
         if "escape" in problem or "hexdecimal" in problem:
             return BadSyntax(
-                stop + 1, "in double quotes a backslash starts an escape; use single quotes, or write \\\\"
+                stop + 1,
+                phrase(
+                    "yaml.escape", "in double quotes a backslash starts an escape; use single quotes, or write \\\\"
+                ),
             )
         if "quoted scalar" in context:
-            return BadSyntax(start + 1, "a quote is opened and never closed; add the closing quote")
+            return BadSyntax(
+                start + 1, phrase("yaml.open-quote", "a quote is opened and never closed; add the closing quote")
+            )
         # YAML takes such a space for text, and may notice something only many lines later.
         for number, line in enumerate(self._lines[: stop + 1], 1):
             if re.match(_ODD_LINE, line):
@@ -86,17 +110,30 @@ class YamlSource:
     def _misplaced(self, problem: str, context: str, start: int, stop: int, before: int) -> BadSyntax:
         """Explain an error in the structure. The numbers are the lines where it starts, is noticed, and before that."""
         if "flow" in context or ("scanning" in context and re.match(_VALUE + r"[\[{]", self._lines[stop])):
-            advice = "a bracket or comma is missing; if a value between brackets has , : * [ ] { or }, "
-            return BadSyntax((start if "flow" in context and "node" not in context else stop) + 1, advice + QUOTE)
+            advice = Phrase(
+                f"a bracket or comma is missing; if a value between brackets has , : * [ ] {{ or }}, {QUOTE}",
+                "yaml.bracket",
+            )
+            return BadSyntax((start if "flow" in context and "node" not in context else stop) + 1, advice)
         if "simple key" in context:
-            return BadSyntax(start + 1, f"write `name: value`; for a script of several lines, {BLOCK}")
+            return BadSyntax(
+                start + 1, Phrase(f"write `name: value`; for a script of several lines, {BLOCK}", "yaml.pair")
+            )
         for number in (before, start):
             if re.match(_VALUE + r"""("[^"]*+|'[^']*+)$""", self._lines[number]):
-                return BadSyntax(number + 1, "a quote is opened and not closed in this line; add the closing quote")
+                return BadSyntax(
+                    number + 1,
+                    phrase("yaml.line-quote", "a quote is opened and not closed in this line; add the closing quote"),
+                )
         if "mapping values" in problem and ":" not in self._lines[before]:
-            return BadSyntax(before + 1, "a colon is missing; write `name: value`, or start a comment with #")
+            return BadSyntax(
+                before + 1, phrase("yaml.colon", "a colon is missing; write `name: value`, or start a comment with #")
+            )
         return BadSyntax(
-            stop + 1, "its indentation does not fit the lines above; start keys of one level in one column"
+            stop + 1,
+            phrase(
+                "yaml.indent", "its indentation does not fit the lines above; start keys of one level in one column"
+            ),
         )
 
     def _mistake(self, number: int) -> str:
@@ -112,8 +149,16 @@ class YamlSource:
             raise BadSyntax(line, _ODD_BLANK)
         if flow and not self._after(event).lstrip().startswith(":"):
             if ":" in key:
-                raise BadSyntax(line, f"put a space after the colon of each key; if a value has a comma, {QUOTE}")
-            raise BadSyntax(line, f"a key between {{ }} has no value; if a value has a comma or braces, {QUOTE}")
+                raise BadSyntax(
+                    line,
+                    Phrase(
+                        f"put a space after the colon of each key; if a value has a comma, {QUOTE}", "yaml.flow-space"
+                    ),
+                )
+            raise BadSyntax(
+                line,
+                Phrase(f"a key between {{ }} has no value; if a value has a comma or braces, {QUOTE}", "yaml.no-value"),
+            )
 
     def check_list(self, event: Any, items: list[Any], path: Path) -> None:
         """Raise BadSyntax for `content: [ -f x ]`, which is a test of the shell and not a list."""
@@ -122,7 +167,9 @@ class YamlSource:
             if first not in "'\"" and (
                 isinstance(items[0], list) or re.match(r"[-$].* |.* (-\w\w|!?=) ", str(items[0]))
             ):
-                raise BadSyntax(event.start_mark.line + 1, f"YAML takes the brackets for a list; {QUOTE}")
+                raise BadSyntax(
+                    event.start_mark.line + 1, Phrase(f"YAML takes the brackets for a list; {QUOTE}", "yaml.list")
+                )
 
     def check_scalar(self, event: Any, path: Path) -> None:
         """Raise BadSyntax if YAML drops or changes a part of what looks like this value."""
@@ -140,18 +187,28 @@ class YamlSource:
             return ""
         sign, rest = found[1].strip(), found[2]
         if (quote := _open_quote(event.value)) and quote in rest:
-            return f"YAML ignores quotes inside a value, and ends this one at the {sign}; {QUOTE}"
+            return Phrase(
+                f"YAML ignores quotes inside a value, and ends this one at the {sign}; {QUOTE}",
+                "yaml.inner-quote",
+                sign,
+            )
         free = path[-1:] == ("name",) or not _FREE_TEXT.isdisjoint(path[-2:-1])
         if sign == "#" and free and rest[:1] not in ("", " ", "\t", "#"):
-            return f"YAML takes the # for a comment; if it is text, {QUOTE}; otherwise put a space after the #"
+            return Phrase(
+                f"YAML takes the # for a comment; if it is text, {QUOTE}; otherwise put a space after the #",
+                "yaml.hash",
+            )
         return ""
 
     def _check_command(self, event: Any) -> None:
         first, last = event.start_mark.line, event.end_mark.line
         if not event.style and event.value[:1] in ("“", "‘") and event.value[-1] in "”’":
-            raise BadSyntax(first + 1, "the command is in typographic quotes; use straight ones, like 'this'")
+            raise BadSyntax(
+                first + 1,
+                phrase("yaml.wide-quotes", "the command is in typographic quotes; use straight ones, like 'this'"),
+            )
         if not event.style and first and re.search(r"content: +#!", self._lines[first - 1] + self._lines[first]):
-            raise BadSyntax(first, f"YAML takes #! for a comment; {BLOCK}")
+            raise BadSyntax(first, Phrase(f"YAML takes #! for a comment; {BLOCK}", "yaml.shebang"))
         if event.style == "|" or first == last:
             return
         lines = self._lines[first : last + 1]
@@ -162,7 +219,10 @@ class YamlSource:
         else:
             joins = any(_are_commands(a, b.strip(), event.style) for a, b in pairwise(lines))
         if joins:
-            advice = f"YAML joins the lines of this command into one. For a script, {BLOCK}; for one long line, use >"
+            advice = Phrase(
+                f"YAML joins the lines of this command into one. For a script, {BLOCK}; for one long line, use >",
+                "yaml.joined",
+            )
             raise BadSyntax(first + 1, advice)
 
     def _after(self, event: Any) -> str:

@@ -11,6 +11,7 @@ from typing import Any
 
 import yaml
 
+from common.domain.phrases import Phrase, phrase
 from common.domain.syntax.values import MAX_DEPTH, TOO_DEEP, BadSyntax, DuplicateKey, LocatedMapping, UnquotedScalar
 from common.domain.syntax.yaml_hints import QUOTE, Path, YamlSource
 
@@ -73,7 +74,10 @@ class _Builder:
                 self._anchors.clear()
                 found.append(self._value(next(self._events), ()))
                 for line in self._unused.values():
-                    raise BadSyntax(line, f"YAML takes a word with & for an anchor, which nothing uses; {QUOTE}")
+                    raise BadSyntax(
+                        line,
+                        Phrase(f"YAML takes a word with & for an anchor, which nothing uses; {QUOTE}", "yaml.anchor"),
+                    )
         if self._deferred_error:
             raise self._deferred_error
         return [one for one in found if not (isinstance(one, UnquotedScalar) and one.value is None)]
@@ -83,11 +87,18 @@ class _Builder:
         if isinstance(event, yaml.AliasEvent):
             return self._alias(str(event.anchor), line, len(path))
         if event.tag is not None and event.tag not in _TAGS:
-            raise BadSyntax(line, f"YAML takes a ! at the start of a value for a tag, and drops it; {QUOTE}")
+            raise BadSyntax(
+                line, Phrase(f"YAML takes a ! at the start of a value for a tag, and drops it; {QUOTE}", "yaml.tag")
+            )
         if event.anchor is None:
             return self._node(event, path)
         if event.anchor in self._anchors:
-            raise BadSyntax(line, f"the anchor &{event.anchor[:50]} occurs twice; rename one")
+            raise BadSyntax(
+                line,
+                Phrase(
+                    f"the anchor &{event.anchor[:50]} occurs twice; rename one", "yaml.anchor-twice", event.anchor[:50]
+                ),
+            )
         values, characters, deepest, self._deepest = self._values, self._characters, self._deepest, 0
         value = self._node(event, path)
         sizes = self._values - values, self._characters - characters, self._deepest - len(path)
@@ -99,8 +110,11 @@ class _Builder:
 
     def _alias(self, anchor: str, line: int, depth: int) -> Any:
         if anchor not in self._anchors:
-            advice = "YAML takes a word with * for an alias, but no value above has that anchor; if it is text, "
-            raise BadSyntax(line, advice + QUOTE)
+            advice = Phrase(
+                f"YAML takes a word with * for an alias, but no value above has that anchor; if it is text, {QUOTE}",
+                "yaml.alias",
+            )
+            raise BadSyntax(line, advice)
         known = self._anchors[anchor]
         self._unused.pop(anchor, None)
         self._count(line, known.values, known.characters, depth + known.depth)
@@ -115,8 +129,12 @@ class _Builder:
         if self._values > MAX_VALUES or self._characters > MAX_TEXT:
             raise BadSyntax(
                 line,
-                f"with its aliases expanded, the file has more than {MAX_VALUES:,} values or {MAX_TEXT:,} characters; "
-                "use fewer aliases, or split the file",
+                Phrase(
+                    f"with its aliases expanded, the file has more than {MAX_VALUES:,} values or "
+                    f"{MAX_TEXT:,} characters; "
+                    "use fewer aliases, or split the file",
+                    "yaml.expanded",
+                ),
             )
 
     def _node(self, event: Any, path: Path) -> Any:
@@ -142,7 +160,9 @@ class _Builder:
         while not isinstance(event := next(self._events), yaml.MappingEndEvent):
             line, key = event.start_mark.line + 1, self._value(event, (*path, "?"))
             if not isinstance(key, str | UnquotedScalar):
-                raise BadSyntax(line, f"YAML takes the brackets for a key; if they are text, {QUOTE}")
+                raise BadSyntax(
+                    line, Phrase(f"YAML takes the brackets for a key; if they are text, {QUOTE}", "yaml.key")
+                )
             key = str(key)
             self._source.check_key(event, key, flow=flow)
             if key in found:
@@ -165,7 +185,9 @@ def _merged(mapping: LocatedMapping) -> LocatedMapping:
     given, merged = mapping.pop("<<"), LocatedMapping()
     for other in [*reversed(given if isinstance(given, list) else [given]), mapping]:
         if not isinstance(other, LocatedMapping):
-            raise BadSyntax(mapping.lines["<<"], "<< takes the alias of a mapping, like <<: *defaults")
+            raise BadSyntax(
+                mapping.lines["<<"], phrase("yaml.merge", "<< takes the alias of a mapping, like <<: *defaults")
+            )
         merged.update(other)
         merged.lines.update(other.lines)
     return merged
@@ -173,7 +195,7 @@ def _merged(mapping: LocatedMapping) -> LocatedMapping:
 
 def _duplicate_key_hint(key: str, path: Path) -> str:
     if key == "<<":
-        return "write both aliases in one list, like <<: [*a, *b]"
+        return phrase("yaml.merges", "write both aliases in one list, like <<: [*a, *b]")
     if not path and key not in ("tasks", "workflowId"):
-        return "remove one or, if the next schedule starts here, put a line with --- before it"
-    return "remove or rename one"
+        return phrase("yaml.next", "remove one or, if the next schedule starts here, put a line with --- before it")
+    return phrase("syntax.rename", "remove or rename one")

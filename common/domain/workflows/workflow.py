@@ -15,6 +15,7 @@ from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.errors import InvalidWorkflow
 from common.domain.job_reference import JobName, Params
 from common.domain.notify import NotifyField
+from common.domain.phrases import Phrase, phrase
 from common.domain.task import MAX_NEEDS, TaskSpec
 from common.domain.task_spec import MAX_ARGUMENTS
 
@@ -53,19 +54,24 @@ class WorkflowTaskSpec(TaskSpec):
     @model_validator(mode="after")
     def _one_way(self) -> Self:
         if self.shards and self.on_each:
-            raise ValueError("shards and onEach can't be combined: give one of them")
+            raise ValueError(phrase("workflow.both", "shards and onEach can't be combined: give one of them"))
         return self
 
     @model_validator(mode="after")
     def _content_or_job(self) -> Self:
         if not self.job and not self.content:
-            raise ValueError("content: is missing; give a command, or the name of a `job`")
+            raise ValueError(phrase("workflow.content", "content: is missing; give a command, or the name of a `job`"))
         if self.params and not self.job:
-            raise ValueError("params: only a job has parameters; give this task `env` or `args`")
+            raise ValueError(
+                phrase("workflow.params", "params: only a job has parameters; give this task `env` or `args`")
+            )
         if self.job and (others := sorted(self.model_fields_set - _BESIDE_JOB)):
             raise ValueError(
-                f"{', '.join(map(to_camel, others))}: a task that names a job has only params, needs and when; "
-                "change the job itself"
+                Phrase(
+                    f"{', '.join(map(to_camel, others))}: a task that names a job has only params, needs and when; "
+                    "change the job itself",
+                    "workflow.job",
+                )
             )
         return self
 
@@ -95,7 +101,11 @@ class Workflow(BaseModel):
         for name in tasks:
             if not re.fullmatch(NAME, name):
                 raise ValueError(
-                    f"{name[:50]!r} can't be the name of a task: use up to 36 letters, digits, '_' and '-'"
+                    Phrase(
+                        f"{name[:50]!r} can't be the name of a task: use up to 36 letters, digits, '_' and '-'",
+                        "workflow.name",
+                        name[:50],
+                    )
                 )
         return tasks
 
@@ -103,17 +113,38 @@ class Workflow(BaseModel):
     def _connected(self) -> Self:
         for name, task in self.tasks.items():
             if len(task.needs) > MAX_NEEDS:
-                raise ValueError(f"{name}.needs: names {len(task.needs)} tasks; at most {MAX_NEEDS} are taken")
+                raise ValueError(
+                    Phrase(
+                        f"{name}.needs: names {len(task.needs)} tasks; at most {MAX_NEEDS} are taken",
+                        "workflow.needs",
+                        name,
+                        MAX_NEEDS,
+                    )
+                )
             for need in task.needs:
                 if need not in self.tasks:
                     near = get_close_matches(need, self.tasks, n=1)
-                    hint = f"; did you mean {near[0]!r}?" if near else ""
-                    raise ValueError(f"{name}.needs: there is no task {need!r} in this workflow{hint}")
+                    hint = Phrase(f"; did you mean {near[0]!r}?", "document.near", near[0]) if near else ""
+                    raise ValueError(
+                        Phrase(
+                            f"{name}.needs: there is no task {need!r} in this workflow{hint}",
+                            "workflow.unknown",
+                            name,
+                            need,
+                            hint,
+                        )
+                    )
         try:
             self.in_order()
         except CycleError as error:
             circle = " needs ".join(reversed(error.args[1]))
-            raise ValueError(f"its tasks would wait for each other for ever: {circle}") from None
+            raise ValueError(
+                Phrase(
+                    f"its tasks would wait for each other for ever: {circle}",
+                    "workflow.circle",
+                    " → ".join(reversed(error.args[1])),
+                )
+            ) from None
         return self
 
     @property
@@ -155,7 +186,9 @@ class Workflow(BaseModel):
 def check_count(count: int) -> None:
     """Raise ValueError if a workflow can't have so many tasks."""
     if not 1 <= count <= MAX_TASKS:
-        raise ValueError(f"there are {count:,}; a workflow has 1 to {MAX_TASKS:,} tasks")
+        raise ValueError(
+            Phrase(f"there are {count:,}; a workflow has 1 to {MAX_TASKS:,} tasks", "workflow.count", MAX_TASKS, count)
+        )
 
 
 _READER = DocumentReader("workflow", InvalidWorkflow, WorkflowTaskSpec, LARGEST)

@@ -39,7 +39,10 @@ MADE = {
     **{f"skipped.{how}": 1 for how in ("failure", "cancel", "gone")},
     **{f"pydantic.{kind}": 1 for kind in ("string_too_long", "less_than_equal", "greater_than_equal", "greater_than")},
     **dict.fromkeys(("skipped.ok", "pydantic.finite_number", "list"), 0),
+    **{f"pydantic.{kind}": 0 for kind in ("missing", "string_type", "bool_type")},
+    **{f"pydantic.{kind}": 1 for kind in ("string_too_short", "literal_error")},
     "store-error": 1,
+    "noted": 2,
 }
 """Ids that are not written out where they are used, and how many values their texts show."""
 ENGLISH = re.compile(r"\b(?:is|are|must|should|has|have|the|no|at|it|like)\b")
@@ -172,6 +175,11 @@ def test_a_schedule_says_why_it_skipped_a_run(browser: Browser, backend: Console
         backend.service.run_schedule("nightly", "tester", at=at)
     backend.service.put_schedule("nightly", Schedule.of(nightly | {"cron": "@hourly"}), "tester")
     assert "定时计划已被修改" in browser.get("/schedules/nightly", **CHINESE).text
+
+
+def test_the_form_of_a_schedule_explains_a_wrong_expression(browser: Browser) -> None:
+    browser.get("/language?to=zh-CN&back=/schedules")
+    assert "25 不是有效的小时" in browser.post("/schedules/new", scheduleId="x", cron="0 25 * * *", content="true").text
 
 
 def test_ids_arrive_with_the_answer_of_a_task_manager() -> None:

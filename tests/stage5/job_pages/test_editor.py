@@ -54,6 +54,31 @@ def test_an_error_names_its_line_and_keeps_the_text(browser: Browser, old: str, 
     assert (refused.status, text_of(refused.text), f'data-line="{line}"' in refused.text) == (422, text, True)
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ("description:", "descripton:", "没有 descripton 这个字段；是不是 description？（第 2 行）"),
+        ("type: date", "type: day", "params.day.type：应为以下值之一"),
+        ("task:", "params:", "第 6 行：键 'params' 出现了两次"),
+        ("task:", "task：", "请使用半角冒号"),
+        ("  day:", "\tday:", "第 5 行：缩进使用了制表符"),
+        ("default: today", "default: soon", "默认值无效：应为日期"),
+        ("content: |", "timeout: soon\n  retries: x\n  content: |", "；task."),
+        ("content: |", "name: |", "task.content：此项为必填"),
+        ("jobId: hello", "jobId: 你好", "须以字母或数字开头"),
+        ("# schedule", "keep: 30\n# schedule", "至少一小时"),
+        ('# schedule: {cron: "30 2 * * *"', 'schedule: {cron: "61 2 * * *"', "分钟"),
+        ('# schedule: {cron: "30 2 * * *", timezone: UTC', 'schedule: {cron: "30 2 * * *", timezone: Peking', "时区"),
+    ],
+)
+def test_errors_are_chinese_on_a_chinese_page(browser: Browser, old: str, new: str, expected: str) -> None:
+    browser.get("/language?to=zh-CN&back=/jobs")
+    refused = browser.post("/new-job", text=EXAMPLE.replace(old, new))
+    (error,) = map(html.unescape, re.findall(r'id="wrong">[^<]*<span class="text">([^<]*)', refused.text))
+    assert expected in error
+    assert not re.search("[a-z]+ [a-z]+", error)
+
+
 def test_a_change_of_somebody_else_is_shown_and_not_lost(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", PLAIN)
     put(backend, "tidy", {"task": {"content": "theirs"}})
