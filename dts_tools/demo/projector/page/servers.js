@@ -4,7 +4,7 @@ import { draw } from "./svg.js";
 const MESSAGE = 9, GAP = 3;
 /** For each group of the registry: its name there, and where it is drawn in stages 2, 3 and later. */
 const GROUPS = {
-  providers: ["dts/task-manager/providers", null, null, 196],
+  providers: ["dts/task-manager/providers", null, null, 182],
   schedulers: ["live-schedulers", 230, 400, 490],
   election: ["scheduler/election", 600, 730, 790],
   agents: ["live-agents", 1040, 1040, 1040],
