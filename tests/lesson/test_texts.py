@@ -51,7 +51,9 @@ def test_a_lesson_has_exactly_the_texts_that_it_needs() -> None:
 
 
 def test_all_phrases_are_used_and_all_used_phrases_exist() -> None:
-    used = {literal for literal in _literals() if re.fullmatch(r"(demo|verify|look|diff|panel|column)\.\w+", literal)}
+    used = {
+        literal for literal in _literals() if re.fullmatch(r"(demo|verify|look|diff|panel|column|cell)\.\w+", literal)
+    }
     # Ids that are composed from the names of profiles, panels, columns and verdicts.
     used |= {f"demo.{name}" for name in ("embedded", "real")}
     used |= {
@@ -59,7 +61,9 @@ def test_all_phrases_are_used_and_all_used_phrases_exist() -> None:
     }
     used |= {f"verify.{name}" for name in ("held", "broken", "unknown")}
     used |= {f"column.{name}" for name in _columns()}
-    assert {text_id for text_id, _ in load(PHRASES, "en").items()} == used
+    # These are looked up by stored values, which are shown as they are if they have no text.
+    optional = ("state.", "verb.", "failure.")
+    assert {text_id for text_id, _ in load(PHRASES, "en").items() if not text_id.startswith(optional)} == used
 
 
 @pytest.mark.parametrize(

@@ -88,7 +88,7 @@ def _show_live(there: "AttachedSystem", phrases: "Texts") -> None:
             state = Text(one_line(picture.away), style="bold red")
         else:
             state = Text("  ").join(Text(cell.text, style=cell.style) for cell in counts(picture))
-        shown = panels(picture, statuses=MANY if console.width >= WIDE else FEW)
+        shown = panels(picture, statuses=MANY if console.width >= WIDE else FEW, phrases=phrases)
         return Group(title, state, Text(), drawing(shown, phrases, news.mark(shown, time.monotonic())))
 
     try:

@@ -10,6 +10,7 @@ from common.rpc.providers import TASK_MANAGER, provider_group
 from dts_tools.cli.views.console import STATUS_STYLES, Cell, status_cell
 from dts_tools.demo.engine.scenario import AGENTS, BUS, LOGS, MANAGERS, PROCESSES, QUEUES, SCHEDULERS, TASKS
 from dts_tools.demo.engine.snapshot import RegistrySnapshot, SystemSnapshot, TaskSnapshot, parsed
+from dts_tools.demo.engine.texts import Texts, load
 
 ALL = (TASKS, QUEUES, MANAGERS, BUS, SCHEDULERS, AGENTS, PROCESSES)
 """The panels of `dts look`, in this order."""
@@ -51,18 +52,21 @@ class Panel:
         return replace(self, rows=[row for row in full if row in kept], hidden=len(full) - len(kept))
 
 
-def panels(picture: SystemSnapshot, which: Sequence[str] = ALL, *, statuses: int = MANY) -> list[Panel]:
+def panels(
+    picture: SystemSnapshot, which: Sequence[str] = ALL, *, statuses: int = MANY, phrases: Texts | None = None
+) -> list[Panel]:
     """Return the panels in the order of `which`, without those that the stage has no data for. If Redis can't be
-    reached, only panels that don't need it are returned.
+    reached, only panels that don't need it are returned. Without `phrases`, the cells are in English.
     """
+    words = phrases or load("dts_tools.cli.phrases", "en")
     makers: Mapping[str, Callable[[SystemSnapshot], Panel]] = {
-        TASKS: lambda picture: _tasks(picture, statuses),
+        TASKS: lambda picture: _tasks(picture, statuses, words),
         QUEUES: _queues,
-        SCHEDULERS: _schedulers,
-        BUS: _bus,
+        SCHEDULERS: lambda picture: _schedulers(picture, words),
+        BUS: lambda picture: _bus(picture, words),
         MANAGERS: _api,
-        AGENTS: _agents,
-        PROCESSES: _processes,
+        AGENTS: lambda picture: _agents(picture, words),
+        PROCESSES: lambda picture: _processes(picture, words),
         LOGS: _logs,
     }
     known = picture.registry or RegistrySnapshot()
@@ -83,7 +87,7 @@ def plain(content: Content) -> str:
     return "".join(part.text if isinstance(part, Cell) else part for part in parts)
 
 
-def _tasks(picture: SystemSnapshot, statuses: int) -> Panel:
+def _tasks(picture: SystemSnapshot, statuses: int, words: Texts) -> Panel:
     names = picture.names
     newest = next(iter(picture.tasks), "<taskId>")
     commands = (
@@ -91,14 +95,16 @@ def _tasks(picture: SystemSnapshot, statuses: int) -> Panel:
         names.redis_cli("HGETALL", names.keys.task(newest)),
         names.redis_cli("LRANGE", names.keys.history(newest), 0, -1),
     )
-    rows = [Row(task.id, _task_cells(task, statuses)) for task in picture.tasks.values()]
+    rows = [Row(task.id, _task_cells(task, statuses, words)) for task in picture.tasks.values()]
     return Panel(TASKS, commands, ("task", "status", "attempt", "last_change", "output"), rows)
 
 
-def _task_cells(task: TaskSnapshot, statuses: int) -> Sequence[Content]:
+def _task_cells(task: TaskSnapshot, statuses: int, words: Texts) -> Sequence[Content]:
     last: Mapping[str, Any] = task.history[-1] if task.history else {}
-    change = f"{last.get('verb', '')} by {last.get('by', '')}" if last else ""
-    return task.id, tuple(_status_history(task, statuses)), task.fields.get("attempt", ""), change, _printed(task)
+    verb = last.get("verb", "")
+    change = words("cell.change", verb=words.get(f"verb.{verb}") or verb, by=last.get("by", "")) if last else ""
+    history = tuple(_status_history(task, statuses))
+    return task.id, history, task.fields.get("attempt", ""), change, _printed(task, words)
 
 
 def _status_history(task: TaskSnapshot, many: int) -> Iterator[Cell]:
@@ -114,11 +120,12 @@ def _status_history(task: TaskSnapshot, many: int) -> Iterator[Cell]:
         yield status_cell(status) if now else Cell(status, f"dim {STATUS_STYLES.get(status, '')}")
 
 
-def _printed(task: TaskSnapshot) -> Content:
+def _printed(task: TaskSnapshot, words: Texts) -> Content:
     """Return the last line of the task's output or, if it failed, the reason."""
     fields = task.fields
-    if fields.get("reason"):
-        return Cell(f"{fields['reason']}: {fields.get('error', '')}".rstrip(": "), "red")
+    if reason := fields.get("reason"):
+        error = words.get(f"failure.{reason}", code=fields.get("exitCode", "")) or fields.get("error", "")
+        return Cell(f"{reason}: {error}".rstrip(": "), "red")
     lines = (task.log or fields.get("result", "")).split("\n")
     return next((line for line in reversed(lines) if line.strip()), "")
 
@@ -149,18 +156,18 @@ def _dead_letter(text: str) -> Content:
     return (Cell(str(letter.get("reason", "")), "red"), Cell(" ← ", "dim"), Cell(str(letter.get("body", ""))))
 
 
-def _schedulers(picture: SystemSnapshot) -> Panel:
+def _schedulers(picture: SystemSnapshot, words: Texts) -> Panel:
     known, names = picture.registry or RegistrySnapshot(), picture.names
     rows = []
     for name, info in sorted(known.schedulers.items()):
         leads = name == known.leader
-        role = Cell("leads", "bold green") if leads else Cell("stands by", "dim")
+        role = Cell(words("cell.leads"), "bold green") if leads else Cell(words("cell.stands_by"), "dim")
         rows.append(Row(name, (name, role, str(known.epoch) if leads else "", str(info.get("pid", "")))))
     commands = (names.members("live-schedulers"), names.leader("scheduler"))
     return Panel(SCHEDULERS, commands, ("scheduler", "role", "epoch", "pid"), rows)
 
 
-def _bus(picture: SystemSnapshot) -> Panel:
+def _bus(picture: SystemSnapshot, words: Texts) -> Panel:
     names = picture.names
     rows = []
     for one in picture.traffic:
@@ -169,7 +176,7 @@ def _bus(picture: SystemSnapshot) -> Panel:
         rows.append(Row(one.name, (one.name, Cell(str(one.waiting), style)), moving=sent, notable=bool(one.waiting)))
     refused = ", ".join(f"{answer} {count}" for answer, count in sorted(picture.refused.items()))
     if refused:
-        rows.append(Row("refused", (Cell("refused", "dim"), Cell(refused, "dim")), notable=True))
+        rows.append(Row("refused", (Cell(words("cell.refused"), "dim"), Cell(refused, "dim")), notable=True))
     return Panel(BUS, (names.waiting_for_managers(), names.heartbeats()), ("destination", "waiting", "sent"), rows)
 
 
@@ -183,7 +190,7 @@ def _api(picture: SystemSnapshot) -> Panel:
     return Panel(MANAGERS, commands, ("manager", "address", "pid"), rows)
 
 
-def _agents(picture: SystemSnapshot) -> Panel:
+def _agents(picture: SystemSnapshot, words: Texts) -> Panel:
     names = picture.names
     any_agent = next(iter(picture.leases), "<agentId>")
     key = names.keys.agent(any_agent)
@@ -193,10 +200,14 @@ def _agents(picture: SystemSnapshot) -> Panel:
         commands.append(names.members("live-agents"))
     rows = []
     for name, lease in picture.leases.items():
-        state = Cell("held", "green") if lease.fields else Cell("over", "bold red")
-        seen = ([Cell("yes", "green") if name in known.agents else Cell("no", "bold red")]) if known else []
+        state = Cell(words("cell.held"), "green") if lease.fields else Cell(words("cell.over"), "bold red")
+        seen = (
+            ([Cell(words("cell.yes"), "green") if name in known.agents else Cell(words("cell.no"), "bold red")])
+            if known
+            else []
+        )
         facts = [lease.fields.get(field, "") for field in ("slots", "pid", "boot")]
-        left = f"{lease.left:.1f} s" if lease.fields else ""
+        left = words("cell.seconds", seconds=f"{lease.left:.1f}") if lease.fields else ""
         holds = str(picture.held.get(name, 0))
         beat = picture.beats.get(name)
         load = [f"{beat.own:.0%}" if beat else ""] if picture.beats else []
@@ -208,18 +219,22 @@ def _agents(picture: SystemSnapshot) -> Panel:
     return Panel(AGENTS, commands, columns, rows)
 
 
-def _processes(picture: SystemSnapshot) -> Panel:
+def _processes(picture: SystemSnapshot, words: Texts) -> Panel:
     rows = [
         Row(
             member.name,
-            (member.name, Cell(member.state, STATE_STYLES.get(member.state, "")), str(member.pid or "")),
+            (
+                member.name,
+                Cell(words.get(f"state.{member.state}") or member.state, STATE_STYLES.get(member.state, "")),
+                str(member.pid or ""),
+            ),
             notable=member.state != "running",
         )
         for member in picture.members
     ]
     for process in picture.processes:
-        what = f"task {process.task_id}, attempt {process.attempt}: {process.name}"
-        rows.append(Row(what, (what, Cell("running", "green"), str(process.pid)), notable=True))
+        what = words("cell.process", task=process.task_id, attempt=process.attempt, name=process.name)
+        rows.append(Row(what, (what, Cell(words("state.running"), "green"), str(process.pid)), notable=True))
     return Panel(PROCESSES, ("dts ps", "ps axeww | grep '[T]ASK_ID='"), ("process", "state", "pid"), rows)
 
 

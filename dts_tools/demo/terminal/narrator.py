@@ -212,7 +212,7 @@ class Narrator:
             if scene.picture is None:
                 return []
             many = MANY if self._console.width >= WIDE else FEW
-            return panels(_with_small_terms(scene.picture), scene.beat.look, statuses=many)
+            return panels(_with_small_terms(scene.picture), scene.beat.look, statuses=many, phrases=self._phrases)
 
     def _drawn(self, shown: Sequence[Panel]) -> RenderableType:
         with self._lock:
