@@ -15,7 +15,9 @@ local function complete(upload)
 end
 
 local upload = text and cjson.decode(text) or {}
-if complete(upload) then
+-- A piece usually arrives right after the last one was noted. Noting that too would cost each piece another fsync.
+local JUST_NOW = 100
+if complete(upload) or text and ARGV[6] == '' and math.abs(now - upload.at) < JUST_NOW then
   return text
 end
 upload.at = now
