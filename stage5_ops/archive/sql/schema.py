@@ -56,6 +56,7 @@ tasks = Table(
     Index("tasks_by_job", "job", "created_ms", "task_id"),
     _partial("tasks_by_job_status", "job", "status", "ended_ms", "task_id"),
     Index("tasks_by_agent", "agent", "created_ms", "task_id"),
+    Index("tasks_by_agent_status", "agent", "status", "ended_ms", "task_id"),
     Index("tasks_by_type", "type"),
     Index("tasks_by_name", "name"),
     _partial("tasks_by_workflow", "workflow", "created_ms"),

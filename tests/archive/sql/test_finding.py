@@ -106,6 +106,16 @@ def test_every_filter_finds_what_redis_finds(
         database.find(Query(), 5, "yesterday")
 
 
+def test_the_first_page_has_the_successes_of_an_agent_that_left_long_ago(
+    archive: Archive, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, value in {"FIRST_WINDOW": 2, "FEW": 5, "WINDOWS": (5,)}.items():
+        monkeypatch.setattr(finding, name, value)
+    archive.tables.store([task(f"t{at}", NOW + at, agent="old" if at < 10 else "new") for at in range(50)])
+    page = archive.tables.find(Query((Status.SUCCESS,), agents=("old",)), 3)
+    assert [entry.task_id for entry in page.entries] == ["t9", "t8", "t7"]
+
+
 def test_the_audit_log_is_found_as_in_redis(
     archive: Archive, store: TaskStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:

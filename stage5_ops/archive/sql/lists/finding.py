@@ -159,8 +159,8 @@ def _ranges(query: Query) -> list[list[Condition]]:
     statuses = [[tasks.c.status == str(status)] for status in dict.fromkeys(query.statuses)] or [[]]
     if 0 < len(query.jobs) * len(statuses) <= MAX_RANGES:
         return [[tasks.c.job == job, *status] for job in query.jobs for status in statuses]
-    if 0 < len(query.agents) <= MAX_RANGES and not query.statuses:
-        return [[tasks.c.agent == agent] for agent in dict.fromkeys(query.agents)]
+    if 0 < len(query.agents) * len(statuses) <= MAX_RANGES:
+        return [[tasks.c.agent == agent, *status] for agent in dict.fromkeys(query.agents) for status in statuses]
     return statuses
 
 

@@ -40,6 +40,7 @@ def _tasks() -> None:
     op.create_index("tasks_by_job", "tasks", ["job", "created_ms", "task_id"])
     _partial_index("tasks_by_job_status", "tasks", ["job", "status", "ended_ms", "task_id"])
     op.create_index("tasks_by_agent", "tasks", ["agent", "created_ms", "task_id"])
+    op.create_index("tasks_by_agent_status", "tasks", ["agent", "status", "ended_ms", "task_id"])
     op.create_index("tasks_by_type", "tasks", ["type"])
     op.create_index("tasks_by_name", "tasks", ["name"])
     _partial_index("tasks_by_workflow", "tasks", ["workflow", "created_ms"])
@@ -49,6 +50,9 @@ def _tasks() -> None:
     op.create_index("task_tags_by_tag", "task_tags", ["tag", "task"])
     columns = _task() + _columns(sa.Integer(), "attempt") + _columns(NUMBER, "size") + _columns(TEXT, "key")
     _table("outputs", ["task", "attempt"], columns + _columns(BYTES, "data"))
+    if op.get_bind().dialect.name == "postgresql":
+        # It is compressed already.
+        op.execute("ALTER TABLE outputs ALTER data SET STORAGE EXTERNAL")
     _table("task_counts", ["status", "day"], _columns(TEXT, "status") + _columns(NUMBER, "day", "tasks"))
 
 
