@@ -58,7 +58,7 @@ def save(visit: PageRequest) -> Response:
         schedule_id = check_id(trimmed(given["scheduleId"]))
         found = visit.context.service.schedule(schedule_id)
         if found and not given["revision"]:
-            raise InvalidSchedule(phrase("schedule.exists", "a schedule {} already exists", repr(schedule_id)))
+            raise InvalidSchedule(phrase("document.exists", "a schedule {} already exists", repr(schedule_id)))
         refuse_if_from_git(visit, found)
         schedule = _schedule(given, schedule_from_document(found).document() if found else {})
         put = visit.context.service.put_schedule

@@ -19,8 +19,9 @@ def dts(*words: str) -> Result:
 
 
 def test_every_page_of_the_documentation_is_shown() -> None:
-    assert dts().stdout.split() == sorted(path.stem for path in ROOT.glob("docs/*.md"))
-    for path in ROOT.glob("docs/*.md"):
+    pages = [*ROOT.glob("docs/*.md"), ROOT / "README.zh-CN.md"]
+    assert dts().stdout.split() == sorted(path.stem for path in pages)
+    for path in pages:
         assert dts(path.stem).stdout == path.read_text()
 
 

@@ -43,7 +43,7 @@ def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
         _shows(chrome, "#next:enabled", "下一步")
         _click(chrome, "#next")
         _shows(chrome, "#key", "演示结束")
-        _shows(chrome, "#where", "总结")
+        _shows(chrome, "#where", "小结")
 
 
 @pytest.mark.long
