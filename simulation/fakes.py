@@ -21,6 +21,7 @@ from common.executors.containment.orphans import kill_marked
 from common.executors.lookup import load_executors
 from common.process.failpoints import failpoint
 from common.process.plugins import plugin_packages
+from common.process.service import Service
 from common.registries.factory import create_registry
 from common.rpc import server as rpc_server
 from common.rpc.protocol import connection, dial
@@ -35,6 +36,7 @@ from stage1_mvp.agent.running_tasks import CancelToken
 from stage1_mvp.agent.safety.fence import KillResult
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 from stage3_kafka.agent.heartbeat import LoadMeter, ResourceUsage
+from stage5_ops.artifacts.agent.wiring import support_artifacts
 from stage5_ops.metrics.endpoint import process_metrics
 from stage5_ops.secrets.agent.files import remove_abandoned_files
 from stage5_ops.unreachable.agent.boots import KEPT, BootRecords
@@ -98,6 +100,13 @@ class _Load:
         return ResourceUsage(0.0, 0.0, 0.0)
 
 
+class _NoUploads(Service):
+    """Replaces the uploader of artifacts: simulated commands write no files."""
+
+    def step(self) -> float:
+        return 3600.0
+
+
 def _random() -> float:
     return now.loop.random.random()
 
@@ -156,6 +165,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         seconds_suspended: lambda: 0.0,
         task_users: lambda *_, **__: None,
         remove_abandoned_files: lambda: None,
+        support_artifacts: lambda *_: _NoUploads(),
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
         kill_marked: lambda mark, spare=0: machine().kill_marked(mark, spare),

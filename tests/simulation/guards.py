@@ -173,6 +173,8 @@ def seeds_until_missed(needed: RequiredGuard, most: int = MOST) -> tuple[int, st
                 if violations := json.loads(line)["violations"]:
                     process.kill()
                     return number, violations[0]
+        if process.returncode:
+            raise RuntimeError(f"the simulation itself failed with exit code {process.returncode}; its error is above")
     return 0, ""
 
 
