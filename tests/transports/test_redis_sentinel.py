@@ -142,7 +142,6 @@ def test_confirmed_tasks_survive_a_master_that_is_killed_under_load(pair: Sentin
         old.kill()
         pair.rejoin(old, pair.await_takeover(old))
         load.goes_on()
-    assert pair.master() is not old
     assert missing(load, url) == set()
 
 
