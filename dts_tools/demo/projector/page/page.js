@@ -55,7 +55,8 @@ const summarised = (now) => now.waits === "over" && !failed(now);
 function headline(now, title) {
   if (now.waits === "over") return say(failed(now) ? "page.failed" : "page.over");
   if (now.waits === "guess") return say("page.guess", { title });
-  if (now.waits === "pause") return say(now.lines.at(-1).text, now.lines.at(-1).about);
+  // A claim often continues the one before it: "The task was assigned. It has not started."
+  if (now.waits === "pause") return now.lines.slice(-2).filter((one) => one.text).map((one) => say(one.text, one.about)).join(" ");
   return !now.step ? capital(say("title")) : now.told ? say(`key.${now.beat}`) : title;
 }
 
