@@ -80,6 +80,8 @@ export class Tasks {
       const step = task.steps.shift(), pace = STEP / (1 + task.steps.length / 4);
       const way = this.way(task, step).filter((name) => this.picture.places[name]);
       task.flies = way.length > 1;
+      // On its way, a task is a dot, which covers no label.
+      if (task.flies) this.size(task, true);
       for (let index = 1; index < way.length; index += 1) {
         const points = this.picture.wires.travel(way[index - 1], way[index], pace);
         if (!STILL) task.element.animate(frames(points), { duration: pace, easing: "ease-in-out" });
