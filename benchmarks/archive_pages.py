@@ -1,5 +1,6 @@
 """Times whole pages of a real `dts server` on a generated year, for `python -m benchmarks.archive_year pages`."""
 
+import math
 import statistics
 import tempfile
 import threading
@@ -7,7 +8,6 @@ import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-import click
 import urllib3
 
 from tests.server.running import ServerProcess
@@ -35,18 +35,16 @@ PATHS = (
 
 
 def page_times(directory: Path) -> dict[str, float]:
-    """Return the median milliseconds of each page. The first round, which compiles the templates, does not count."""
+    """Return the median milliseconds of each page; an error counts as infinite. A first round compiles templates."""
     times: dict[str, list[float]] = {path: [] for path in PATHS}
     with tempfile.TemporaryDirectory() as home, ServerProcess(Path(home), directory) as server:
         server.start("--no-agent")
         with urllib3.PoolManager(headers={"Cookie": log_in(server.url.removeprefix("http://"), server.token)}) as pool:
-            for number in range(ROUNDS + 1):
+            for _ in range(ROUNDS + 1):
                 threading.Event().wait(CACHED)
                 for path in PATHS:
                     began = time.perf_counter()
                     status = pool.request("GET", server.url + path, redirect=False, retries=False).status
-                    times[path].append(1000 * (time.perf_counter() - began))
-                    if status != 200 and number:
-                        raise click.ClickException(f"{path} answers {status}; try again on a quiet machine")
+                    times[path].append(1000 * (time.perf_counter() - began) if status == 200 else math.inf)
         server.stop()
     return {path: statistics.median(own[1:]) for path, own in times.items()}
