@@ -83,6 +83,8 @@ class CommandRunner:
         self._context = context
         self._directories = AttemptDirectories(context.work_dir)
         self._inherited = inherited_environment(context)
+        self.short = self._directories.short
+        """Returns the path by which tasks reach a directory in the work directory."""
 
     def run(
         self,
@@ -95,16 +97,11 @@ class CommandRunner:
         start: Start | None = None,
     ) -> Result:
         """Run `argv` for this attempt to its end. `files` (name to content) are scripts for its directory."""
-        cwd, user = task.spec.cwd, self._context.user
-        if cwd and not (user.can_enter(cwd) if user else Path(cwd).is_dir() and os.access(cwd, os.X_OK)):
-            why = "does it exist there, and may the task's user enter it?" if user else "does it exist there?"
-            return failure(Reason.SPAWN_ERROR, f"cwd: this agent can't use {cwd!r} as a directory; {why}")
-        needs, warnings = None, list[str]()
+        if refused := self.check_cwd(task):
+            return refused
+        needs = None
         try:
-            if task.needed or task.spec.needs:
-                needs = self._directories.make_needs()
-                warnings = NeedsWriter(needs, cancelled).write(lambda: self._context.needed(task))
-                warnings += self._context.needed_files(task, needs, cancelled)
+            needs, warnings = self.write_needs(task, cancelled)
             directory = self._directories.create(task, files)
         except OSError as error:
             if needs:
@@ -113,10 +110,10 @@ class CommandRunner:
         result = None
         try:
             _make_executable(directory, files)
-            command = self._command(task, argv, self._directories.short(directory))
+            command = self.command(task, argv, directory)
             if needs:
-                command = replace(command, env={**command.env, NEEDS: self._directories.short(needs)})
-            refused = self._give(directory, needs) if user else None
+                command = replace(command, env={**command.env, NEEDS: self.short(needs)})
+            refused = self.give(directory, needs)
             result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
             return with_warning(result, warnings)
         finally:
@@ -158,14 +155,34 @@ class CommandRunner:
             return machine_failure(error)
         try:
             _make_executable(file.parent, [file.name])
-            if refused := self._give(file.parent):
+            if refused := self.give(file.parent):
                 return refused
-            argv = [*interpreter, self._directories.short(file), *task.spec.args]
+            argv = [*interpreter, self.short(file), *task.spec.args]
             return self.run(task, argv, cancelled, output, start=start)
         finally:
             remove_directory(file.parent)
 
-    def _give(self, *directories: str | Path | None) -> Result | None:
+    def check_cwd(self, task: Task) -> Result | None:
+        """Return a failure if the task names a directory that it can't run in."""
+        cwd, user = task.spec.cwd, self._context.user
+        if cwd and not (user.can_enter(cwd) if user else Path(cwd).is_dir() and os.access(cwd, os.X_OK)):
+            why = "does it exist there, and may the task's user enter it?" if user else "does it exist there?"
+            return failure(Reason.SPAWN_ERROR, f"cwd: this agent can't use {cwd!r} as a directory; {why}")
+        return None
+
+    def write_needs(self, task: Task, cancelled: Cancellation) -> tuple[Path | None, list[str]]:
+        """Return the filled directory for $TASK_NEEDS, if the task has needs, and warnings. Raises OSError."""
+        if not (task.needed or task.spec.needs):
+            return None, []
+        needs = self._directories.make_needs()
+        try:
+            warnings = NeedsWriter(needs, cancelled).write(lambda: self._context.needed(task))
+            return needs, [*warnings, *self._context.needed_files(task, needs, cancelled)]
+        except OSError:
+            remove_directory(needs)
+            raise
+
+    def give(self, *directories: str | Path | None) -> Result | None:
         """Give finished directories to the task's user, if it has one. Returns a failure if that is impossible."""
         if user := self._context.user:
             try:
@@ -176,8 +193,9 @@ class CommandRunner:
                 return machine_failure(error)
         return None
 
-    def _command(self, task: Task, argv: Sequence[str], directory: str) -> Command:
-        memory, processes = task.spec.memory, task.spec.processes
+    def command(self, task: Task, argv: Sequence[str], directory: str) -> Command:
+        """Return how to run `argv` for this attempt, whose private directory is `directory`."""
+        memory, processes, directory = task.spec.memory, task.spec.processes, self.short(directory)
         return Command(
             argv=argv,
             cwd=task.spec.cwd or directory,

@@ -20,6 +20,22 @@ def _own_environment() -> Mapping[str, str]:
 
 
 @dataclass(frozen=True, slots=True)
+class ReuseLimits:
+    """Internal. When the workers of tasks with `reuse` are ended."""
+
+    workers: int = 8
+    """How many are kept for each user."""
+    calls: int = 10_000
+    """How many calls each runs."""
+    growth: int = 256 << 20
+    """By how many bytes its memory may grow after the first call of each function."""
+    idle: float = 60.0
+    """How many seconds it waits for a call."""
+    task_memory: int | None = None
+    """The agent's memory limit for each task, in bytes."""
+
+
+@dataclass(frozen=True, slots=True)
 class ExecutorContext:
     """Where and how an agent's tasks run. Times are in seconds."""
 
@@ -49,3 +65,5 @@ class ExecutorContext:
     """Internal. Stage 5 adds files to a filled $TASK_NEEDS. Returns warnings; may raise OSError."""
     user: TaskUser | None = None
     """Internal. The user of all its tasks, if that is not the agent's."""
+    reuse: ReuseLimits = field(default_factory=ReuseLimits)
+    """Internal."""

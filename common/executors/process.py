@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, TerminationProof, exit_result, stopped_result
@@ -81,6 +81,15 @@ class Process(Protocol):
 
 Start = Callable[[Command, int], Process]
 """Starts a process for a command, with its output to a descriptor. Raises OSError or ValueError."""
+
+
+class StartedProcess(NamedTuple):
+    """A process in its enclosure. The descriptors are those of `start_in` and `exit_fd_of`."""
+
+    process: Process
+    reading: int
+    exit_fd: int | None
+    enclosure: Enclosure
 
 
 class Child:
@@ -170,15 +179,23 @@ def run_process(
         if launched:
             process: Process = Child(launched.pid)
             reading, waited = launched.output, launched.seconds
-            exit_fd = launched.exit_fd if launched.exit_fd >= 0 else _exit_fd(process.pid)
+            exit_fd = launched.exit_fd if launched.exit_fd >= 0 else exit_fd_of(process.pid)
         else:
-            reading, process = _started(command, enclosure, start or spawn)
-            exit_fd, waited = _exit_fd(process.pid), 0.0
+            reading, process = start_in(command, enclosure, start or spawn)
+            exit_fd, waited = exit_fd_of(process.pid), 0.0
     except (OSError, ValueError) as error:
         enclosure.release()
         return spawn_failure(command, error)
     run = _Run(command, process, reading, exit_fd, enclosure, cancelled, output)
     return run.to_its_end(cancelled_fd, waited)
+
+
+def run_started(
+    command: Command, started: StartedProcess, cancelled: Cancellation, output: Output, waited: float
+) -> Result:
+    """Do what `run_process` does, for a process that has run for `waited` seconds already."""
+    run = _Run(command, started.process, started.reading, started.exit_fd, started.enclosure, cancelled, output)
+    return run.to_its_end(cancelled.fileno(), waited)
 
 
 def _already_ended(launched: LaunchedProgram, enclosure: Enclosure, output: Output) -> Result:
@@ -201,7 +218,7 @@ def _succeeded(means: str, *, certain: bool) -> Result:
     return Result(Status.SUCCESS, None, 0, proof=TerminationProof(means, certain))
 
 
-def _started(command: Command, enclosure: Enclosure, start: Start) -> tuple[int, Process]:
+def start_in(command: Command, enclosure: Enclosure, start: Start) -> tuple[int, Process]:
     """Start the process. Returns the reading end of its output, and the process."""
     reading, writing = os.pipe()
     try:
@@ -351,7 +368,7 @@ class _Run:
         log.warning(text, extra={"task_id": mark["TASK_ID"], "attempt": mark["TASK_ATTEMPT"]})
 
 
-def _exit_fd(pid: int) -> int | None:
+def exit_fd_of(pid: int) -> int | None:
     """Return a descriptor that becomes readable when the process ends, or None if that fails or is not supported."""
     try:
         return os.pidfd_open(pid)

@@ -19,7 +19,7 @@ from common.executors.call import CallExecutor
 from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.enclosure import TaskLimits
 from common.executors.containment.orphans import kill_marked
-from common.executors.context import ExecutorContext
+from common.executors.context import ExecutorContext, ReuseLimits
 from common.executors.lookup import TaskUsers, load_executors
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.tracing import traced
@@ -81,6 +81,7 @@ class AgentProcess:
             python=settings.python or sys.executable,
             warm_scripts=settings.python_start == "warm",
             preload=settings.preload,
+            reuse=ReuseLimits(workers=2 * settings.slots, task_memory=settings.task_memory),
             boot=resources.boot,
             enclosures=self.enclosures,
             needed=backend.needed,

@@ -196,9 +196,7 @@ class ControlGroups:
         `empty` says that this is known already.
         """
         with self._lock:
-            self._at_work -= 1
-            if self._unclaimed and not self._at_work:
-                self._end_unclaimed()
+            self._count_end()
             # A slot with surviving processes is never used again.
             empty = empty or not slot.populated()
             if empty and slot.killed:
@@ -207,6 +205,22 @@ class ControlGroups:
             elif empty:
                 self._free[slot.kind].append(slot)
             return empty and not self._unclaimed
+
+    def rest(self) -> bool:
+        """Count the end of an attempt whose slot stays in use. Returns whether all processes have a known attempt."""
+        with self._lock:
+            self._count_end()
+            return not self._unclaimed
+
+    def resume(self) -> None:
+        """Count another attempt in such a slot."""
+        with self._lock:
+            self._at_work += 1
+
+    def _count_end(self) -> None:
+        self._at_work -= 1
+        if self._unclaimed and not self._at_work:
+            self._end_unclaimed()
 
     def _unknown_pids(self, group: Path) -> set[int]:
         """Return the other processes in the group that are not descendants of the fence."""
@@ -313,6 +327,17 @@ class ControlGroup:
         return " and ".join(
             str(limiting) for limiting, before, now, over in seen if over or (now[0] > before[0] and now[1] > before[1])
         )
+
+    def alone(self) -> bool:
+        return self._inside and self._slot.has_only(self._main)
+
+    def rest(self) -> bool:
+        return self._groups.rest()
+
+    def resume(self) -> None:
+        self._groups.resume()
+        if self._met:
+            self._met = self._slot.met()
 
     def release(self, code: int | None = None) -> bool:
         # Perhaps somebody else killed the whole group.

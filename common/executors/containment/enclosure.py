@@ -125,6 +125,21 @@ class Enclosure(Protocol):
         """Describe the limit that was reached and ended a process; empty if none was."""
         ...
 
+    def alone(self) -> bool:
+        """Return whether the main process, which has no children, is the only one."""
+        ...
+
+    def rest(self) -> bool:
+        """End the attempt, but keep the main process for another one (`reuse`). Call it only if it is `alone`.
+
+        Returns whether it is certain that no other process is left. Call `resume` before any other method.
+        """
+        ...
+
+    def resume(self) -> None:
+        """Undo `rest`."""
+        ...
+
     def release(self, code: int | None = None) -> bool:
         """Free the resources after the main process was reaped. `code` is its exit code, negative for a signal.
 

@@ -150,6 +150,21 @@ class ProcessTree:
     def overrun(self) -> str:
         return ""
 
+    def alone(self) -> bool:
+        if self._trees.nothing_adopted():
+            return True
+        with self._trees.lock:
+            return self._members().keys() <= {self.main} and not self._trees.strays()
+
+    def rest(self) -> bool:
+        with self._trees.lock:
+            self._trees.at_work.discard(self)
+        return self._trees.reaper is not None
+
+    def resume(self) -> None:
+        with self._trees.lock:
+            self._trees.at_work.add(self)
+
     def release(self, code: int | None = None) -> bool:
         with self._trees.lock:
             self._trees.at_work.discard(self)

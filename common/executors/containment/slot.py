@@ -78,6 +78,10 @@ class CgroupSlot:
         """Return whether it has live processes. Zombies don't count."""
         return b"populated 1" in os.pread(self.events, 256, 0)
 
+    def has_only(self, pid: int) -> bool:
+        """Return whether this is its only process. It must have no subgroups, each of which counts as a link."""
+        return os.pread(self._procs, 64, 0) == b"%d\n" % pid and os.fstat(self.group).st_nlink <= 2
+
     def pids(self) -> set[int]:
         """Return its live processes, without those in subgroups."""
         return read_pids(self._procs)

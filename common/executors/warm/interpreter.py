@@ -71,7 +71,7 @@ class Interpreter:
         self._running = 0
         self._retired = False
         self._user = user = recipe.user
-        program = str(user.readable(Path(PROGRAM).parent) / Path(PROGRAM).name) if user else PROGRAM
+        program = program_for(user)
         # The agent's own directory may be one that the user must not see.
         popen = partial(user.popen, cwd=recipe.directory or "/") if user else subprocess.Popen
         self._control, theirs = socket.socketpair()
@@ -203,6 +203,11 @@ class ForkedProcess(PausedProcess):
 
     def reap(self) -> int | None:
         return self._interpreter.reap(self.pid)
+
+
+def program_for(user: TaskUser | None) -> str:
+    """Return the path of start.py that this user can read. Raises OSError."""
+    return str(user.readable(Path(PROGRAM).parent) / Path(PROGRAM).name) if user else PROGRAM
 
 
 def _seen(path: str) -> list[int]:

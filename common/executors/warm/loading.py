@@ -62,7 +62,7 @@ class Imports:
         names = {*self._first, *VARIABLES}
         self.changes = {name: VARIABLES.get(name) for name in names if VARIABLES.get(name) != self._first.get(name)}
         _forget_temporary_directory()
-        return {"unfit": self.unfit, "refused": refused, "files": _files(began)}
+        return {"unfit": self.unfit, "refused": refused, "files": loaded_files(began)}
 
     def depend_on(self, names: Collection[bytes]) -> bool:
         """Return whether the imports may have read one of these variables."""
@@ -233,7 +233,7 @@ def _is_compiled(module: str) -> bool:
     return module == "ctypes" or (file.endswith(".so") and not _is_standard(file))
 
 
-def _files(began: int) -> list[list[Any]]:
+def loaded_files(began: int) -> list[list[Any]]:
     """Return the path, time, size and inode of all loaded files that may change, and of folders with packages."""
     loaded = {_file_of(name) for name in list(sys.modules)}
     own = [file for file in loaded if not file.startswith(_LIBRARY) and not any(one in file for one in _INSTALLED)]

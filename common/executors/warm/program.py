@@ -64,7 +64,7 @@ def serve(control: _socket.socket, directory: str, library: list[str], preload: 
     # Objects that are never moved or marked stay in memory that all processes share.
     gc.freeze()
     os.environ.pop(ROOM, None)
-    room = _room()
+    room = find_room()
     # Three descriptors.
     space = _socket.CMSG_SPACE(3 * 4)
     while True:
@@ -104,7 +104,7 @@ def _take_request(imports: Imports) -> None:
     _read_request(*_forking[0])
     env = _request["env"]
     removed = {name: None for name in VARIABLES if name not in env}
-    _set_variables({**removed, **env, **imports.changes, **_request["own"]})
+    set_variables({**removed, **env, **imports.changes, **_request["own"]})
 
 
 def _read_request(call: int, size: int) -> None:
@@ -112,7 +112,7 @@ def _read_request(call: int, size: int) -> None:
     sys.argv = _request["argv"]
 
 
-def _set_variables(variables: Mapping[bytes, bytes | None]) -> None:
+def set_variables(variables: Mapping[bytes, bytes | None]) -> None:
     """Change the environment. None removes a variable."""
     zone = VARIABLES.get(b"TZ"), VARIABLES.get(b"TZDIR")
     for name, value in variables.items():
@@ -196,7 +196,7 @@ def _start_new_python(call: int, directory: str) -> NoReturn:
 def _call_in_new_python(call: int, directory: str) -> NoReturn:
     os.set_inheritable(call, False)
     _read_request(call, os.fstat(call).st_size)
-    _set_variables({b"PYTHONPATH": _request["env"].get(b"PYTHONPATH"), **_request["own"]})
+    set_variables({b"PYTHONPATH": _request["env"].get(b"PYTHONPATH"), **_request["own"]})
     _call(call, directory)
 
 
@@ -205,11 +205,11 @@ def _call(call: int, directory: str) -> NoReturn:
     failed = {}
     if missing := [module for module in _request["preload"] if module not in sys.modules]:
         failed = import_in_call(missing, directory)
-        _set_variables(_request["own"])
+        set_variables(_request["own"])
     run_call(_request, call, failed)
 
 
-def _room() -> tuple[int, int]:
+def find_room() -> tuple[int, int]:
     """Clear the variable ROOM in memory. Returns where it was, and its length; (0, 0) if that is unknown."""
     try:
         with open("/proc/self/stat", "rb") as stat:

@@ -17,6 +17,7 @@ from .values import returned_json, to_json
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from typing import Any, NoReturn
 
 NOT_REPORTED = 120
@@ -31,7 +32,7 @@ class _Refused(Exception):
 def run_call(request: dict[str, Any], call: int, failed: dict[str, BaseException]) -> NoReturn:
     """Call a function, and write the outcome to the file `call`. `failed` has the errors of earlier imports."""
     loaded, position = len(sys.modules), _position(call)
-    code, outcome = _outcome(request, failed)
+    code, outcome = outcome_of(request, lambda name: find_function(name, failed))
     if len(sys.modules) > loaded:
         outcome["late"] = safe_modules_in_use()
     returned = outcome.pop("returned", "")
@@ -78,11 +79,11 @@ def _position(file: int) -> int | None:
         return None
 
 
-def _outcome(request: dict[str, Any], failed: dict[str, BaseException]) -> tuple[int, dict[str, Any]]:
-    """Call the function. Returns the exit code, and what to report to the agent."""
+def outcome_of(request: dict[str, Any], find: Callable[[str], Any]) -> tuple[int, dict[str, Any]]:
+    """Call the function that `find` returns for its name. Returns the exit code, and what to report to the agent."""
     name = request["function"]
     try:
-        value = _called(_function(name, failed), request)
+        value = _called(find(name), request)
     except _Refused as error:
         return 1, {"reason": "SPAWN_ERROR", "error": str(error)}
     except SystemExit as error:
@@ -112,7 +113,8 @@ def _called(function: Any, request: dict[str, Any]) -> Any:
     return value
 
 
-def _function(name: str, failed: dict[str, BaseException]) -> Any:
+def find_function(name: str, failed: dict[str, BaseException]) -> Any:
+    """Import a function like `shop.billing:charge`. `failed` has the errors of earlier imports."""
     module, _, path = name.partition(":")
     found = _module(module, failed)
     for part in path.split("."):

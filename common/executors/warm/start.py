@@ -1,4 +1,4 @@
-"""Starts program.py as a module, so that Python takes its compiled file.
+"""Starts program.py or worker.py as a module, so that Python takes its compiled file.
 
 Compiling it would leave free memory behind, which takes time in each fork.
 """
@@ -12,7 +12,8 @@ if __name__ == "__main__":
     sys.path[:] = [path for path in sys.path if path not in ("", folder)]
     package = sys.modules["_dts_warm"] = type(sys)("_dts_warm")
     package.__path__ = [folder]
-    program = __import__("_dts_warm.program").program
+    short = "worker" if sys.argv[1] == "worker" else "program"
+    program = getattr(__import__(f"_dts_warm.{short}"), short)
     for name in [name for name in sys.modules if name.startswith("_dts_warm")]:
         del sys.modules[name]
     program.main()

@@ -1,0 +1,61 @@
+"""Turns what the process of a call has reported into the call's Result. Internal."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from pydantic_core import from_json
+
+from common.domain.result import Reason, Result, exit_result
+from common.domain.status import Status
+from common.executors.warm.running import NOT_REPORTED
+
+_NOT_RETRIED = "The task is not retried, because that would repeat the function's work"
+
+
+def read_outcome(report: str | bytes, returned: str | bytes) -> Mapping[str, Any]:
+    """Parse the report of a call and its value, which are both JSON; empty if the process did not get so far."""
+    # The function itself may have written them. So nothing in them is certain.
+    try:
+        outcome = from_json(report)
+    except ValueError:
+        return {}
+    if not isinstance(outcome, dict):
+        return {}
+    try:
+        if returned:
+            from_json(returned)
+    except ValueError as error:
+        return {"code": 1, "done": True, "error": f"the function returned a value that can't be stored: {error}"}
+    return {**outcome, "returned": returned if isinstance(returned, str) else returned.decode()}
+
+
+def explained(result: Result, outcome: Mapping[str, Any]) -> Result:
+    """Add the returned value, or the reason of the failure. A function that has returned is not retried."""
+    if result.reason is Reason.EXECUTOR_ERROR and type(outcome.get("code")) is int:
+        # The interpreter died before it could collect the exit code. The call itself knew it.
+        known = exit_result(outcome["code"])
+        result = replace(known, proof=result.proof, background_ended=result.background_ended)
+    if result.status is Status.SUCCESS and not outcome.get("done"):
+        return replace(result, returned_json=str(outcome.get("returned", "")))
+    if error := _failure_after_return(result, outcome):
+        reason = result.reason or Reason.EXIT_CODE
+        return replace(result, status=Status.FAILED, reason=reason, error=f"{error}. {_NOT_RETRIED}", retryable=False)
+    if result.reason is not Reason.EXIT_CODE or "error" not in outcome:
+        return result
+    if outcome.get("reason") == Reason.SPAWN_ERROR:
+        return replace(result, reason=Reason.SPAWN_ERROR, exit_code=None, error=str(outcome["error"]))
+    return replace(result, error=str(outcome["error"]))
+
+
+def _failure_after_return(result: Result, outcome: Mapping[str, Any]) -> str:
+    """Return what went wrong after the function had returned, or ''."""
+    if result.reason and not result.charged:
+        return ""
+    if outcome.get("done"):
+        return str(outcome.get("error"))
+    if outcome.get("returned"):
+        return f"{result.error}, after the function had returned. Check the threads and atexit handlers that it leaves"
+    if not outcome and result.exit_code == NOT_REPORTED:
+        return "the function closed the file descriptor for its value. Close only the files that it has opened"
+    return ""

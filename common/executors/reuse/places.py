@@ -1,0 +1,57 @@
+"""WorkerPlaces: the directories of a worker. Their paths never change, because modules keep them. Internal."""
+
+import os
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+from common.executors.directory import FREE, remove_directory
+from common.executors.user import TaskUser
+
+_PASS_THROUGH = 0o711
+
+
+class WorkerPlaces:
+    """The private directory of a worker's calls, and links to the secret files of the current one. Raises OSError."""
+
+    def __init__(self, work_dir: Path, user: TaskUser | None, *, links: bool) -> None:
+        self._user, self._links = user, ""
+        work_dir.mkdir(0o700, parents=True, exist_ok=True)
+        self.private = tempfile.mkdtemp(prefix=FREE, dir=work_dir.absolute())
+        try:
+            if user:
+                user.give(self.private)
+            if links:
+                # It stays the agent's, so the task can't put anything where the agent writes.
+                self._links = tempfile.mkdtemp(prefix=FREE, dir=work_dir.absolute())
+                Path(self._links).chmod(_PASS_THROUGH)
+        except OSError:
+            self.remove()
+            raise
+
+    def link_of(self, variable: str) -> str:
+        """Return the path at which each call finds the secret file of this variable."""
+        return f"{self._links}/{variable}"
+
+    def link(self, files: Mapping[str, str]) -> None:
+        """Point the links to these files, by their variables."""
+        for variable, path in files.items():
+            link = Path(self.link_of(variable))
+            link.unlink(missing_ok=True)
+            link.symlink_to(path)
+
+    def empty(self) -> bool:
+        """Replace the private directory by an empty one. Returns whether that was possible."""
+        remove_directory(self.private)
+        try:
+            os.mkdir(self.private, 0o700)  # noqa: PTH102
+            if self._user:
+                self._user.give(self.private)
+        except OSError:
+            return False
+        return True
+
+    def remove(self) -> None:
+        """Delete the directories."""
+        for directory in filter(None, (self.private, self._links)):
+            remove_directory(directory)

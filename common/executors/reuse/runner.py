@@ -1,0 +1,192 @@
+"""WorkerRunner: runs a call in an idle worker, or in a new one. Internal.
+
+A call ends with the worker's answer only if the worker is then the only process in its enclosure. In all other cases
+the worker is treated as the process of this one attempt, by the code that ends all other processes (process.py).
+"""
+
+import logging
+import time
+from collections.abc import Hashable
+from dataclasses import dataclass, replace
+from functools import cache
+
+from common.contracts import Cancellation, Output
+from common.domain.result import Reason, Result, TerminationProof, exit_result, failure, stopped_result
+from common.domain.status import Status
+from common.domain.task import Task
+from common.executors.commands import CommandRunner, marker_variables
+from common.executors.context import ExecutorContext
+from common.executors.directory import remove_directory
+from common.executors.failures import machine_failure
+from common.executors.needs import with_warning
+from common.executors.outcomes import explained, read_outcome
+from common.executors.reuse.pool import WorkerPool
+from common.executors.reuse.starter import StartedWorker, WorkerStarter, call_variables, secret_files, sharing_key
+from common.executors.reuse.worker import NEVER, NO_ANSWER, Answer, NotBegun
+from common.executors.warm.interpreter import InterpreterSpec
+from common.executors.warm.worker import OUTDATED, READY, SPENT
+
+log = logging.getLogger("dts.executors")
+
+
+@dataclass(slots=True)
+class _Call:
+    """An attempt, and what it needs to run."""
+
+    task: Task
+    cancelled: Cancellation
+    output: Output
+    key: Hashable
+    needs: str | None
+
+
+class WorkerRunner:
+    """Runs the CALL tasks with `reuse` of one user. `close` ends its workers. Thread-safe."""
+
+    def __init__(self, context: ExecutorContext, recipe: InterpreterSpec, commands: CommandRunner) -> None:
+        self._context, self._commands = context, commands
+        self._starter = WorkerStarter(context, recipe, commands)
+        self._pool = WorkerPool[StartedWorker](context.reuse.workers, context.reuse.idle, self._end_idle)
+
+    def close(self) -> None:
+        """End the idle workers now, and the others after their calls."""
+        self._pool.close()
+
+    def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        """Run the call to its end. Blocks, and returns a Result for any failure."""
+        try:
+            key = sharing_key(task.spec)
+            needs, warnings = self._commands.write_needs(task, cancelled)
+        except OSError as error:
+            return machine_failure(error)
+        if not needs:
+            return self._run(_Call(task, cancelled, output, key, None))
+        try:
+            call = _Call(task, cancelled, output, key, self._commands.short(needs))
+            return with_warning(self._commands.give(needs) or self._run(call), warnings)
+        finally:
+            remove_directory(needs)
+
+    def _run(self, call: _Call) -> Result:
+        while not call.cancelled.is_set():
+            if worker := self._pool.take(call.key):
+                worker.process.enclosure.resume()
+            elif isinstance(started := self._start(call), Result):
+                return started
+            else:
+                worker = started
+            if result := self._call(worker, call):
+                return result
+        return _not_started(call)
+
+    def _start(self, call: _Call) -> StartedWorker | Result:
+        if surplus := self._pool.add():
+            surplus.process.enclosure.resume()
+            self._retire(surplus, call, "another one needs its place")
+        started = _not_started(call) if call.cancelled.is_set() else self._starter.start(call.task)
+        if isinstance(started, Result):
+            self._pool.remove()
+        return started
+
+    def _call(self, worker: StartedWorker, call: _Call) -> Result | None:
+        """Run the call in this worker. Returns None if it has not begun, and needs another one."""
+        task, began = call.task, time.monotonic()
+        spec, used = task.spec, bool(worker.calls)
+        mark = f"TASK_ID={task.task_id}\0TASK_ATTEMPT={task.attempt}".encode()
+        request = (spec.content, spec.args, spec.kwargs, call_variables(task, call.needs), mark)
+        worker.calls += 1
+        try:
+            if spec.secret_files:
+                worker.places.link(secret_files(spec))
+            answer = worker.process.call(request, began + spec.timeout, call.cancelled, call.output)
+        except NotBegun:
+            # If even a new one dies, its exit code and output say why.
+            answer = Answer(OUTDATED, "it has died") if used else NO_ANSWER
+        except BaseException as error:
+            self._end(worker, NEVER, _NO_OUTPUT, timeout=0.0, grace=0.0)
+            if isinstance(error, OSError):
+                return machine_failure(error)
+            raise
+        if answer.state == OUTDATED:
+            self._retire(worker, call, answer.why)
+            return None if used else failure(Reason.AGENT_ERROR, f"its worker can't run it: {answer.why[:200]}")
+        if answer.state in (READY, SPENT) and worker.process.enclosure.alone():
+            return self._answered(worker, call, answer)
+        _log_replaced(task, (answer.why or "the call left a process running") if answer.state else "it did not answer")
+        result = self._end(worker, call.cancelled, call.output, time.monotonic() - began, **_limits_of(task))
+        answer = worker.process.answer()
+        return explained(result, read_outcome(answer.report or "{}", answer.returned) if answer.state else {})
+
+    def _answered(self, worker: StartedWorker, call: _Call, answer: Answer) -> Result:
+        """Return the result of a call that has left nothing running, and keep its worker if possible."""
+        enclosure = worker.process.enclosure
+        outcome = read_outcome(answer.report or "{}", answer.returned)
+        code = outcome.get("code", 0 if outcome else None)
+        result = exit_result(code if type(code) is int else 1, enclosure.overrun()) if code != 0 else None
+        why = self._why_not_kept(worker, call, answer)
+        proof = _proof(enclosure.means, certain=enclosure.rest())
+        if why or not self._pool.give_back(call.key, worker):
+            enclosure.resume()
+            self._retire(worker, call, why or "the agent keeps no more")
+        if result:
+            return explained(replace(result, proof=proof), outcome)
+        return Result(Status.SUCCESS, None, 0, proof=proof, returned_json=answer.returned)
+
+    def _why_not_kept(self, worker: StartedWorker, call: _Call, answer: Answer) -> str:
+        if answer.state != READY:
+            return answer.why
+        if worker.calls >= self._context.reuse.calls:
+            return f"it has run {worker.calls} calls"
+        if call.cancelled.is_set():
+            # Whoever cancelled it may be about to kill the process that had its mark.
+            return "its call was cancelled"
+        return "its directory can't be emptied" if answer.dirty and not worker.places.empty() else ""
+
+    def _retire(self, worker: StartedWorker, call: _Call, why: str) -> None:
+        """End a worker that runs no call. Its exit handlers get `grace` seconds, unless this call is cancelled."""
+        _log_replaced(call.task, why)
+        self._end(worker, call.cancelled, _NO_OUTPUT, timeout=self._context.grace, grace=0.0)
+
+    def _end_idle(self, workers: list[StartedWorker]) -> None:
+        began = time.monotonic()
+        for worker in workers:
+            worker.process.dismiss()
+        for worker in workers:
+            worker.process.enclosure.resume()
+            self._end(worker, NEVER, _NO_OUTPUT, time.monotonic() - began, timeout=self._context.grace, grace=0.0)
+
+    def _end(
+        self, worker: StartedWorker, cancelled: Cancellation, output: Output, waited: float = 0.0, **changes: object
+    ) -> Result:
+        try:
+            return worker.process.run_to_end(cancelled, output, waited, **changes)
+        finally:
+            worker.places.remove()
+            self._pool.remove()
+
+
+def _limits_of(task: Task) -> dict[str, object]:
+    return {"timeout": task.spec.timeout, "mark": marker_variables(task)}
+
+
+def _not_started(call: _Call) -> Result:
+    return stopped_result(Reason(call.cancelled.reason), None, call.task.spec.timeout)
+
+
+def _log_replaced(task: Task, why: str) -> None:
+    log.info("a worker is replaced: %.200s", why, extra={"task_id": task.task_id, "attempt": task.attempt})
+
+
+@cache
+def _proof(means: str, *, certain: bool) -> TerminationProof:
+    return TerminationProof(means, certain)
+
+
+class _NoOutput:
+    """An Output that keeps nothing."""
+
+    def write(self, data: bytes) -> None:
+        pass
+
+
+_NO_OUTPUT = _NoOutput()

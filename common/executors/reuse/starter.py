@@ -1,0 +1,143 @@
+"""WorkerStarter: starts a worker for a task, and decides which tasks can share one. Internal."""
+
+import os
+import secrets
+from collections.abc import Hashable, Mapping
+from dataclasses import dataclass, replace
+from hashlib import blake2b
+from pathlib import Path
+
+from common.domain.output import as_bytes
+from common.domain.result import LARGEST_VALUE, Result
+from common.domain.task import Task, TaskSpec
+from common.executors.commands import NEEDS, CommandRunner, inherited_environment
+from common.executors.containment.enclosure import LimitNotEnforceable
+from common.executors.context import ExecutorContext
+from common.executors.failures import limit_failure, machine_failure, spawn_failure
+from common.executors.process import Command
+from common.executors.reuse.places import WorkerPlaces
+from common.executors.reuse.worker import Worker
+from common.executors.warm.interpreter import InterpreterSpec, program_for
+from common.executors.warm.program import ROOM
+from common.executors.warm.requests import needs_new_python
+
+ARTIFACTS = "TASK_ARTIFACTS"
+"""Stage 5 adds this variable to `env`, with another directory for each attempt."""
+WORKER = "TASK_WORKER"
+"""The variable that identifies a worker and its descendants."""
+_OF_A_CALL = ("TASK_ID", "TASK_ATTEMPT", "TASK_NAME", "TRACEPARENT", "TRACESTATE", NEEDS, ARTIFACTS)
+
+
+@dataclass(slots=True, eq=False)
+class StartedWorker:
+    """A worker with all that belongs to it."""
+
+    process: Worker
+    places: WorkerPlaces
+    calls: int = 0
+
+
+def sharing_key(spec: TaskSpec) -> Hashable:
+    """Return a value that is equal for the tasks that may share a worker. Raises OSError."""
+    env: Mapping[str, str | bytes] = spec.env
+    if spec.secret_files:
+        # Each attempt has its own files.
+        env = {**env, **{name: blake2b(Path(path).read_bytes()).digest() for name, path in secret_files(spec).items()}}
+    shared = [pair for pair in env.items() if pair[0] != ARTIFACTS]
+    return (
+        spec.cwd,
+        spec.user,
+        spec.memory,
+        spec.processes,
+        *shared,
+        *spec.secrets.items(),
+        *spec.secret_files.items(),
+    )
+
+
+def secret_files(spec: TaskSpec) -> dict[str, str]:
+    """Return the paths of an attempt's secret files, by their variables."""
+    return {name: spec.env[name] for name in spec.secret_files if name in spec.env}
+
+
+def call_variables(task: Task, needs: str | None) -> dict[bytes, bytes | None]:
+    """Return the variables that differ between the calls of a worker; None for those that this call lacks."""
+    env = task.spec.env
+    parent, state = env.get("TRACEPARENT", task.traceparent or None), env.get("TRACESTATE", task.tracestate or None)
+    values = (
+        task.task_id,
+        str(task.attempt),
+        task.spec.name,
+        parent,
+        state,
+        needs or env.get(NEEDS),
+        env.get(ARTIFACTS),
+    )
+    return {name: None if value is None else as_bytes(value) for name, value in zip(_NAMES, values, strict=True)}
+
+
+_NAMES = tuple(name.encode() for name in _OF_A_CALL)
+
+
+class WorkerStarter:
+    """Starts new Pythons like the warm interpreter of `recipe`, each in its own enclosure. Thread-safe."""
+
+    def __init__(self, context: ExecutorContext, recipe: InterpreterSpec, commands: CommandRunner) -> None:
+        self._context, self._recipe, self._commands = context, recipe, commands
+        path = recipe.env.get("PYTHONPATH", "")
+        self._path = [os.path.abspath(one) for one in path.split(":") if one]  # noqa: PTH100
+        self._python = os.path.abspath(recipe.python) if "/" in recipe.python else recipe.python  # noqa: PTH100
+        self._inherited = inherited_environment(context)
+
+    def start(self, task: Task) -> StartedWorker | Result:
+        """Return a worker for this task, or the task's failure."""
+        if refused := self._commands.check_cwd(task):
+            return refused
+        try:
+            program = program_for(self._context.user)
+            places = WorkerPlaces(self._context.work_dir, self._context.user, links=bool(task.spec.secret_files))
+        except OSError as error:
+            return machine_failure(error)
+        argv = [self._python, "-u", "-X", "utf8", program, "worker"]
+        started = self._start(task, self._commands.command(task, argv, places.private), places)
+        if isinstance(started, Result):
+            places.remove()
+            return started
+        return StartedWorker(started, places)
+
+    def _start(self, task: Task, command: Command, places: WorkerPlaces) -> Worker | Result:
+        mark = {"DTS_BOOT": task.boot, WORKER: secrets.token_hex(8)}
+        links = {name: places.link_of(name) for name in secret_files(task.spec)}
+        env = {name: value for name, value in {**command.env, **links, **mark}.items() if name not in _OF_A_CALL}
+        try:
+            enclosure = self._context.enclosures.enclose(mark, command.limits)
+        except LimitNotEnforceable as error:
+            return limit_failure(error)
+        except OSError as error:
+            return machine_failure(error)
+        try:
+            first = replace(command, env={**self._first_environment(task, env), **mark})
+            return Worker(first, enclosure, self._settings(task, command.cwd, env, places))
+        except (OSError, ValueError) as error:
+            enclosure.release()
+            return spawn_failure(command, error)
+
+    def _first_environment(self, task: Task, env: Mapping[str, str]) -> dict[str, str]:
+        """Return the variables with which Python starts. /proc shows them, so the task's are left out if possible."""
+        first = env if needs_new_python(task.spec.env) else {**self._inherited, "HOME": env["HOME"]}
+        path = ":".join(filter(None, [task.spec.env.get("PYTHONPATH"), *self._path]))
+        return {**first, "PYTHONPATH": path, ROOM: self._recipe.env[ROOM]}
+
+    def _settings(self, task: Task, cwd: str, env: Mapping[str, str], places: WorkerPlaces) -> dict[str, object]:
+        limits = self._context.reuse
+        return {
+            "env": {b"PYTHONPATH": None, **{as_bytes(name): as_bytes(value) for name, value in env.items()}},
+            "own": {as_bytes(name): as_bytes(env[name]) for name in task.spec.env if name in env},
+            "cwd": cwd,
+            "private": places.private,
+            "directory": self._recipe.directory,
+            "preload": list(self._context.preload),
+            "most": LARGEST_VALUE,
+            "growth": limits.growth,
+            "memory": min(filter(None, (task.spec.memory, limits.task_memory)), default=None),
+        }

@@ -1,0 +1,93 @@
+"""What a worker checks around each call: its code, its memory, and what the function has left behind. Internal."""
+
+# ruff: noqa: PTH116, PTH208, SLF001, TID252
+
+from __future__ import annotations
+
+import _thread
+import os
+import sys
+import time
+
+from .loading import loaded_files
+
+_FEW_FILES = 20
+_CHECK_EVERY = 0.05
+"""Seconds between two checks of more than a few files. Each file takes about 2 µs."""
+_NEW_DIRECTORY = 0o40700
+
+
+class LoadedCode:
+    """The files of the loaded modules, as they were at their import."""
+
+    def __init__(self) -> None:
+        self._files: dict[str, list[int]] = {}
+        self._modules = 0
+        self._next_check = 0.0
+
+    def note(self, began: int) -> None:
+        """Add the modules that were imported since `began`, which is a time in nanoseconds."""
+        if len(sys.modules) != self._modules:
+            self._modules = len(sys.modules)
+            for path, *seen in loaded_files(began):
+                self._files.setdefault(path, seen)
+
+    def changed(self) -> str:
+        """Return why the code is outdated, or ''."""
+        if len(self._files) > _FEW_FILES:
+            if (now := time.monotonic()) < self._next_check:
+                return ""
+            self._next_check = now + _CHECK_EVERY
+        try:
+            for path, before in self._files.items():
+                seen = os.stat(path)
+                if [seen.st_mtime_ns, seen.st_size, seen.st_ino] != before:
+                    return "a module has changed"
+        except OSError:
+            return "a module was removed"
+        return ""
+
+
+class MemoryGrowth:
+    """Measures how the resident memory grows. `most` and `limit`, that of the control group, are in bytes."""
+
+    def __init__(self, most: int, limit: int | None) -> None:
+        self._most, self._limit, self._page = most, limit, os.sysconf("SC_PAGE_SIZE")
+        self._file = os.open("/proc/self/statm", os.O_RDONLY)
+        self._usual = self._last = 0
+
+    def too_much(self, *, expected: bool) -> bool:
+        """Measure after a call. Growth is `expected` in the first call of a function, which loads what it needs."""
+        try:
+            now = int(os.pread(self._file, 100, 0).split()[1]) * self._page
+        except (OSError, ValueError, IndexError):
+            return True
+        if expected:
+            self._usual += now - self._last
+        self._last = now
+        # Otherwise a call would be killed for the leaks of those before it.
+        most = min(self._most, max(0, self._limit - self._usual) // 4) if self._limit else self._most
+        return now - self._usual > most
+
+
+def has_children() -> bool:
+    """Return whether this process has a live child. Reaps the others."""
+    try:
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
+    except ChildProcessError:
+        return False
+    return True
+
+
+def other_threads() -> set[int]:
+    """Return the ids of Python's threads, except this one."""
+    return sys._current_frames().keys() - {_thread.get_ident()} if _thread._count() else set()
+
+
+def is_untouched(directory: str) -> bool:
+    """Return whether a directory is empty and private."""
+    try:
+        return os.lstat(directory).st_mode == _NEW_DIRECTORY and not os.listdir(directory)
+    except OSError:
+        return False

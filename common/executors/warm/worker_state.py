@@ -1,0 +1,119 @@
+"""What a worker sets up for each call: its variables, its output and its mark. Internal."""
+
+# ruff: noqa: TID252
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+
+from .loading import VARIABLES
+from .program import ROOM, find_room, set_variables
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from typing import Any
+
+
+class Variables:
+    """The environment: what all calls of this worker share, and the variables of the current one."""
+
+    def __init__(self, shared: dict[bytes, bytes | None]) -> None:
+        set_variables({**shared, ROOM.encode(): None})
+        self._expected = dict(VARIABLES)
+        self._of_call: dict[bytes, bytes | None] = {}
+        self.read_by_import = ""
+        """A variable of one call that a module has read at its import, and so may have kept."""
+
+    def begin(self, of_call: dict[bytes, bytes | None]) -> None:
+        """Set the variables of a call. None removes one."""
+        self._of_call = of_call
+        set_variables(of_call)
+        self._expected = dict(VARIABLES)
+
+    def restore(self) -> bool:
+        """Undo the changes of the function. Returns whether there were any."""
+        if self._expected == VARIABLES:
+            return False
+        set_variables({**dict.fromkeys(VARIABLES), **self._expected})
+        return True
+
+    @contextlib.contextmanager
+    def importing(self) -> Iterator[None]:
+        """Keep the variables that are set meanwhile, and note which are read."""
+        kind: Any = type(os.environ)
+        get, iterate = kind.__getitem__, kind.__iter__
+        reads = dict.fromkeys(map(os.fsdecode, self._of_call), 0)
+
+        def noting_get(environ: Any, name: Any) -> Any:
+            if name in reads:
+                reads[name] += 1
+            return get(environ, name)
+
+        def noting_iterate(environ: Any) -> Any:
+            # Many libraries copy all variables, and use none of these.
+            for name in reads:
+                reads[name] -= os.fsencode(name) in VARIABLES
+            return iterate(environ)
+
+        kind.__getitem__, kind.__iter__ = noting_get, noting_iterate
+        try:
+            yield
+        finally:
+            kind.__getitem__, kind.__iter__ = get, iterate
+        self.read_by_import = next((name for name, count in reads.items() if count > 0), "")
+        self._expected = dict(VARIABLES)
+
+
+class Descriptors:
+    """The open files of the worker itself. Between two calls, output goes to /dev/null and there is no mark."""
+
+    def __init__(self, control: int) -> None:
+        self.control = control
+        self._output, self._nowhere = os.dup(1), os.open(os.devnull, os.O_WRONLY)
+        self._address, self._room = find_room()
+        self._memory = os.open("/proc/self/mem" if self._room else os.devnull, os.O_RDWR)
+        self._own = (control, self._output, self._nowhere, self._memory)
+        self._inodes = [os.fstat(one).st_ino for one in self._own]
+        self._flush_c = _c_flusher()
+
+    def begin(self, mark: bytes) -> None:
+        """Connect the output, and show the mark where /proc has the environment: there the agent looks for it."""
+        os.dup2(self._output, 1)
+        os.dup2(self._output, 2)
+        if len(mark) <= self._room:
+            os.pwrite(self._memory, mark, self._address)
+
+    def end(self) -> None:
+        """Undo `begin`."""
+        os.dup2(self._nowhere, 1)
+        os.dup2(self._nowhere, 2)
+        os.pwrite(self._memory, bytes(self._room), self._address)
+
+    def intact(self) -> bool:
+        """Return whether the function has closed none of them."""
+        try:
+            return [os.fstat(one).st_ino for one in self._own] == self._inodes
+        except OSError:
+            return False
+
+    def flush(self) -> None:
+        """Write what Python and C code have buffered, which would otherwise appear in the next call's output."""
+        for stream in (sys.stdout, sys.stderr):
+            try:  # noqa: SIM105 - `suppress` takes longer than the flush
+                stream.flush()
+            except (AttributeError, OSError, ValueError):
+                pass
+        self._flush_c(None)
+
+
+def _c_flusher() -> Callable[[None], object]:
+    """Return fflush. Python has switched off the buffers of C, but libraries may have their own."""
+    try:
+        import ctypes
+
+        return ctypes.CDLL(None).fflush
+    except (ImportError, OSError, AttributeError):
+        return lambda _: None
