@@ -118,6 +118,10 @@ class Api(Generic[T]):
 
         If an answer is lost, the request is repeated only if each task has a taskId or requestId.
         """
+        return [submitted for submitted, _ in self._send_with_warnings(tasks)]
+
+    def _send_with_warnings(self, tasks: Sequence[Document]) -> list[tuple[Submitted, str]]:
+        """Like `_send`. Each answer comes with the reason why no agent can run the task now, or ''."""
         again = all(task.get("taskId") or task.get("requestId") for task in tasks)
         results: list[Document] = []
         try:
@@ -129,7 +133,7 @@ class Api(Generic[T]):
                 raise
             raise Unanswered(f"{error}. The first {len(results)} of {len(tasks)} tasks were submitted") from error
         _check_valid(results)
-        return [_submitted(result) for result in results]
+        return [(_submitted(result), result.get("warning") or "") for result in results]
 
     def _found(self, query: Query, limit: int, cursor: str) -> tuple[list[T], str]:
         """Return a page of tasks, and the next cursor ('' after the last one). Raises InvalidTask for a bad cursor."""

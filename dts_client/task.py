@@ -1,13 +1,14 @@
 """A task as the API describes it."""
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from types import SimpleNamespace
 from typing import Any
 
 from dts_client.errors import Unanswered
 from dts_client.fields import task_document
-from dts_client.http import Document
 from dts_client.status import Status
 
 
@@ -27,6 +28,11 @@ class Result:
     """Whether `output` is the whole output. If not, use `Client.log`."""
     returned: Any = None
     """What the function of a CALL task returned."""
+
+    @property
+    def returned_json(self) -> str:
+        """The same as JSON; empty for None."""
+        return "" if self.returned is None else json.dumps(self.returned, ensure_ascii=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +108,7 @@ _PLAIN = ("task_id", "attempt", "failures", "lost", "cancel_requested")
 _RESULT = ("result", "reason", "exit_code", "error", "output_bytes", "background_ended", "returned")
 
 
-def task_of(document: Document) -> Task:
+def task_of(document: Mapping[str, Any]) -> Task:
     """Read the API's document. Raises Unanswered if it is not a task, because the request may have been carried out."""
     fields = {_snake(name): value for name, value in document.items()}
     try:
@@ -122,7 +128,7 @@ def task_of(document: Document) -> Task:
         raise Unanswered(f"the answer is not a task: {error!r}") from error
 
 
-def document_of(fields: Mapping[str, Any]) -> Document:
+def document_of(fields: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a task as the API takes them. None means that a field is not set. Raises InvalidTask."""
     return task_document(fields)
 
@@ -144,5 +150,6 @@ def _result(status: Status, ended: Mapping[str, Any], *, whole: bool) -> Result 
     )
 
 
+@lru_cache(maxsize=256)
 def _snake(name: str) -> str:
     return "".join(f"_{letter.lower()}" if letter.isupper() else letter for letter in name)

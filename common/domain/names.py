@@ -9,11 +9,11 @@ from pydantic_core import ErrorDetails
 
 from common.domain.durations import EXAMPLES
 from common.domain.phrases import Phrase, id_of, phrase
+from common.domain.task_limits import TASK_ID_PATTERN
 from common.domain.text import UNSAFE, trimmed
 
 _UNSEEN = r"\x00-\x1f\x7f-\x9f\u061c\u2028-\u202e\u2066-\u2069\ufeff"
 """The same characters as UNSAFE, written for JSON Schema."""
-_TASK_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$"
 _TYPE = r"^[A-Z][A-Z0-9_]{0,63}$"
 _TYPE_IN_ANY_CASE = r"^[A-Za-z][A-Za-z0-9_]{0,63}$"
 _VARIABLE = r"^[A-Za-z_][A-Za-z0-9_]*$"
@@ -36,7 +36,7 @@ SIZES = frozenset({"memory", "outputLimit"})
 """Fields in bytes. They also take a size like 512MiB."""
 
 WORDS: Mapping[str, str] = {
-    _TASK_ID: phrase(
+    TASK_ID_PATTERN: phrase(
         "field.task-id",
         "must begin with a letter or digit (A to Z, 0 to 9); then up to 127 letters, digits, '.', '_' and '-'",
     ),
@@ -93,7 +93,7 @@ def _trimmed(value: Any) -> Any:
 
 
 Name = Annotated[str, StringConstraints(min_length=1, max_length=200), AfterValidator(_shown)]
-TaskId = Annotated[str, StringConstraints(pattern=_TASK_ID)]
+TaskId = Annotated[str, StringConstraints(pattern=TASK_ID_PATTERN)]
 RequestId = Annotated[str, StringConstraints(min_length=1, max_length=200)]
 TypeName = Annotated[
     str, StringConstraints(pattern=_TYPE), WithJsonSchema({"type": "string", "pattern": _TYPE_IN_ANY_CASE})

@@ -1,11 +1,15 @@
 """What the operations on tasks and schedules return, from the store and from the API alike."""
 
+from base64 import b64decode
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from common.domain.output import decoded_part
 from common.domain.status import Answer
-from common.domain.task import Task
+
+if TYPE_CHECKING:
+    from common.domain.task import Task
 
 LARGEST_RESULT = 1_048_576
 """The largest output in a task's `result`, in bytes. Longer output is shortened to an excerpt."""
@@ -15,7 +19,7 @@ LARGEST_RESULT = 1_048_576
 class Page:
     """A page of tasks, and the cursor of the next page ('' after the last one)."""
 
-    tasks: list[Task]
+    tasks: "list[Task]"
     next_cursor: str
 
 
@@ -35,6 +39,15 @@ class LogPage:
     """In the last part: how many bytes were not kept, because the output exceeded its limit."""
     encoding: str = ""
     """The task's `output_encoding`."""
+
+    @classmethod
+    def of(cls, document: Mapping[str, Any] | None, offset: int) -> "LogPage":
+        """Read the API's answer. Without one, return an empty part at `offset`."""
+        if document is None:
+            return cls("", offset, offset)
+        raw = b64decode(document["base64"]) if document.get("base64") else None
+        ended = document.get("complete"), document.get("lostBytes", 0)
+        return cls(document["text"], document["offset"], document["nextOffset"], raw, *ended)
 
     @property
     def data(self) -> bytes:

@@ -24,14 +24,11 @@ from common.domain.result import Result
 from common.domain.secret_values import NO_SECRETS, SecretValues
 from common.domain.status import Status
 from common.domain.syntax.values import BadSyntax, DuplicateKey
+from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT, UNPLACEABLE
 from common.domain.task_spec import (
-    CALL,
-    LARGEST_OUTPUT,
     MAX_ARGUMENTS,
     MAX_CHARACTER_BYTES,
-    MAX_CONTENT,
     MAX_TIMEOUT,
-    OUTPUT_LIMIT,
     TOO_LARGE_HINT,
     BadItem,
     TaskSpec,
@@ -105,10 +102,6 @@ class DependencyResult:
     exit_code: int | None
     output: bytes
     """The end of its output."""
-
-
-UNPLACEABLE = "can't be placed: "
-"""Prefix of the reason why a task waits if no agent can run it."""
 
 
 @dataclass(frozen=True, slots=True)

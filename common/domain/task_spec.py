@@ -27,19 +27,14 @@ from common.domain.names import (
 )
 from common.domain.notify import NotifyField
 from common.domain.phrases import phrase
+from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT
 from common.domain.text import INVISIBLE
 
-MAX_CONTENT = 1_000_000
-"""The largest size of content, arguments and environment together, in bytes. Put larger data into a file."""
 TOO_LARGE_HINT = "Put larger data into a file that the task reads"
 MAX_CHARACTER_BYTES = 4
 """The largest size of a character, in bytes."""
 MAX_ARGUMENTS = 10_000
-CALL = "CALL"
-"""The type of tasks that call a Python function."""
 MAX_TIMEOUT = 30 * 86_400.0
-OUTPUT_LIMIT, LARGEST_OUTPUT = 8 * 1_048_576, 64 * 1_048_576
-"""Bytes of output that are kept for each attempt: the default and the maximum."""
 
 _set = object.__setattr__
 _LATER = (

@@ -65,6 +65,11 @@ def parse_setting(name: str, text: str, annotation: Any) -> Any:
     return next((word for word in words if word.lower() == text.lower()), text)
 
 
+def scheme_in_lower_case(url: str) -> str:
+    """Return the URL with its scheme in lower case. Schemes ignore case, but some libraries know only that one."""
+    return re.sub(r"^[A-Za-z+]+://", lambda scheme: scheme[0].lower(), url)
+
+
 def may_be_unset(annotation: Any) -> bool:
     """Return whether an empty text for a setting of this type means none, as in an .env file that is not filled in."""
     kinds = (annotation, *get_args(annotation))

@@ -16,7 +16,15 @@ from pydantic import BaseModel, ByteSize, ConfigDict, Field, ValidationError, fi
 
 from common.domain.errors import BadSetting
 from common.domain.text import trimmed
-from common.process.environment import HOME, PREFIX, may_be_unset, parse_setting, read_variable, variable_warnings
+from common.process.environment import (
+    HOME,
+    PREFIX,
+    may_be_unset,
+    parse_setting,
+    read_variable,
+    scheme_in_lower_case,
+    variable_warnings,
+)
 from common.transports.redis.url import uses_sentinels, uses_tls, with_credentials, with_options
 from common.transports.tls import Tls
 
@@ -325,8 +333,7 @@ class Settings(BaseModel):
     )
     @classmethod
     def _scheme_in_lower_case(cls, url: Any) -> Any:
-        """Schemes ignore case, but some libraries know only the lower case."""
-        return re.sub(r"^[A-Za-z+]+://", lambda scheme: scheme[0].lower(), url) if isinstance(url, str) else url
+        return scheme_in_lower_case(url) if isinstance(url, str) else url
 
     @field_validator("api_origins", "notify_on", "notify_proxy_hosts")
     @classmethod

@@ -1,12 +1,10 @@
 """Finds the server for a command: from the options or settings, the one that `dts up` runs, or the saved login."""
 
 import os
-import shlex
 import socket
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -14,6 +12,8 @@ from click.core import ParameterSource
 
 from common.clock import Clock, SystemClock
 from common.domain.errors import BadSetting, Unavailable, Unready
+from dts_client.login import Login, with_saved_login
+from dts_tools.cli.api_settings import ENV_FILE, api_login, local_cluster_env, warn_of_settings
 from dts_tools.cli.context_keys import API_URL
 from dts_tools.cli.errors import Unreachable
 from dts_tools.cli.views.console import print_note
@@ -26,10 +26,12 @@ if TYPE_CHECKING:
     from common.service.tasks import Tasks
     from common.store.tasks import TaskStore
     from dts_client.http import Http
+    from dts_tools.cli.task_client import TaskClient
 
-ENV_FILE = Path("cluster.run", "env")
-"""The file in DTS_HOME with the addresses of the servers that `dts up` runs (see dts_tools/lab/home.py)."""
-
+__all__ = [
+    "ENV_FILE", "Backend", "Connection", "TaskConnection", "backend", "current_caller", "local_cluster_env",
+    "open_connection", "open_tasks", "record_audit", "settings_for", "warn_of_settings", "with_archive",
+]  # fmt: skip
 
 PLACES = ("zookeeper", "kafka", "api_url", "api_token", "rpc_secret")
 
@@ -46,13 +48,20 @@ class Backend:
 
 
 @dataclass(frozen=True)
-class Connection:
-    """The operations and the clock that commands on tasks use."""
+class TaskConnection:
+    """The operations on tasks, and the clock that commands use."""
 
-    tasks: "Tasks"
+    tasks: "Tasks | TaskClient"
     clock: Clock
     api: "Http | None" = None
     """The API behind `tasks`, for the requests of plug-ins; None if `tasks` works on the store."""
+
+
+@dataclass(frozen=True)
+class Connection(TaskConnection):
+    """The same with all operations, also those on schedules and workflows."""
+
+    tasks: "Tasks"
 
 
 @contextmanager
@@ -64,15 +73,48 @@ def open_connection(ctx: click.Context, redis_url: str | None) -> Iterator[Conne
     """
     if isinstance(ctx.obj, Connection):
         yield ctx.obj
-        return
+    elif login := _chosen_api(ctx, redis_url):
+        from common.service.client.client import Client
+
+        with Client(login.url, login.token, ca=login.ca) as client, _naming_the_login(login.url):
+            yield Connection(client, SystemClock(), client.http)
+    else:
+        with _store_connection(ctx, redis_url) as place:
+            yield place
+
+
+@contextmanager
+def open_tasks(ctx: click.Context, redis_url: str | None) -> Iterator[TaskConnection]:
+    """Like `open_connection`, for commands that need only a TaskClient. With an API they start twice as fast."""
+    if isinstance(ctx.obj, TaskConnection):
+        http = ctx.obj.api or getattr(ctx.obj.tasks, "http", None)
+        yield _api_tasks(http, ctx.obj.clock) if http else ctx.obj
+    elif login := _chosen_api(ctx, redis_url):
+        from dts_client.http import Http
+
+        clock = SystemClock()
+        with closing(Http(login.url, login.token, clock, login.ca)) as http, _naming_the_login(login.url):
+            yield _api_tasks(http, clock)
+    else:
+        with _store_connection(ctx, redis_url) as place:
+            yield place
+
+
+def _chosen_api(ctx: click.Context, redis_url: str | None) -> Login | None:
+    """Return the API for this command; None if it works on the store. Warns of misspelt settings."""
     warn_of_settings()
     api_url, at_store = ctx.meta.get(API_URL), ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE
-    if not isinstance(ctx.obj, Backend) and (api_url or not at_store):
-        known = _with_api(api_url, redis_url)
-        if known.api_url:
-            with _api_connection(known) as connection:
-                yield connection
-            return
+    return None if isinstance(ctx.obj, Backend) or (at_store and not api_url) else api_login(api_url, redis_url)
+
+
+def _api_tasks(http: "Http", clock: Clock) -> TaskConnection:
+    from dts_tools.cli.task_client import TaskClient
+
+    return TaskConnection(TaskClient(http), clock, http)
+
+
+@contextmanager
+def _store_connection(ctx: click.Context, redis_url: str | None) -> Iterator[Connection]:
     from common.domain.ids import IdGenerator
     from common.domain.tracing import called_by
     from common.service.store_service import StoreService
@@ -98,25 +140,21 @@ def with_archive(place: Backend) -> Iterator["TaskStore"]:
 
 
 @contextmanager
-def _api_connection(settings: "Settings") -> Iterator[Connection]:
-    from common.service.client.client import Client
-
-    with Client(settings.api_url, settings.api_token) as client:
-        try:
-            yield Connection(client, SystemClock(), client.http)
-        except Unavailable as error:
-            # Its subclasses have advice of their own, and so has an API that answers with 503.
-            unreached = type(error) is Unavailable and "can't reach the API" in str(error)
-            if unreached and _login_url() == settings.api_url:
-                advice = "Check that this server runs, or choose another one with `dts login URL`"
-                raise Unreachable(f"{error}. The address is that of your saved login. {advice}") from error
-            raise
+def _naming_the_login(url: str) -> Iterator[None]:
+    """If the API can't be reached in this block, and its address is that of the saved login, say so."""
+    try:
+        yield
+    except Unavailable as error:
+        # Its subclasses have advice of their own, and so has an API that answers with 503.
+        unreached = type(error) is Unavailable and "can't reach the API" in str(error)
+        if unreached and _login_url() == url:
+            advice = "Check that this server runs, or choose another one with `dts login URL`"
+            raise Unreachable(f"{error}. The address is that of your saved login. {advice}") from error
+        raise
 
 
 def _login_url() -> str:
     """Return the address of the saved login, for messages; '' if there is no usable one."""
-    from dts_client.login import Login, with_saved_login
-
     with suppress(BadSetting):
         return with_saved_login(Login()).url
     return ""
@@ -138,29 +176,6 @@ def current_caller() -> "Caller":
         name = str(os.getuid())
     trace = trace_headers()
     return Caller(socket.gethostname(), name).in_trace(trace.get("traceparent", ""), trace.get("tracestate", ""))
-
-
-def warn_of_settings() -> None:
-    """Print warnings on stderr about DTS_* variables that are probably misspelt, because they are ignored."""
-    from common.process.settings import Settings
-
-    for doubt in Settings.doubts(likely=True):
-        print_note(f"warning: {doubt}")
-
-
-def _with_api(api_url: str | None, redis_url: str | None) -> "Settings":
-    """Return the settings. If neither they nor the caller name a server, add the API of `dts up` or of the login."""
-    from common.process.settings import Settings
-    from dts_client.login import Login, with_saved_login
-
-    known = Settings.load(api_url=api_url)
-    if known.api_url or redis_url or known.redis_url:
-        return known
-    found = local_cluster_env(known.home)
-    if not found:
-        # The client adds the login's token and CA.
-        return Settings.load(api_url=with_saved_login(Login()).url)
-    return Settings.load(api_url=found.get("DTS_API_URL", ""), api_token=found.get("DTS_API_TOKEN", ""))
 
 
 @contextmanager
@@ -201,19 +216,6 @@ def record_audit(place: Backend, verb: str, ids: Sequence[str]) -> None:
     if ids:
         with called_by(current_caller()):
             AuditRecorder(place.store, place.clock).record([audit_entry(verb, ids, "cli")])
-
-
-def local_cluster_env(home: Path) -> dict[str, str]:
-    """Return the variables in the ENV_FILE of `home`, or {} if no stage runs there.
-
-    The file contains the lines that `dts env` prints (`export NAME='value'`), and exists while the stage runs.
-    """
-    try:
-        text = (home / ENV_FILE).read_text()
-    except (FileNotFoundError, NotADirectoryError):
-        return {}
-    words = (word for line in text.splitlines() for word in shlex.split(line, comments=True)[1:])
-    return dict(word.split("=", 1) for word in words if "=" in word)
 
 
 def settings_for(redis_url: str | None) -> "Settings":

@@ -1,5 +1,6 @@
 """Options that several commands share."""
 
+import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -7,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from common.domain.status import Status
+from common.domain.task_limits import TASK_ID_PATTERN
 from common.domain.text import trimmed
 from dts_tools.cli.context_keys import API_URL
 
@@ -24,14 +26,10 @@ class TaskIdType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
     name = "id"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        from pydantic import TypeAdapter, ValidationError
-
-        from common.domain.names import TaskId
-
-        try:
-            return TypeAdapter[str](TaskId).validate_python(trimmed(str(value)))
-        except ValidationError:
+        task_id = trimmed(str(value))
+        if not re.fullmatch(TASK_ID_PATTERN, task_id):
             self.fail(f"{value!r} is not a valid task id.", param, ctx)
+        return task_id
 
     def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> "list[CompletionItem]":
         from dts_tools.cli.shell_completion import task_ids

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from common.domain.errors import Unanswered, Unavailable
 from common.domain.status import Status
-from common.domain.task import Task
+from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.errors import Unreachable
 from dts_tools.cli.views.console import print_note
 from dts_tools.cli.views.times import ago
@@ -49,7 +49,7 @@ def reporting_stored(what: str, show: str) -> Iterator[None]:
         raise Unreachable(f"{cause}. {what} was submitted, so don't submit it again; `{show}` shows it") from error
 
 
-def note_repeat(task: Task, now: float, *, option: str, waits: bool) -> None:
+def note_repeat(task: AnyTask, now: float, *, option: str, waits: bool) -> None:
     """Print on stderr that `task` existed before, when it was submitted, and how to run it again.
 
     `now` is seconds since 1970; `option` is the one that gave the id, `waits` whether its output comes next.

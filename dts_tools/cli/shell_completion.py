@@ -21,9 +21,9 @@ def task_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
 
     def offers() -> Iterator[tuple[str, str]]:
         from common.domain.query import Query
-        from dts_tools.cli.connection import open_connection
+        from dts_tools.cli.connection import open_tasks
 
-        with open_connection(ctx, ctx.params.get("redis_url")) as place:
+        with open_tasks(ctx, ctx.params.get("redis_url")) as place:
             for task in place.tasks.find(Query(), OFFERED).tasks:
                 yield task.task_id, f"{task.status} {task.spec.name}"
 

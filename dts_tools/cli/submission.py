@@ -2,23 +2,37 @@
 
 import sys
 from collections.abc import Mapping, Sequence
-from typing import IO, Any
+from typing import IO, TYPE_CHECKING, Any
 
 import click
 
 from common.domain.durations import parse_duration
 from common.domain.errors import BadText
-from common.domain.syntax.json_reader import load_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey
-from common.domain.task import CALL, MAX_CONTENT, Submission
+from common.domain.task_limits import CALL, MAX_CONTENT
 from common.domain.text import LONGEST_NAME, read_script, script_type, task_name_from_file
 from dts_tools.cli.notify_options import notify_from
 
+if TYPE_CHECKING:
+    from common.domain.task import Submission
 
-def submission_of(options: Mapping[str, Any], task_id: str) -> Submission:
-    """Return the submission. `task_id` is used if neither --task-id nor --request-id is given.
 
-    Raises InvalidTask, or click.UsageError if options can't be combined.
+def submission_of(options: Mapping[str, Any], task_id: str) -> "Submission":
+    """Like `fields_of`, but validated. Also raises InvalidTask."""
+    return validated(fields_of(options, task_id))
+
+
+def validated(fields: Mapping[str, Any]) -> "Submission":
+    """Return the submission with these fields. Raises InvalidTask. It loads the models, which takes long."""
+    from common.domain.task import Submission
+
+    return Submission.of(**fields)
+
+
+def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
+    """Return the fields of the submission. `task_id` is used if neither --task-id nor --request-id is given.
+
+    Raises click.UsageError if options can't be combined.
     """
     values = _command_fields(tuple(options["content"]), options["file"], options["type"], argv=options["argv"])
     values |= {name: options[name] for name in _SAME_NAME if options[name] is not None}
@@ -36,7 +50,7 @@ def submission_of(options: Mapping[str, Any], task_id: str) -> Submission:
     if "request_id" not in values:
         # If the answer is lost, repeating the request is only safe with an id.
         values.setdefault("task_id", task_id)
-    return Submission.of(**values)
+    return values
 
 
 _PAIRS = ("env", "labels", "tags", "secrets", "secret_files")
@@ -54,6 +68,8 @@ def _arguments(args: str | None, kwargs: str | None, *, given: bool) -> dict[str
     found: dict[str, Any] = {}
     for name, text, example in (("args", args, '[17, "EUR"]'), ("kwargs", kwargs, '{"currency": "EUR"}')):
         if text is not None:
+            from common.domain.syntax.json_reader import load_json
+
             try:
                 found[name] = load_json(text)
             except DuplicateKey as error:

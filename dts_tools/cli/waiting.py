@@ -7,7 +7,8 @@ from common.clock import Clock
 from common.domain.output import as_bytes
 from common.domain.result import Reason
 from common.domain.status import Status
-from common.domain.task import LARGEST_OUTPUT, Task
+from common.domain.task_limits import LARGEST_OUTPUT
+from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.views.console import Cell, print_note, status_cell, waiting
 from dts_tools.cli.views.output import TaskOutput
@@ -18,7 +19,7 @@ SHOWN = 1000
 """The longest returned value that is printed with a task's end, in characters."""
 
 
-def wait_for_end(watcher: TaskWatcher, clock: Clock) -> Task:
+def wait_for_end(watcher: TaskWatcher, clock: Clock) -> AnyTask:
     """Block until the task has ended. On a terminal, show its status and the elapsed time."""
     begun = clock.monotonic()
     with waiting() as show:
@@ -28,7 +29,7 @@ def wait_for_end(watcher: TaskWatcher, clock: Clock) -> Task:
         return task
 
 
-def follow_output(watcher: TaskWatcher, attempt: int, output: TaskOutput) -> tuple[Task, LogPosition]:
+def follow_output(watcher: TaskWatcher, attempt: int, output: TaskOutput) -> tuple[AnyTask, LogPosition]:
     """Print the log of `attempt` and all later ones as it grows. Returns the task when it has ended."""
 
     def begins(number: int) -> None:
@@ -40,7 +41,7 @@ def follow_output(watcher: TaskWatcher, attempt: int, output: TaskOutput) -> tup
     return found
 
 
-def print_output(watcher: TaskWatcher, task: Task, attempt: int, output: TaskOutput) -> LogPosition:
+def print_output(watcher: TaskWatcher, task: AnyTask, attempt: int, output: TaskOutput) -> LogPosition:
     """Print the attempt's output so far."""
     over = task.status.final or task.attempt > attempt
     reached = watcher.read(attempt, 0, output.write, over=over)
@@ -48,7 +49,7 @@ def print_output(watcher: TaskWatcher, task: Task, attempt: int, output: TaskOut
     return reached
 
 
-def print_result(watcher: TaskWatcher, task: Task, output: TaskOutput) -> LogPosition:
+def print_result(watcher: TaskWatcher, task: AnyTask, output: TaskOutput) -> LogPosition:
     """Print the output of an ended task. Its log is read only if the result does not have all bytes."""
     data = _all_bytes(task)
     if data is None:
@@ -58,13 +59,13 @@ def print_result(watcher: TaskWatcher, task: Task, output: TaskOutput) -> LogPos
     return LogPosition(len(data))
 
 
-def print_returned(task: Task, output: TaskOutput) -> None:
+def print_returned(task: AnyTask, output: TaskOutput) -> None:
     """Print the value that the task's function returned as a line of JSON, after its output. None is not printed."""
     if task.result and task.result.returned is not None:
         output.line(task.result.returned_json)
 
 
-def _all_bytes(task: Task) -> bytes | None:
+def _all_bytes(task: AnyTask) -> bytes | None:
     """Return the output if it is certain that the result has all of it, as for short texts in UTF-8."""
     result = task.result
     if task.status is not Status.SUCCESS or not result or not result.whole or task.spec.output_encoding:
@@ -101,11 +102,11 @@ def noting_task_continues(task_id: str) -> Iterator[None]:
         raise
 
 
-def print_outcome(task: Task) -> ExitCode:
+def print_outcome(task: AnyTask) -> ExitCode:
     """Print one line on stderr about the task's result, and return the exit code for it."""
     result, seconds = task.result, seconds_between(task.started_at, task.finished_at)
     parts: list[Cell | str] = [task.task_id, status_cell(task.status)]
-    if result and result.reason and result.reason is not Reason.CANCELLED:
+    if result and result.reason and result.reason != Reason.CANCELLED:
         parts.append(result.reason if result.exit_code is None else f"{result.reason} {result.exit_code}")
     if seconds is not None:
         parts.append(f"after {format_duration(seconds)}")

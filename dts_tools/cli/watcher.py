@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, TypeVar
 from common.clock import Clock
 from common.domain.errors import Unavailable
 from common.domain.responses import LARGEST_RESULT, LogPage
-from common.domain.task import Task
+from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.errors import NotFound
 
 if TYPE_CHECKING:
     from common.service.tasks import Tasks
+    from dts_tools.cli.task_client import TaskClient
 
 T = TypeVar("T")
 
@@ -27,18 +28,18 @@ PATIENCE = 30.0
 class TaskWatcher:
     """Polls a task, and tolerates short outages of the server. Not thread-safe. Ctrl-C ends any wait."""
 
-    def __init__(self, tasks: "Tasks", clock: Clock, task_id: str) -> None:
+    def __init__(self, tasks: "Tasks | TaskClient", clock: Clock, task_id: str) -> None:
         self._tasks, self._clock, self._task_id = tasks, clock, task_id
         self._rest = FIRST_REST
 
-    def task(self) -> Task:
+    def task(self) -> AnyTask:
         """Return the current task. Raises NotFound, or Unavailable after PATIENCE."""
         task = self.request(lambda: self._tasks.get(self._task_id))
         if task is None:
             raise NotFound(f"there is no task {self._task_id}")
         return task
 
-    def until_final(self) -> Iterator[Task]:
+    def until_final(self) -> Iterator[AnyTask]:
         """Yield the task after each poll, until it has ended."""
         while True:
             task = self.task()
@@ -56,7 +57,7 @@ class TaskWatcher:
                 return
             offset = page.next_offset
 
-    def with_output(self, task: Task) -> Task:
+    def with_output(self, task: AnyTask) -> AnyTask:
         """Wait until the result of an ended task is complete, at most LATE seconds. Return the task."""
         patience = self._clock.monotonic() + LATE
         while is_output_pending(task) and self._clock.monotonic() < patience:
@@ -110,7 +111,7 @@ class LogPosition:
         return LogPosition(other.offset, self.lost + other.lost, self.complete and other.complete)
 
 
-def is_output_pending(task: Task) -> bool:
+def is_output_pending(task: AnyTask) -> bool:
     """Return whether the complete output of an ended task is still to arrive."""
     result = task.result
     if not task.status.final or not result or result.whole:
@@ -120,7 +121,7 @@ def is_output_pending(task: Task) -> bool:
 
 def follow(
     watcher: TaskWatcher, attempt: int, show: Callable[[bytes], None], begins: Callable[[int], None]
-) -> tuple[Task, LogPosition]:
+) -> tuple[AnyTask, LogPosition]:
     """Pass on the log of `attempt` and all later ones as it grows. Returns the task when it has ended.
 
     `begins` is called with each further attempt before its first output.

@@ -12,7 +12,7 @@ from common.domain.job_patterns import PATTERN
 from dts_client import errors, http
 from dts_client.http import Document, Http
 from dts_client.jobs import Jobs
-from dts_tools.cli.connection import Connection, open_connection
+from dts_tools.cli.connection import TaskConnection, open_tasks
 from dts_tools.cli.errors import CommandError, NotFound, Refused
 from dts_tools.cli.exit_codes import ExitCode
 
@@ -30,7 +30,7 @@ class WrongInput(CommandError):
 class JobApi(Jobs):
     """The client's requests for jobs, on the connection of a command."""
 
-    def __init__(self, place: Connection, api: Http) -> None:
+    def __init__(self, place: TaskConnection, api: Http) -> None:
         self.place, self._http = place, api
 
     def jobs(self, search: str = "") -> Iterator[Document]:
@@ -91,7 +91,7 @@ def open_jobs(ctx: click.Context) -> Iterator[JobApi]:
     """Yield the jobs of the API that this command uses. Raises a CommandError if there is no API with jobs."""
     connected = False
     try:
-        with open_connection(ctx, None) as place:
+        with open_tasks(ctx, None) as place:
             connected = True
             if place.api is None:
                 raise WrongInput(f"jobs need the API of a server, but only a Redis is set. {HOW_TO_GET_ONE}")

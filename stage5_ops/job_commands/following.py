@@ -6,7 +6,7 @@ from typing import Any
 
 from common.domain.status import Status
 from dts_tools.cli.commands.workflow import noting_workflow_continues, require_workflow
-from dts_tools.cli.connection import Connection
+from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.views.console import on_terminal, print_note, status_cell
 from dts_tools.cli.views.output import TaskOutput
@@ -22,7 +22,7 @@ LONGEST_LINE = 65_536
 class _TaskFollower:
     """Prints whole lines of one task, so that they don't mix with those of the others."""
 
-    def __init__(self, place: Connection, task_id: str, prefix: str) -> None:
+    def __init__(self, place: TaskConnection, task_id: str, prefix: str) -> None:
         self._watcher = TaskWatcher(place.tasks, place.clock, task_id)
         self._prefix = prefix.encode()
         self._attempt, self._offset, self._unfinished = 1, 0, b""
@@ -69,7 +69,7 @@ class _TaskFollower:
             self._write(b"\n")
 
 
-def follow_workflow(place: Connection, workflow_id: str) -> int:
+def follow_workflow(place: TaskConnection, workflow_id: str) -> int:
     """Print the output of all tasks until the workflow has ended, and return the exit code."""
     watcher = TaskWatcher(place.tasks, place.clock, workflow_id)
     followers: dict[str, _TaskFollower] = {}

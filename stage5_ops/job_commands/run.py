@@ -6,12 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.parameter_values import TYPES, Value, value_of
 from dts_tools.cli.options import api_option, json_option, only_once
 from stage5_ops.job_commands.completion import job_ids, parameter_values
 
 if TYPE_CHECKING:
     from dts_client.jobs import Run
-    from dts_tools.cli.connection import Connection
+    from dts_tools.cli.connection import TaskConnection
     from stage5_ops.job_commands.connection import JobApi
 
 
@@ -70,7 +71,6 @@ def run(ctx: click.Context, /, **options: Any) -> None:
     """
     from dts_tools.cli.resubmission import reporting_stored
     from stage5_ops.job_commands.connection import open_jobs
-    from stage5_ops.job_commands.values import values_for
 
     if ctx.args:
         example = ctx.args[0] if "=" in ctx.args[0] else "NAME=VALUE"
@@ -79,7 +79,7 @@ def run(ctx: click.Context, /, **options: Any) -> None:
         raise click.BadParameter("it is empty, so it could not prevent a second run.", param_hint="--request-id")
     with open_jobs(ctx) as api:
         job = api.require(options["job_id"])
-        started = _start(api, job["jobId"], values_for(job, dict(options["pairs"])), options["request_id"])
+        started = _start(api, job, dict(options["pairs"]), options["request_id"])
         with reporting_stored(f"Run {started.run_id}", _show_command(started)):
             _note(api.place, started)
             if options["wait"]:
@@ -87,24 +87,50 @@ def run(ctx: click.Context, /, **options: Any) -> None:
             _print_id(started, as_json=options["as_json"])
 
 
-def _start(api: "JobApi", job_id: str, values: Mapping[str, Any], request_id: str | None) -> "Run":
+def _start(api: "JobApi", job: Mapping[str, Any], typed: Mapping[str, str], request_id: str | None) -> "Run":
+    """Start a run. The API checks the values, so their models are loaded only to ask, or to explain a refusal."""
     import uuid
     from dataclasses import replace
 
+    from dts_client.errors import DtsError
     from dts_client.http import Refused
     from dts_tools.cli.resubmission import submit_with_retries
     from stage5_ops.job_commands.connection import error_for
 
-    own_id = request_id or uuid.uuid4().hex
+    job_id, own_id, complete = job["jobId"], request_id or uuid.uuid4().hex, _is_complete(job, typed)
+    values = _converted(job, typed) if complete else _checked_values(job, typed)
     try:
         started = submit_with_retries(lambda: api.run_job(job_id, values, request_id=own_id), {"--request-id": own_id})
-    except Refused as refused:
-        raise error_for(refused, f"{job_id} was not started: ") from refused
+    except DtsError as error:
+        if complete:
+            _checked_values(job, typed)
+        if not isinstance(error, Refused):
+            raise
+        raise error_for(error, f"{job_id} was not started: ") from error
     # If an id made here is known, an earlier try of this command has started the run.
     return started if request_id else replace(started, existed=False)
 
 
-def _note(place: "Connection", started: "Run") -> None:
+def _is_complete(job: Mapping[str, Any], typed: Mapping[str, str]) -> bool:
+    """Return whether all required parameters are given, no others than the job has, and all are of known types."""
+    declared = job.get("params") or {}
+    return typed.keys() <= declared.keys() and all(
+        one.get("type", "text") in TYPES and (name in typed or one.get("default") is not None)
+        for name, one in declared.items()
+    )
+
+
+def _converted(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
+    return {name: value_of(job["params"][name].get("type"), text) for name, text in typed.items()}
+
+
+def _checked_values(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
+    from stage5_ops.job_commands.values import values_for
+
+    return values_for(job, typed)
+
+
+def _note(place: "TaskConnection", started: "Run") -> None:
     """Print on stderr if nothing new was started, or where the run goes."""
     from contextlib import suppress
 
@@ -126,7 +152,7 @@ def _note(place: "Connection", started: "Run") -> None:
             print_note(f"Warning: this run {started.warning}.")
 
 
-def _wait(place: "Connection", started: "Run", *, as_json: bool) -> int:
+def _wait(place: "TaskConnection", started: "Run", *, as_json: bool) -> int:
     from common.domain.status import Answer
     from dts_client.status import Submitted
     from dts_tools.cli.commands.submit import watch_task

@@ -8,10 +8,11 @@ from typing import Any
 import click
 from pydantic import ValidationError
 
+from common.domain.parameter_values import Value, as_text
 from dts_tools.cli.views.console import Cell, one_line, print_note
 from stage5_ops.job_commands.connection import WrongInput
 from stage5_ops.job_commands.views import takes
-from stage5_ops.jobs.parameters import Parameter, Value, as_text
+from stage5_ops.jobs.parameters import Parameter
 from stage5_ops.jobs.values import problems_of
 
 

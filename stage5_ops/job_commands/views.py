@@ -4,12 +4,15 @@ import json
 import shlex
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from common.domain.parameter_values import as_text
 from dts_client.jobs import Run
 from dts_tools.cli.views.console import Cell, on_terminal, print_table, status_cell
 from dts_tools.cli.views.times import ago, format_duration, seconds_between
-from stage5_ops.jobs.parameters import Parameter, as_text
+
+if TYPE_CHECKING:
+    from stage5_ops.jobs.parameters import Parameter
 
 Row = Sequence[Cell | str]
 JOB_COLUMNS = ("job", "last run", "when", "next", "revision", "source", "description")
@@ -50,19 +53,19 @@ def job_details(job: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell 
     return ((name, value) for name, value in details.items() if value)
 
 
-def parameter_row(name: str, parameter: Parameter) -> Row:
+def parameter_row(name: str, parameter: "Parameter") -> Row:
     """Return a parameter as a row for a pipe. Only a required one has nothing as its default."""
     default = "" if parameter.required else shlex.quote(as_text(parameter.default))
     return "param", name, default, takes(parameter), parameter.description
 
 
-def parameter_text(parameter: Parameter) -> str:
+def parameter_text(parameter: "Parameter") -> str:
     """Return the description of a parameter, what it takes, and its default."""
     default = "required" if parameter.required else f"default: {shlex.quote(as_text(parameter.default))}"
     return f"{parameter.description}\n{takes(parameter)}; {default}".lstrip()
 
 
-def takes(parameter: Parameter) -> str:
+def takes(parameter: "Parameter") -> str:
     """Return the values that a parameter takes, in words, with all of its choices."""
     return f"one of {', '.join(parameter.choices)}" if parameter.choices else parameter.takes
 

@@ -4,10 +4,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from common.domain.parameter_values import Value, as_text
 from common.domain.text import with_unix_lines
 from common.service.operations import Document
 from stage5_ops.console.catalogue import Catalogue
-from stage5_ops.jobs.parameters import RELATIVE_DAYS, Parameter, Value, as_text
+from stage5_ops.jobs.parameters import RELATIVE_DAYS, Parameter
 
 
 @dataclass(frozen=True, slots=True)

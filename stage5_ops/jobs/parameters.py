@@ -9,11 +9,10 @@ from pydantic import BaseModel, Field, StringConstraints, field_validator, model
 from pydantic.alias_generators import to_camel
 
 from common.domain.documents import DOCUMENT_CONFIG
-from common.domain.job_reference import value_of
+from common.domain.parameter_values import Value, as_text, value_of
 from common.domain.phrases import Phrase, phrase
 from stage5_ops.jobs.patterns import MAX_PATTERN, anchored, check_pattern, longest_text, matches
 
-Value = str | int | bool
 DEFAULT_LENGTH, MAX_LENGTH = 10_000, 30_000
 """Characters of a text. Linux takes 128 KiB for one environment variable."""
 MAX_INTEGER = 2**53 - 1
@@ -179,11 +178,6 @@ class Parameter(BaseModel):
         if self.max is not None:
             return phrase("param.at-most", "a whole number of at most {}", str(self.max))
         return phrase("param.integer", "a whole number")
-
-
-def as_text(value: Value) -> str:
-    """Return a value as its environment variable has it."""
-    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 def shown(value: object) -> str:

@@ -9,11 +9,11 @@ from datetime import datetime
 from typing import Any
 
 from common.domain.job_run import JobRun, with_job
+from common.domain.parameter_values import as_text
 from common.domain.schedules.schedule import load_zone
 from common.domain.task import CALL, Submission, TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.parameters import as_text
 from stage5_ops.jobs.values import resolve_values, variable_of
 
 

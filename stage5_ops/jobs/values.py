@@ -5,9 +5,10 @@ from datetime import date, timedelta
 from difflib import get_close_matches
 from typing import Any
 
+from common.domain.parameter_values import Value, as_text
 from common.domain.phrases import phrase
 from stage5_ops.jobs.errors import InvalidParams
-from stage5_ops.jobs.parameters import RELATIVE_DAYS, Parameter, Value, as_text, shown
+from stage5_ops.jobs.parameters import RELATIVE_DAYS, Parameter, shown
 
 Parameters = Mapping[str, Parameter]
 MAX_BYTES = 131_072

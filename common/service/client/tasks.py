@@ -1,6 +1,5 @@
 """ApiTasks: the operations of common.service.tasks.Tasks by the REST API."""
 
-from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -38,12 +37,7 @@ class ApiTasks(Api[Task], ApiSchedules, ApiWorkflows, ApiNotifications, Audit):
 
     def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
         """Return about `limit` bytes of the attempt's output from byte `offset` on; empty if it does not exist."""
-        body = self._log(task_id, attempt, offset, limit) if attempt else None
-        if body is None:
-            return LogPage("", offset, offset)
-        raw = b64decode(body["base64"]) if body.get("base64") else None
-        ended = body.get("complete"), body.get("lostBytes", 0)
-        return LogPage(body["text"], body["offset"], body["nextOffset"], raw, *ended)
+        return LogPage.of(self._log(task_id, attempt, offset, limit) if attempt else None, offset)
 
     def find(self, query: Query, limit: int = 50, cursor: str = "") -> Page:
         """Return a page of tasks, which can be short or empty. Raises InvalidTask for a bad cursor."""

@@ -6,9 +6,9 @@ from typing import Any
 import click
 
 from common.domain.query import Query
-from common.service.documents import task_from_document
 from dts_client.api import search_page
-from dts_tools.cli.connection import Connection
+from dts_tools.cli.api_task import ApiTask
+from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.views.console import (
     STATUS_STYLES,
     on_terminal,
@@ -23,7 +23,7 @@ from dts_tools.cli.views.task import ROW, task_row
 Document = dict[str, Any]
 
 
-def list_matches(place: Connection, text: str, query: Query, options: Document) -> None:
+def list_matches(place: TaskConnection, text: str, query: Query, options: Document) -> None:
     """Print one page of matches. `options` are those of `dts list`."""
     page = _search(place, text, query, options["limit"], options["cursor"])
     if options["as_json"]:
@@ -33,7 +33,7 @@ def list_matches(place: Connection, text: str, query: Query, options: Document) 
     if on_terminal():
         _draw(matches)
     else:
-        rows = ([*task_row(task_from_document(one["task"]), now), one["line"]] for one in matches)
+        rows = ([*task_row(ApiTask.of(one["task"]), now), one["line"]] for one in matches)
         print_table((*ROW, "line"), rows)
     if page["timedOut"]:
         print_note(f"The search is not finished. Continue it with --cursor {page['nextCursor']}")
@@ -43,7 +43,7 @@ def list_matches(place: Connection, text: str, query: Query, options: Document) 
         print_note("No task has this text. Only the first 512 bytes and the last 2 KiB of each log are searched.")
 
 
-def _search(place: Connection, text: str, query: Query, limit: int, cursor: str) -> Document:
+def _search(place: TaskConnection, text: str, query: Query, limit: int, cursor: str) -> Document:
     """Return `limit` matches, or fewer if there are no more or the server's time for a request is over."""
     page = _request(place, text, query, limit, cursor)
     while page["nextCursor"] and not page["timedOut"] and len(page["matches"]) < limit:
@@ -52,7 +52,7 @@ def _search(place: Connection, text: str, query: Query, limit: int, cursor: str)
     return page
 
 
-def _request(place: Connection, text: str, query: Query, limit: int, cursor: str) -> Document:
+def _request(place: TaskConnection, text: str, query: Query, limit: int, cursor: str) -> Document:
     if place.api:
         return search_page(place.api, text, query, limit, cursor)
     # An operation of a plug-in, whose types this package can't import.

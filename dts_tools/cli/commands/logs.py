@@ -7,7 +7,7 @@ import click
 from dts_tools.cli.options import TASK_ID, json_option, tasks_option
 
 if TYPE_CHECKING:
-    from common.domain.task import Task
+    from dts_tools.cli.api_task import AnyTask
 
 
 @click.command(short_help="Print a task's output; -f follows it live.")
@@ -39,7 +39,7 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
       3 there is no such task or attempt · 5 no server · 6 printed, but some of the output is missing
     """
     from common.domain.output import decoded_part
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.errors import NotFound
     from dts_tools.cli.views.console import print_json, print_note
     from dts_tools.cli.views.output import TaskOutput
@@ -48,8 +48,8 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
 
     if options["follow"] and options["as_json"]:
         raise click.UsageError("--follow and --json can't be combined: --follow prints output as it comes.")
-    encoding = _encoding(options["encoding"])
-    with open_connection(ctx, options["redis_url"]) as place:
+    encoding = _encoding(options["encoding"]) if options["encoding"] else ""
+    with open_tasks(ctx, options["redis_url"]) as place:
         task = place.tasks.get(task_id)
         if task is None and (workflow := place.tasks.workflow(task_id)):
             first = workflow["tasks"][0]["taskId"]
@@ -79,16 +79,16 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
         print_note(f"The task has not started yet; it is {task.status}.")
 
 
-def _encoding(name: str | None) -> str:
+def _encoding(name: str) -> str:
     from common.domain.fields import text_encoding
 
     try:
-        return (text_encoding(name) or "utf-8") if name else ""
+        return text_encoding(name) or "utf-8"
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--encoding") from None
 
 
-def _attempt(task: "Task", asked: int | None) -> int:
+def _attempt(task: "AnyTask", asked: int | None) -> int:
     from dts_tools.cli.errors import NotFound
 
     if asked is not None and asked > task.attempt:

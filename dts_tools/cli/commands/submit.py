@@ -2,7 +2,6 @@
 
 import sys
 from contextlib import suppress
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -11,12 +10,9 @@ from dts_tools.cli.notify_options import notify_options
 from dts_tools.cli.options import SECONDS, TASK_ID, PairType, json_option, only_once, tasks_option
 
 if TYPE_CHECKING:
-    from common.domain.task import Submission, Task
     from dts_client.status import Submitted
-    from dts_tools.cli.connection import Connection
-
-BY = "cli"
-"""The name of the CLI in a task's history."""
+    from dts_tools.cli.api_task import AnyTask
+    from dts_tools.cli.connection import TaskConnection
 
 
 @click.command(short_help="Submit a task; --wait waits and prints its output.")
@@ -159,54 +155,40 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
     """
     from common.domain.ids import IdGenerator
     from common.domain.status import Answer
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.resubmission import note_repeat, reporting_stored
-    from dts_tools.cli.submission import submission_of
+    from dts_tools.cli.sending import send
+    from dts_tools.cli.submission import fields_of
 
     if options["follow"] and options["as_json"]:
         raise click.UsageError("--follow and --json can't be combined: use --wait with --json.")
-    with open_connection(ctx, options["redis_url"]) as place:
+    with open_tasks(ctx, options["redis_url"]) as place:
         own_id = IdGenerator(place.clock).new()
-        submission = submission_of(options, own_id)
-        submitted = _send(place, submission, own_id)
+        submitted, warning = send(place, fields_of(options, own_id), own_id)
         _refuse(submitted, as_json=options["as_json"])
         with reporting_stored(f"Task {submitted.task_id}", f"dts get {submitted.task_id}"):
             waits, follow, as_json = options["wait"] or options["follow"], options["follow"], options["as_json"]
             if submitted.answer is Answer.OK:
-                _warn(place, submission, submitted.task_id)
+                _warn(place, submitted.task_id, warning)
             elif submitted.answer is Answer.SAME and (known := place.tasks.get(submitted.task_id)):
                 option = "--request-id" if options["request_id"] else "--task-id"
                 note_repeat(known, place.clock.time(), option=option, waits=waits)
             if waits:
-                ctx.exit(
-                    watch_task(place, submitted, encoding=submission.output_encoding, follow=follow, as_json=as_json)
-                )
+                encoding = options["output_encoding"] or ""
+                ctx.exit(watch_task(place, submitted, encoding=encoding, follow=follow, as_json=as_json))
             _print_id(place, submitted, as_json=as_json)
 
 
-def _send(place: "Connection", submission: "Submission", own_id: str) -> "Submitted":
-    """Submit, and repeat if no answer comes. If an id made here is taken, an earlier try of this command took it."""
-    from common.domain.status import Answer
-    from dts_tools.cli.resubmission import submit_with_retries
-
-    ids = {"--task-id": submission.task_id, "--request-id": submission.request_id}
-    (submitted,) = submit_with_retries(lambda: place.tasks.submit_all([submission], BY), ids)
-    if submitted.answer is Answer.SAME and submitted.task_id == own_id:
-        return replace(submitted, answer=Answer.OK)
-    return submitted
-
-
-def _warn(place: "Connection", submission: "Submission", task_id: str) -> None:
+def _warn(place: "TaskConnection", task_id: str, warning: str) -> None:
     """Print a warning if no agent can run the task now: it is stored, and waits."""
     from common.domain.errors import DtsError
-    from common.service.documents import PlacementCheck
     from dts_tools.cli.views.console import print_note
 
     with suppress(DtsError):
         decision = place.tasks.explain(task_id) or {}
         if "hold" in decision:
             print_note(f"Warning: this task waits: {decision['because']}.")
-        elif warning := PlacementCheck(place.tasks.agents, place.clock).warning(submission):
+        elif warning:
             print_note(f"Warning: this task {warning}.")
 
 
@@ -229,7 +211,7 @@ def _refuse(submitted: "Submitted", *, as_json: bool) -> None:
     raise Refused("the task queue is full; nothing was submitted. Try again later")
 
 
-def _print_id(place: "Connection", submitted: "Submitted", *, as_json: bool) -> None:
+def _print_id(place: "TaskConnection", submitted: "Submitted", *, as_json: bool) -> None:
     from common.domain.status import Answer, Status
     from dts_tools.cli.views.console import print_json, print_line, print_note
 
@@ -245,9 +227,9 @@ def _print_id(place: "Connection", submitted: "Submitted", *, as_json: bool) -> 
         print_note(f"`dts logs -f {task_id}` follows it, `dts get {task_id}` shows it.")
 
 
-def watch_task(place: "Connection", submitted: "Submitted", *, encoding: str, follow: bool, as_json: bool) -> int:
+def watch_task(place: "TaskConnection", submitted: "Submitted", *, encoding: str, follow: bool, as_json: bool) -> int:
     """Wait until the task has ended, print its output, or the task as JSON, and return the exit code."""
-    from common.service.documents import task_document
+    from dts_tools.cli.api_task import json_of
     from dts_tools.cli.views.console import print_json, print_note
     from dts_tools.cli.views.output import TaskOutput
     from dts_tools.cli.waiting import (
@@ -270,7 +252,7 @@ def watch_task(place: "Connection", submitted: "Submitted", *, encoding: str, fo
         else:
             task = watcher.with_output(wait_for_end(watcher, place.clock))
             if as_json:
-                print_json({**task_document(task), "answer": submitted.answer})
+                print_json({**json_of(task), "answer": submitted.answer})
                 # The output itself is not shown here, but whether all of it was kept.
                 reached = (
                     watcher.read(task.attempt, 0, lambda _: None, over=True) if _is_truncated(task) else LogPosition(0)
@@ -282,5 +264,5 @@ def watch_task(place: "Connection", submitted: "Submitted", *, encoding: str, fo
         return print_outcome(task) or exit_for(reached, task.spec.output_limit)
 
 
-def _is_truncated(task: "Task") -> bool:
+def _is_truncated(task: "AnyTask") -> bool:
     return task.result is not None and task.result.output_bytes > task.spec.output_limit

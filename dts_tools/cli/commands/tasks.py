@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -14,9 +13,9 @@ from dts_tools.cli.options import STATUS, TASK_ID, PairType, json_option, tasks_
 
 if TYPE_CHECKING:
     from common.domain.query import Query
-    from common.domain.responses import Page
     from common.domain.status import Answer
-    from dts_tools.cli.connection import Connection
+    from dts_tools.cli.api_task import AnyTask
+    from dts_tools.cli.connection import TaskConnection
 
 BY = "cli"
 """The name of the CLI in a task's history."""
@@ -76,14 +75,14 @@ def get(
 
         ctx.invoke(show, workflow_id=task_id, as_json=as_json, redis_url=redis_url)
         return
-    from common.service.documents import task_document
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.api_task import json_of
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.errors import NotFound
     from dts_tools.cli.views.console import print_details, print_json, print_line, print_table
     from dts_tools.cli.views.decision import decision_details
     from dts_tools.cli.views.task import TIMELINE, history_rows, task_details
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         task = place.tasks.get(task_id)
         if task is None and place.tasks.workflow(task_id):
             raise NotFound(f"{task_id} is a workflow: `dts get {task_id} --tree` shows its tasks")
@@ -93,7 +92,7 @@ def get(
         decision = (place.tasks.explain(task_id) or {}) if explain else {}
         if as_json:
             shown = {"history": changes} if history else {}
-            print_json({**task_document(task), **shown, **({"decision": decision} if explain else {})})
+            print_json({**json_of(task), **shown, **({"decision": decision} if explain else {})})
             return
         print_details(task_details(task, place.clock.time()))
         if explain:
@@ -147,28 +146,27 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
     \b
     Exit codes: 0 listed, even if there is none · 2 invalid cursor or text · 5 no server
     """
-    from common.service.documents import task_document
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.api_task import json_of
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.views.console import on_terminal, print_json, print_note, print_table
     from dts_tools.cli.views.task import ROW, task_row
 
-    with open_connection(ctx, options["redis_url"]) as place:
+    with open_tasks(ctx, options["redis_url"]) as place:
         if options["grep"] is not None:
             from dts_tools.cli.commands.grep import list_matches
 
             list_matches(place, options["grep"], _query(options), options)
             return
-        page, error = _list_page(place, _query(options), options["limit"], options["cursor"])
+        tasks, cursor, error = _list_page(place, _query(options), options["limit"], options["cursor"])
         now = place.clock.time()
         if options["as_json"]:
-            tasks = [task_document(task) for task in page.tasks]
-            print_json({"tasks": tasks, "nextCursor": page.next_cursor or None})
-        elif page.tasks or not on_terminal():
-            print_table(ROW, (task_row(task, now) for task in page.tasks), elastic=["name", "agent"])
+            print_json({"tasks": [json_of(task) for task in tasks], "nextCursor": cursor or None})
+        elif tasks or not on_terminal():
+            print_table(ROW, (task_row(task, now) for task in tasks), elastic=["name", "agent"])
         else:
             print_note("No tasks. `dts submit 'echo hello'` makes one.")
-        if page.next_cursor and not options["as_json"]:
-            print_note(f"There are more: --cursor {page.next_cursor}")
+        if cursor and not options["as_json"]:
+            print_note(f"There are more: --cursor {cursor}")
         if error:
             raise error
 
@@ -195,21 +193,25 @@ def _query(options: Mapping[str, Any]) -> "Query":
     )
 
 
-def _list_page(place: "Connection", query: "Query", limit: int, cursor: str) -> "tuple[Page, Unavailable | None]":
-    """Return a full page, even if many tasks have to be read for it. Only the last page may be shorter.
+def _list_page(
+    place: "TaskConnection", query: "Query", limit: int, cursor: str
+) -> "tuple[list[AnyTask], str, Unavailable | None]":
+    """Return a full page and the next cursor, even if many tasks have to be read. Only the last page may be shorter.
 
     If older tasks can't be read, as while the archive is away, return the newer ones and the error.
     """
-    page = place.tasks.find(query, limit, cursor)
-    while page.next_cursor and len(page.tasks) < limit:
+    tasks: list[AnyTask] = []
+    while True:
         try:
-            more = place.tasks.find(query, limit - len(page.tasks), page.next_cursor)
+            page = place.tasks.find(query, limit - len(tasks), cursor)
         except Unavailable as error:
-            if not page.tasks:
+            if not tasks:
                 raise
-            return page, error
-        page = replace(more, tasks=page.tasks + more.tasks)
-    return page, None
+            return tasks, cursor, error
+        tasks += page.tasks
+        cursor = page.next_cursor
+        if not cursor or len(tasks) >= limit:
+            return tasks, cursor, None
 
 
 @click.command(short_help="Cancel waiting or running tasks.")
@@ -254,7 +256,7 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
     """
     reasons: dict[str, str] = {}
 
-    def ask(place: "Connection") -> Sequence["Answer"]:
+    def ask(place: "TaskConnection") -> Sequence["Answer"]:
         answers = place.tasks.retry(task_ids, BY)
         early = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer == "STALE_STATE"]
         reasons.update(_held_back(place, early))
@@ -264,7 +266,7 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
     _each(ctx, redis_url, task_ids, ask, _RETRIED, as_json=as_json, reasons=reasons)
 
 
-def _held_back(place: "Connection", task_ids: Sequence[str]) -> dict[str, str]:
+def _held_back(place: "TaskConnection", task_ids: Sequence[str]) -> dict[str, str]:
     """Return the reason for those of these refused tasks that have ended themselves."""
     from common.domain.errors import DtsError
 
@@ -278,7 +280,7 @@ def _held_back(place: "Connection", task_ids: Sequence[str]) -> dict[str, str]:
     return reasons
 
 
-def _note_rest(place: "Connection", task_ids: Sequence[str]) -> None:
+def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
     """Name the workflows of these retried tasks that can't succeed without more retries."""
     from common.domain.errors import DtsError
     from dts_tools.cli.views.console import print_note
@@ -312,7 +314,7 @@ def _each(
     ctx: click.Context,
     redis_url: str | None,
     task_ids: Sequence[str],
-    ask: "Callable[[Connection], Sequence[Answer]]",
+    ask: "Callable[[TaskConnection], Sequence[Answer]]",
     meanings: dict[str, tuple[ExitCode, str]],
     *,
     as_json: bool,
@@ -322,10 +324,10 @@ def _each(
 
     `reasons` has more exact texts for some ids. `ask` may add to it.
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.views.console import print_json, print_table
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         answers = ask(place)
     if as_json:
         print_json([{"taskId": task_id, "answer": answer} for task_id, answer in zip(task_ids, answers, strict=True)])

@@ -11,7 +11,7 @@ from dts_tools.cli.options import json_option, tasks_option
 
 if TYPE_CHECKING:
     from common.domain.workflows.workflow import Workflow
-    from dts_tools.cli.connection import Connection
+    from dts_tools.cli.connection import TaskConnection
 
 BY = "cli"
 MOST = 200
@@ -163,11 +163,11 @@ def show(ctx: click.Context, workflow_id: str, as_json: bool, redis_url: str | N
     \b
     Exit codes: 0 shown, whatever its status · 3 there is none of that id · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.views.console import print_json
     from dts_tools.cli.views.workflow import show_workflow
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         found = require_workflow(place, workflow_id)
         if as_json:
             print_json(found)
@@ -251,7 +251,7 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
     print_note(f"{workflow_id} runs again.")
 
 
-def require_workflow(place: "Connection", workflow_id: str) -> dict[str, Any]:
+def require_workflow(place: "TaskConnection", workflow_id: str) -> dict[str, Any]:
     """Return the workflow. Raises NotFound."""
     from dts_tools.cli.errors import NotFound
 
@@ -300,7 +300,7 @@ def noting_workflow_continues(workflow_id: str) -> Iterator[None]:
         raise
 
 
-def watch_workflow(place: "Connection", workflow_id: str, *, as_json: bool) -> int:
+def watch_workflow(place: "TaskConnection", workflow_id: str, *, as_json: bool) -> int:
     """Wait until the workflow has ended and show it. Returns the exit code."""
     import threading
 

@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
-from common.domain.task import UNPLACEABLE, Task
+from common.domain.task_limits import UNPLACEABLE
 from common.domain.terminal import render_plain
-from common.service.documents import task_document
+from dts_tools.cli.api_task import AnyTask, json_of
 from dts_tools.cli.views.console import Cell, status_cell
 from dts_tools.cli.views.times import ago, format_duration, seconds_between
 
@@ -15,7 +15,7 @@ ROW = ("task id", "status", "name", "type", "attempt", "agent", "created", "took
 TIMELINE = ("when", "act", "from", "to", "attempt", "by", "more")
 
 
-def task_row(task: Task, now: float) -> Sequence[Cell | str]:
+def task_row(task: AnyTask, now: float) -> Sequence[Cell | str]:
     """Return the task as a row for the columns in `ROW`."""
     return (
         task.task_id,
@@ -29,11 +29,12 @@ def task_row(task: Task, now: float) -> Sequence[Cell | str]:
     )
 
 
-def task_details(task: Task, now: float) -> Iterator[tuple[str, Cell | str]]:
+def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
     """Yield the task's names and values, without empty ones."""
-    for name, value in task_document(task).items():
+    document = json_of(task)
+    for name, value in document.items():
         filled = value is not False and value not in (None, "", [], {})
-        unusual = {"when": bool(task.spec.needs), "backgroundEnded": bool(value)}
+        unusual = {"when": bool(document.get("needs")), "backgroundEnded": bool(value)}
         if name == "returned" and value is not None:
             yield name, json.dumps(value, ensure_ascii=False)
         elif name == "job" and value:
@@ -51,7 +52,7 @@ def job_details(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     yield "startedBy", job["startedBy"]
 
 
-def run_time(task: Task, now: float) -> Cell | str:
+def run_time(task: AnyTask, now: float) -> Cell | str:
     """Return how long the latest attempt ran, or has run so far."""
     seconds = seconds_between(task.started_at, task.finished_at)
     if seconds is None and task.status == "RUNNING":

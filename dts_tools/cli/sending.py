@@ -1,0 +1,61 @@
+"""Sends the task of `dts submit` to the API or to the store. Internal."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, cast
+
+from common.domain.errors import DtsError, InvalidTask
+from dts_client.status import Answer, Submitted
+from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.errors import Unreachable
+from dts_tools.cli.resubmission import submit_with_retries
+from dts_tools.cli.submission import validated
+
+if TYPE_CHECKING:
+    from common.service.tasks import Tasks
+    from dts_tools.cli.task_client import TaskClient
+
+BY = "cli"
+"""The name of the CLI in a task's history."""
+Fields = Mapping[str, Any]
+Ids = Mapping[str, str | None]
+
+
+def send(place: TaskConnection, fields: Fields, own_id: str) -> tuple[Submitted, str]:
+    """Submit, and repeat if no answer comes. Returns the answer, and a warning if no agent can run the task, or ''.
+
+    `own_id` was made by this command. Raises InvalidTask, and the errors of `submit_with_retries`.
+    """
+    ids = {"--task-id": fields.get("task_id"), "--request-id": fields.get("request_id")}
+    submitted, warning = _to_api(place, fields, ids) if place.api else _to_store(place, fields, ids)
+    if submitted.answer is Answer.SAME and submitted.task_id == own_id:
+        # An earlier try of this command has taken the id.
+        submitted = replace(submitted, answer=Answer.OK)
+    return submitted, warning
+
+
+def _to_api(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, str]:
+    client = cast("TaskClient", place.tasks)
+    try:
+        return submit_with_retries(lambda: client.submit(fields), ids)
+    except (DtsError, Unreachable) as error:
+        # The API validates the task, so the models are loaded only after a failure. An invalid task then gets the same
+        # error as with a store, whatever the API or a proxy has answered.
+        normalized = validated(fields).model_dump(exclude_defaults=True)
+        if not isinstance(error, InvalidTask) or normalized == fields:
+            raise
+    # Older APIs take only one form of each value: 1024, but not 1KiB.
+    return submit_with_retries(lambda: client.submit(normalized), ids)
+
+
+def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, str]:
+    from common.service.documents import PlacementCheck
+
+    store, submission = cast("Tasks", place.tasks), validated(fields)
+    (submitted,) = submit_with_retries(lambda: store.submit_all([submission], BY), ids)
+    if submitted.answer.done:
+        # The task is stored, so this advice must not fail the command.
+        with suppress(DtsError):
+            return submitted, PlacementCheck(store.agents, place.clock).warning(submission)
+    return submitted, ""

@@ -1,0 +1,45 @@
+"""TaskClient: the requests of the commands on tasks and jobs. Internal."""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from common.domain.responses import LogPage
+from dts_client.api import Api
+from dts_client.fields import task_document
+from dts_client.http import Document, Http
+from dts_client.query import Query
+from dts_client.resources import read_item
+from dts_client.status import Submitted
+from dts_client.workflows import PATH as WORKFLOWS
+from dts_tools.cli.api_task import ApiTask
+
+
+class ApiPage(NamedTuple):
+    """Like common.domain.responses.Page."""
+
+    tasks: list[ApiTask]
+    next_cursor: str
+
+
+class TaskClient(Api[ApiTask]):
+    """The part of common.service.client.Client that needs no models. Loading those takes longer than all the rest."""
+
+    def __init__(self, http: Http) -> None:
+        super().__init__(http, ApiTask.of)
+        self.http = http
+
+    def submit(self, fields: Mapping[str, Any]) -> tuple[Submitted, str]:
+        """Submit a task, which the API validates. Returns the answer, and a warning if no agent can run it, or ''."""
+        return self._send_with_warnings([task_document(fields)])[0]
+
+    def find(self, query: Query, limit: int = 50, cursor: str = "") -> ApiPage:
+        """Return a page of tasks, which can be short or empty. Raises InvalidTask for a bad cursor."""
+        return ApiPage(*self._found(query, limit, cursor))
+
+    def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
+        """Return about `limit` bytes of the attempt's output from byte `offset` on; empty if it does not exist."""
+        return LogPage.of(self._log(task_id, attempt, offset, limit) if attempt else None, offset)
+
+    def workflow(self, workflow_id: str) -> Document | None:
+        """Return the workflow with its tasks, or None if it does not exist."""
+        return read_item(self._http, WORKFLOWS, workflow_id)
