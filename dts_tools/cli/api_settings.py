@@ -25,7 +25,7 @@ from dts_tools.cli.views.console import print_note
 ENV_FILE = Path("cluster.run", "env")
 """The file in DTS_HOME with the addresses of the servers that `dts up` runs (see dts_tools/lab/home.py)."""
 ADDRESSES = ("api_url", "api_token", "api_ca", "home", "redis_url", "zookeeper", "kafka", "rpc_secret")
-"""The settings of clients, and those that `dts env` prints. The model takes any text for them."""
+"""The settings of clients, and those that `dts env` usually prints. The model takes any text for them."""
 
 
 def api_login(api_url: str | None, redis_url: str | None) -> Login | None:

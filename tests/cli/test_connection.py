@@ -1,5 +1,6 @@
 """How commands find their server: an option, then the environment, then the stage that runs here."""
 
+from contextlib import nullcontext
 from pathlib import Path
 
 import click
@@ -8,6 +9,7 @@ from click.testing import CliRunner
 
 from common.domain.errors import Unavailable
 from common.service.client import Client
+from dts_tools.cli import connection
 from dts_tools.cli.connection import ENV_FILE, backend, local_cluster_env, open_connection
 from dts_tools.cli.options import tasks_option
 
@@ -61,7 +63,10 @@ def where(ctx: click.Context, redis_url: str | None) -> None:
 
 
 def found(*args: str) -> str:
-    return str(CliRunner().invoke(where, args).output).strip()
+    with pytest.MonkeyPatch.context() as patch:
+        # No Redis runs at these addresses, so none can be asked for its archive.
+        patch.setattr(connection, "with_archive", lambda place: nullcontext(place.store))
+        return str(CliRunner().invoke(where, args).output).strip()
 
 
 API, REDIS = "http://127.0.0.1:1", "redis://127.0.0.1:1/0"
