@@ -28,7 +28,7 @@ from dts_client.status import Answer, Status, Submitted
 from dts_client.task import Task, document_of, task_of
 from dts_client.times import Duration, seconds
 from dts_client.tokens import Tokens
-from dts_client.workflows import Workflows
+from dts_client.workflows import LOOK_EVERY, Workflows, rest_until
 
 
 class AnyResult(Protocol):
@@ -108,15 +108,15 @@ class Tasks(Api[T]):
         """
         end = None if timeout is None else self._http.clock.monotonic() + seconds(timeout)
         while True:
-            left = float("inf") if end is None else max(0.0, end - self._http.clock.monotonic())
+            asked = self._http.clock.monotonic()
+            left = float("inf") if end is None else max(0.0, end - asked)
             task = self._looked(task_id, min(left, 2.0 if progress else LOOK))
             if progress:
                 progress(task)
             if task.status.final or left <= 0:
                 return task
-            if left < 1:
-                # The API waits for whole seconds only.
-                self._http.clock.wait(threading.Event(), left)
+            # The API waits for whole seconds only, and not at all if too many requests wait already.
+            rest_until(self._http.clock, asked + min(left, LOOK_EVERY))
 
     def run(self, content: Content, **fields: Any) -> T:
         """Submit a task and wait for its end."""

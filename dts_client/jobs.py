@@ -14,7 +14,7 @@ from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.resources import item_path, read_all, read_item
 from dts_client.status import Status
 from dts_client.times import Duration, seconds
-from dts_client.workflows import LOOK_EVERY
+from dts_client.workflows import LOOK_EVERY, prefer_wait, rest_until
 from dts_client.workflows import PATH as WORKFLOWS
 
 PATH = "/api/v1/jobs"
@@ -87,11 +87,12 @@ class Jobs:
         end = float("inf") if timeout is None else clock.monotonic() + seconds(timeout)
         answered = clock.monotonic()
         while True:
+            asked = clock.monotonic()
             try:
                 if isinstance(run, str):
-                    run = self._find_run(run)
+                    run = self._find_run(run, end - asked)
                 else:
-                    run = self._read_run(run.run_id, min(end - clock.monotonic(), 30), is_workflow=run.is_workflow)
+                    run = self._read_run(run.run_id, end - asked, is_workflow=run.is_workflow)
             except Unavailable as error:
                 if clock.monotonic() > min(answered + PATIENCE, end):
                     raise
@@ -100,7 +101,7 @@ class Jobs:
             answered = clock.monotonic()
             if run.status.final or answered >= end:
                 return run
-            clock.wait(threading.Event(), min(LOOK_EVERY, end - answered))
+            rest_until(clock, min(asked + LOOK_EVERY, end))
 
     def job_runs(self, job_id: str) -> Iterator[Run]:
         """Yield the runs of a job, newest first. Further pages are read when needed."""
@@ -132,22 +133,22 @@ class Jobs:
         """Delete a job. Runs that have been started continue."""
         self._http.ask("DELETE", item_path(PATH, job_id), query=_revision(if_revision))
 
-    def _find_run(self, run_id: str) -> Run:
-        """Read a run that may be a task or a workflow."""
+    def _find_run(self, run_id: str, wait: float = 0.0) -> Run:
+        """Read a run that may be a task or a workflow. For `wait` see `_read_run`."""
         for is_workflow in (False, True):
             try:
-                return self._read_run(run_id, is_workflow=is_workflow)
+                # Not with `wait` at once, because a task that is no run must be refused without delay.
+                run = self._read_run(run_id, is_workflow=is_workflow)
+                return run if run.status.final or wait < 1 else self._read_run(run_id, wait, is_workflow=is_workflow)
             except Refused as refused:
                 if refused.code != "NOT_FOUND":
                     raise
         raise _no_run(run_id)
 
     def _read_run(self, run_id: str, wait: float = 0.0, *, is_workflow: bool) -> Run:
-        """Read a run. For a task, the API waits up to `wait` seconds for its end."""
-        if is_workflow:
-            found = self._http.ask("GET", item_path(WORKFLOWS, run_id))
-        else:
-            found = self._http.ask("GET", path_of(run_id), headers={"Prefer": f"wait={int(wait)}"} if wait >= 1 else {})
+        """Read a run. The API waits up to `wait` seconds for its end."""
+        path = item_path(WORKFLOWS, run_id) if is_workflow else path_of(run_id)
+        found = self._http.ask("GET", path, headers=prefer_wait(wait))
         if not found.get("job"):
             raise _no_run(run_id)
         return _run(found, found["job"])

@@ -5,6 +5,7 @@ import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from dts_client.clock import Clock
 from dts_client.errors import Unanswered
 from dts_client.fields import workflow_document
 from dts_client.http import Document, Http, repeat_with
@@ -15,7 +16,9 @@ from dts_client.times import Duration, seconds
 PATH = "/api/v1/workflows"
 PAGE = 100
 LOOK_EVERY = 0.5
-"""Seconds between two looks at a workflow that is waited for."""
+"""The fewest seconds between two requests that wait. An API that is old or busy answers them at once."""
+LONGEST_WAIT = 30
+"""How long one request waits for an end, in seconds."""
 Receivers = str | Mapping[str, Any] | Sequence[str | Mapping[str, Any]]
 """A URL, an object like {"url": ..., "on": [...]}, or a list of these."""
 
@@ -58,12 +61,14 @@ class Workflows:
 
     def wait_for_workflow(self, workflow_id: str, timeout: Duration | None = None) -> Document:
         """Return the workflow when it has ended, or as it is after `timeout` seconds. Raises Refused if unknown."""
-        end = None if timeout is None else self._http.clock.monotonic() + seconds(timeout)
+        clock = self._http.clock
+        end = float("inf") if timeout is None else clock.monotonic() + seconds(timeout)
         while True:
-            found = self._http.ask("GET", item_path(PATH, workflow_id))
-            if Status(found["status"]).final or (end is not None and self._http.clock.monotonic() >= end):
+            asked = clock.monotonic()
+            found = self._http.ask("GET", item_path(PATH, workflow_id), headers=prefer_wait(end - asked))
+            if Status(found["status"]).final or clock.monotonic() >= end:
                 return found
-            self._http.clock.wait(threading.Event(), LOOK_EVERY)
+            rest_until(clock, min(asked + LOOK_EVERY, end))
 
     def cancel_workflow(self, workflow_id: str, *, always: bool = False) -> Document:
         """Cancel a workflow, with `always` also the tasks that would run in any case. Returns it as it is then."""
@@ -80,3 +85,24 @@ class Workflows:
 
     def _submit_workflow(self, body: Document) -> Document:
         return self._http.ask("POST", PATH, body)
+
+
+def last_to_end(workflow: Document) -> str:
+    """Return the id of a task that has not ended, and that no other such task needs; '' if all have ended. Internal.
+
+    The workflow can't end before this task, so it is enough to wait for it and then look again.
+    """
+    left = [task for task in workflow["tasks"] if not Status(task["status"]).final]
+    needed = {name for task in left for name in task["needs"]}
+    return next((str(task["taskId"]) for task in reversed(left) if task["name"] not in needed), "")
+
+
+def prefer_wait(left: float) -> dict[str, str]:
+    """Return the headers that let a request wait for up to `left` seconds. The API takes whole ones. Internal."""
+    return {"Prefer": f"wait={int(min(left, LONGEST_WAIT))}"} if left >= 1 else {}
+
+
+def rest_until(clock: Clock, moment: float) -> None:
+    """Block until this monotonic time, unless it has passed. Internal."""
+    if (left := moment - clock.monotonic()) > 0:
+        clock.wait(threading.Event(), left)

@@ -165,6 +165,16 @@ class StoreTaskOperations(Operations):
         """Return the progress of each task; None if it does not exist. Cheap enough for polling."""
         return self._store.progress(task_ids)
 
+    @reads(Role.VIEWER, result=codecs.PROGRESS)
+    def watch(self, task_id: str, kind: str, watcher: str) -> Progress | None:
+        """Ask for a hint when the task ends or changes, and return its progress; see TaskStore.watch."""
+        return self._store.watch(task_id, kind, watcher)
+
+    @reads(Role.VIEWER)
+    def hints(self, watcher: str, wait: float) -> list[str]:
+        """Take the hints that `watch` has asked for; see TaskStore.hints."""
+        return self._store.hints(watcher, wait)
+
     @reads(Role.VIEWER, "GET /api/v1/counts", fresh=1.0, result=codecs.COUNTS)
     def counts(self) -> Mapping[Status, int]:
         """Count the tasks in each status."""

@@ -30,6 +30,7 @@
     bell:pending               list     at most one element, which wakes a waiting agent
     bell:needs                 list     at most one element, which wakes whoever judges tasks that wait for others
     bell:schedules             list     at most one element, which wakes the leader when a schedule has changed
+    hints:<watcher>            list     "end:<taskId>" or "change:<taskId>" for a process that waits; expires
     agent:<agentId>:tasks      zset     ids of the tasks assigned to this agent, by when that was (ms)
     agent:<agentId>            hash     the agent's lease: boot, properties, how the previous boot ended; expires
     agents:known               set      ids of all agents that ever had a lease
@@ -167,6 +168,9 @@ class Keys:
 
     def control(self, agent_id: str) -> str:
         return f"{self.control_prefix}{agent_id}"
+
+    def hints(self, watcher: str) -> str:
+        return f"{self.namespace}hints:{watcher}"
 
     def registry(self, group: str) -> list[str]:
         """The keys of a group: its members, their info, and the channel for changes."""

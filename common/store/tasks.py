@@ -9,6 +9,7 @@ from common.store.features import Features
 from common.store.maintenance import MaintenanceOperations
 from common.store.metrics import MetricsHistory
 from common.store.scheduling import ScheduleOperations
+from common.store.watches import WatchOperations
 
 
 @moved_members
@@ -20,6 +21,7 @@ class TaskStore(
     AuditLog,
     Features,
     MetricsHistory,
+    WatchOperations,
 ):
     """All operations on tasks (common.domain.status.Verb). Batches take one round trip per 200 tasks.
 

@@ -2,10 +2,11 @@
 
 import logging
 import re
+import resource
 import threading
 import time
 from collections.abc import Callable, Collection, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from functools import cache, partial
 from typing import Any, Protocol
 
@@ -38,9 +39,9 @@ from stage4_api.api.openapi import openapi
 from stage4_api.api.problems import BAD_PATH, NOT_FOUND, Problem
 from stage4_api.api.requests import parse_body, parse_path, parse_query, read_body
 from stage4_api.api.routes import Context, Request, Route, hides_urls, make_response, register_error_handlers
-from stage4_api.api.task_watcher import TaskWatcher
+from stage4_api.api.task_watcher import HintedWatcher
 
-STREAMS_FOR_THREAD = 8
+STREAMS_FOR_THREAD = 32
 """How many requests may wait for each one that is handled. A waiting request only needs an idle thread."""
 ROUTES: Sequence[Route] = [
     *tasks.ROUTES,
@@ -110,7 +111,7 @@ class Api(Flask):
         self.context.leaving.set()
 
     def stop(self) -> None:
-        """Answer all waiting requests, now and from now on. Returns when no background thread is left."""
+        """Answer all waiting requests, now and from now on. Returns when nothing polls any more."""
         self.context.stopping.set()
         for follower in self.followers:
             follower.stop()
@@ -139,12 +140,12 @@ def create_app(
     app.access, app.refusals = access, refusals
     app.context = Context(
         service,
-        TaskWatcher(service.progress, clock),
+        HintedWatcher(service, clock),
         clock,
         ids,
         lambda: access.unread() or ready(),
         threading.BoundedSemaphore(settings.api_threads),
-        threading.BoundedSemaphore(settings.api_threads * STREAMS_FOR_THREAD),
+        threading.BoundedSemaphore(_most_waiting(settings)),
         # Created on first use, because it takes longer than the rest of the start.
         cache(partial(openapi, routes, tokens=not access.open)),
     )
@@ -155,6 +156,18 @@ def create_app(
     add_middleware(app, access, ids, frozenset(settings.api_origins))
     register_error_handlers(app)
     return app
+
+
+def _most_waiting(settings: Settings) -> int:
+    """Return how many requests may wait: they get a quarter of the open files at most. Raises that limit if allowed."""
+    wanted = settings.api_threads * STREAMS_FOR_THREAD
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft == resource.RLIM_INFINITY or soft >= 4 * wanted:
+        return wanted
+    with suppress(ValueError, OSError):
+        allowed = 4 * wanted if hard == resource.RLIM_INFINITY else min(4 * wanted, hard)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
+    return resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
 
 
 def _from_plugin(name: str) -> Any:

@@ -18,12 +18,16 @@ from stage4_api.api import models, requests
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import BAD_HEADER, CORRUPT_TASK, NOT_FOUND, TOO_MANY_STREAMS, Problem
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, Route, encode_json
+from stage4_api.api.task_watcher import OutputWatch
+from stage4_api.api.tasks import preferred_wait
 
 log = logging.getLogger("dts.api")
 
 PIECE = 65_536
 FIRST_REST, LONGEST_REST = 0.1, 1.0
-"""Seconds between two reads, rising while there is no new output."""
+"""Seconds between two reads without hints, rising while there is no new output."""
+WITH_HINTS = 5.0
+"""Seconds between two reads while hints announce new output."""
 LATE = 10.0
 """How many seconds to wait for the last output of an attempt that has ended."""
 KEEPALIVE_EVERY = 10.0
@@ -31,9 +35,13 @@ KEEPALIVE_EVERY = 10.0
 
 
 def read_log(context: Context, request: Request) -> Reply:
-    """Read a part of an attempt's output. Continue at nextOffset; while the task runs, more can follow."""
-    task_id, wanted = request.path["taskId"], request.query
+    """Read a part of an attempt's output. Continue at nextOffset; while the task runs, more can follow. With
+    `Prefer: wait=N` the answer waits up to N seconds until there is output, or until no more can follow.
+    """
+    task_id, wanted, waited = request.path["taskId"], request.query, preferred_wait(request)
     progress = context.progress(task_id)
+    if waited:
+        progress = _wait_for_output(context, task_id, wanted, waited)
     attempt = _attempt(progress, wanted.attempt)
     page = context.service.read_log(task_id, attempt, wanted.offset, wanted.limit).read_as(wanted.encoding)
     over = progress.status.final or progress.attempt > attempt
@@ -47,8 +55,35 @@ def read_log(context: Context, request: Request) -> Reply:
             "nextOffset": page.next_offset,
             "complete": (over and page.next_offset == page.offset) if page.complete is None else page.complete,
             "lostBytes": page.lost,
-        }
+        },
+        headers={"Preference-Applied": f"wait={waited}"} if waited else {},
     )
+
+
+def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, seconds: float) -> Progress:
+    """Return the task's progress when there is such output, when no more can follow, or after so many seconds."""
+    deadline, rest = context.clock.monotonic() + seconds, FIRST_REST
+    with context.follower.following(task_id) as watch:
+        while True:
+            hinted = watch.renew()
+            progress = context.progress(task_id)
+            attempt, left = wanted.attempt or progress.attempt, deadline - context.clock.monotonic()
+            if progress.status.final or progress.attempt > attempt or left <= 0 or context.stopping.is_set():
+                return progress
+            if 0 < attempt <= progress.attempt:
+                page = context.service.read_log(task_id, attempt, wanted.offset, 64).read_as(wanted.encoding)
+                if page.next_offset > page.offset:
+                    return progress
+            rest = _next_rest(rest, hinted=hinted)
+            with context.resting() as rests:
+                if not rests:
+                    return progress
+                watch.wait(progress, min(rest, left))
+
+
+def _next_rest(rest: float, *, hinted: bool) -> float:
+    """Return the seconds until the next read if there is no new output. It rises, because hints can be lost."""
+    return min(2 * rest, WITH_HINTS) if hinted else min(1.5 * rest, LONGEST_REST)
 
 
 def raw_log(context: Context, request: Request) -> Response:
@@ -116,11 +151,16 @@ class _Stream:
         self._encoding, self._form = encoding, form
         self._complete, self._late = True, 0.0
         """Whether the attempt's output was complete at the last read; how long its end has been late."""
-        self._rest, self._silent = FIRST_REST, 0.0
+        self._rest, self._silent, self._hinted = FIRST_REST, 0.0, False
 
     def events(self) -> Iterator[bytes]:
         yield b": output follows\n\n"
+        with self._context.follower.following(self._task_id) as watch:
+            yield from self._events(watch)
+
+    def _events(self, watch: OutputWatch) -> Iterator[bytes]:
         while not self._context.stopping.is_set():
+            self._hinted = watch.renew()
             try:
                 # Read the task before its log: if the attempt has ended by then, the log is complete.
                 progress = self._context.progress(self._task_id)
@@ -131,7 +171,7 @@ class _Stream:
             except Unavailable as error:
                 # The client can only wait, too.
                 log.debug("a stream waits: %s", error)
-                yield from self._wait(None, news=False)
+                yield from self._wait(watch, None, news=False)
                 continue
             except (Problem, DtsError) as error:
                 log.debug("a stream ends: %s", error)
@@ -147,7 +187,7 @@ class _Stream:
                 yield _event("end", self._position, {"taskId": self._task_id, **_end(progress)})
                 return
             else:
-                yield from self._wait(progress, news=news)
+                yield from self._wait(watch, progress, news=news)
 
     def _pieces(self) -> Iterator[bytes]:
         self._complete = True
@@ -160,8 +200,8 @@ class _Stream:
             self._position = Position(at.attempt, page.next_offset)
             yield _event("log", *self._form(at, page))
 
-    def _wait(self, progress: Progress | None, *, news: bool) -> Iterator[bytes]:
-        self._rest = FIRST_REST if news else min(1.5 * self._rest, LONGEST_REST)
+    def _wait(self, watch: OutputWatch, progress: Progress | None, *, news: bool) -> Iterator[bytes]:
+        self._rest = FIRST_REST if news else _next_rest(self._rest, hinted=self._hinted)
         self._silent = 0.0 if news else self._silent + self._rest
         if self._silent >= KEEPALIVE_EVERY:
             self._silent = 0.0
@@ -169,7 +209,7 @@ class _Stream:
         if progress is None:
             self._context.clock.wait(self._context.stopping, self._rest)
         else:
-            self._context.follower.wait(self._task_id, progress, self._rest)
+            watch.wait(progress, self._rest)
 
 
 def _event(name: str, position: Position, data: Mapping[str, Any]) -> bytes:
@@ -203,6 +243,7 @@ ROUTES = [
         StoreService.read_log,
         read_log,
         query=requests.ReadLog,
+        headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for output"},
         answers={200: ResponseSpec("The part.", models.LogPart)},
         problems=(NOT_FOUND, CORRUPT_TASK),
     ),

@@ -36,7 +36,7 @@ from common.service.tasks import TaskService
 from common.store.reading import Progress
 from stage4_api.api import problems
 from stage4_api.api.problems import CONTENT_TYPE, Problem, ProblemType, problem_from_error, task_not_found
-from stage4_api.api.task_watcher import TaskWatcher
+from stage4_api.api.task_watcher import HintedWatcher
 
 log = logging.getLogger("dts.api")
 
@@ -54,7 +54,7 @@ class Context:
     """What all handlers of a process share. Thread-safe."""
 
     service: TaskService
-    follower: TaskWatcher[Progress | None]
+    follower: HintedWatcher
     clock: Clock
     ids: IdGenerator
     ready: Callable[[], str]
@@ -100,6 +100,16 @@ class Context:
         finally:
             self.working.acquire()
             self.streams.release()
+
+    def wait_for_end(self, task_id: str, deadline: float) -> bool:
+        """Rest until the task has probably ended, or until the monotonic `deadline`. False if it can't wait (more)."""
+        left = deadline - self.clock.monotonic()
+        if left <= 0 or self.stopping.is_set():
+            return False
+        with self.resting() as rests:
+            if rests:
+                self.follower.wait_for_end(task_id, left)
+            return rests
 
 
 class ApiModel(BaseModel):

@@ -1,33 +1,46 @@
-"""TaskWatcher: checks all that requests wait for, with one call for all of them."""
+"""Lets requests wait for tasks. A hint wakes them; one thread also polls for all of them, in case a hint is lost."""
 
 import logging
 import threading
-from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Generic, TypeVar
 
 from common.clock import Clock
 from common.domain.errors import DtsError
+from common.service.hints import HintListener
+from common.service.tasks import TaskService
+from common.store.reading import Progress
+from common.store.watches import CHANGE, END
 
 T = TypeVar("T")
 
 log = logging.getLogger("dts.api")
 
-EVERY, AFTER_TROUBLE = 0.1, 1.0
-"""Seconds between two checks: usually, and after an error."""
+EVERY, AFTER_TROUBLE, WITH_HINTS = 0.1, 1.0, 1.0
+"""Seconds between two checks: without hints, after an error, and while hints work."""
 BATCH_SIZE = 1000
 """The most tasks in one call."""
 
 
+class Waiter(Generic[T]):
+    """One waiting thread. Each has its own event, so that the change of a task wakes no others."""
+
+    def __init__(self, known: T, is_news: Callable[[T], bool] | None = None) -> None:
+        """`is_news` says which progress wakes it; by default any other than `known`."""
+        self.known = self.newest = known
+        self.is_news = is_news or (lambda progress: progress != self.known)
+        self.woken = threading.Event()
+
+
 class TaskWatcher(Generic[T]):
-    """Lets threads wait until a task changes. One background thread checks all these tasks. Thread-safe."""
+    """Lets threads wait until a task changes. One background thread polls all these tasks. Thread-safe."""
 
     def __init__(self, read: Callable[[Sequence[str]], list[T]], clock: Clock, every: float = EVERY) -> None:
         """`every`: seconds between two checks."""
         self._read, self._clock, self._every = read, clock, every
         self._changed = threading.Condition()
-        self._waiting: Counter[str] = Counter()
-        self._seen: dict[str, T] = {}
+        self._waiting: dict[str, set[Waiter[T]]] = {}
         self._stopped = threading.Event()
         self._thread: threading.Thread | None = None
 
@@ -37,47 +50,58 @@ class TaskWatcher(Generic[T]):
         Returns the newest progress that was read. It can be older than `known`. So read the task afterwards, and wait
         again if it has not changed.
         """
-        with self._changed:
-            if not self._waiting[task_id]:
-                self._seen.pop(task_id, None)
-            if not self._waiting:
-                # Only the background thread is there. It rests while nobody waits.
-                self._changed.notify_all()
-            self._waiting[task_id] += 1
-            self._begin()
-            try:
-                self._changed.wait_for(
-                    lambda: self._stopped.is_set() or self._seen.get(task_id, known) != known, seconds
-                )
-                return self._seen.get(task_id, known)
-            finally:
-                self._waiting[task_id] -= 1
-                if not self._waiting[task_id]:
-                    del self._waiting[task_id]
-                    self._seen.pop(task_id, None)
+        with self._polling(task_id, Waiter(known)) as waiter:
+            waiter.woken.wait(seconds)
+        return waiter.newest
 
     def stop(self) -> None:
-        """End all waits, now and from now on. Returns when the background thread has ended."""
+        """End all waits, now and from now on. Returns when the polling thread has ended."""
         with self._changed:
             self._stopped.set()
-            self._changed.notify_all()
+            self._changed.notify()
+            for waiters in self._waiting.values():
+                for waiter in waiters:
+                    waiter.woken.set()
             thread = self._thread
         if thread:
             thread.join()
 
-    def _begin(self) -> None:
-        # Started late, because a process that forks after its start would lose the thread.
-        if self._thread is None and not self._stopped.is_set():
-            self._thread = threading.Thread(target=self._run, name="follower", daemon=True)
-            self._thread.start()
+    @contextmanager
+    def _polling(self, task_id: str, waiter: Waiter[T]) -> Iterator[Waiter[T]]:
+        with self._changed:
+            self._waiting.setdefault(task_id, set()).add(waiter)
+            self._changed.notify()
+            if self._stopped.is_set():
+                waiter.woken.set()
+            elif self._thread is None:
+                # Started late, because a process that forks after its start would lose the thread.
+                self._thread = threading.Thread(target=self._run, name="follower", daemon=True)
+                self._thread.start()
+        try:
+            yield waiter
+        finally:
+            with self._changed:
+                self._waiting[task_id].remove(waiter)
+                if not self._waiting[task_id]:
+                    del self._waiting[task_id]
+
+    def _rest(self) -> float:
+        """Return the seconds between two checks. It is asked again during a rest."""
+        return self._every
 
     def _run(self) -> None:
         while not self._stopped.is_set():
-            self._clock.wait(self._stopped, self._step())
+            with self._changed:
+                self._changed.wait_for(lambda: self._waiting or self._stopped.is_set())
+            # A waiter has just read its task, so the first check comes after a rest, too.
+            rested = 0.0
+            while rested < self._rest() and not self._clock.wait(self._stopped, self._every):
+                rested += self._every
+            if not self._stopped.is_set() and not self._check():
+                self._clock.wait(self._stopped, AFTER_TROUBLE)
 
-    def _step(self) -> float:
+    def _check(self) -> bool:
         with self._changed:
-            self._changed.wait_for(lambda: self._waiting or self._stopped.is_set())
             task_ids = list(self._waiting)
         try:
             for first in range(0, len(task_ids), BATCH_SIZE):
@@ -85,14 +109,69 @@ class TaskWatcher(Generic[T]):
         except DtsError as error:
             # Waiting requests read their task themselves when their time is over.
             log.debug("can't check the tasks that requests wait for: %s", error)
-            return AFTER_TROUBLE
-        return self._every
+            return False
+        return True
 
     def _note(self, task_ids: Sequence[str]) -> None:
-        seen = dict(zip(task_ids, self._read(task_ids), strict=True))
+        found = self._read(task_ids)
         with self._changed:
-            fresh = {task_id: progress for task_id, progress in seen.items() if task_id in self._waiting}
-            # Waking many threads for nothing would cost more than the call.
-            if any(task_id not in self._seen or self._seen[task_id] != fresh[task_id] for task_id in fresh):
-                self._seen |= fresh
-                self._changed.notify_all()
+            for task_id, progress in zip(task_ids, found, strict=True):
+                for waiter in self._waiting.get(task_id, ()):
+                    waiter.newest = progress
+                    if waiter.is_news(progress):
+                        waiter.woken.set()
+
+
+class HintedWatcher(TaskWatcher[Progress | None]):
+    """A TaskWatcher that hints wake at once. It polls less often while they work."""
+
+    def __init__(self, service: TaskService, clock: Clock) -> None:
+        super().__init__(service.progress, clock)
+        self.hints = HintListener(service, clock)
+
+    def wait(self, task_id: str, known: Progress | None, seconds: float) -> Progress | None:
+        return self._wait(task_id, CHANGE, Waiter(known), seconds)
+
+    def wait_for_end(self, task_id: str, seconds: float) -> None:
+        """Return when the task has probably ended or is gone, after `seconds`, or at `stop`."""
+        self._wait(task_id, END, Waiter(None, lambda progress: progress is None or progress.status.final), seconds)
+
+    @contextmanager
+    def following(self, task_id: str) -> Iterator["OutputWatch"]:
+        """Yield a watch for the task's changes and its output."""
+        waiter: Waiter[Progress | None] = Waiter(None)
+        with self._polling(task_id, waiter), self.hints.listening(task_id, CHANGE, waiter.woken):
+            yield OutputWatch(task_id, waiter, self.hints, self._stopped)
+
+    def _wait(self, task_id: str, kind: str, waiter: Waiter[Progress | None], seconds: float) -> Progress | None:
+        with self._polling(task_id, waiter), self.hints.listening(task_id, kind, waiter.woken):
+            # The task may have changed since the caller read it. No hint comes for that.
+            progress = self.hints.watch(task_id, kind)
+            if progress and waiter.is_news(progress):
+                return progress
+            waiter.woken.wait(seconds)
+        return waiter.newest
+
+    def _rest(self) -> float:
+        return WITH_HINTS if self.hints.working else self._every
+
+
+class OutputWatch:
+    """For one thread, which repeats: `renew`, read the task and its log, `wait`. So it misses nothing in between."""
+
+    def __init__(
+        self, task_id: str, waiter: Waiter[Progress | None], hints: HintListener, stopped: threading.Event
+    ) -> None:
+        self._task_id, self._waiter, self._hints, self._stopped = task_id, waiter, hints, stopped
+
+    def renew(self) -> bool:
+        """Ask for the next hint. Returns whether one can be expected."""
+        self._waiter.woken.clear()
+        self._waiter.known = self._hints.watch(self._task_id, CHANGE)
+        return self._waiter.known is not None
+
+    def wait(self, known: Progress, seconds: float) -> None:
+        """Return at a hint, if the progress differs from `known`, or after `seconds`. Nobody else polls the log."""
+        self._waiter.known = known
+        if not self._stopped.is_set():
+            self._waiter.woken.wait(seconds)

@@ -92,15 +92,7 @@ def get_task(context: Context, request: Request) -> Reply:
     if not waited:
         return Reply(task)
     deadline = context.clock.monotonic() + waited
-    while not _is_awaited(request, task):
-        left = deadline - context.clock.monotonic()
-        if left <= 0 or context.stopping.is_set():
-            break
-        with context.resting() as rests:
-            if not rests:
-                break
-            progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
-            context.follower.wait(task["taskId"], progress, left)
+    while not _is_awaited(request, task) and _wait(context, request, task, deadline):
         task = _task(context, request)
     return Reply(_with_output(context, request, task), headers={"Preference-Applied": f"wait={waited}"})
 
@@ -188,6 +180,20 @@ def _with_output(context: Context, request: Request, task: Document) -> Document
     ):
         task = _task(context, request)
     return task
+
+
+def _wait(context: Context, request: Request, task: Document, deadline: float) -> bool:
+    """Rest until there may be what the client waits for. Returns False if the request can't wait (any longer)."""
+    if "If-None-Match" not in request.headers:
+        return context.wait_for_end(task["taskId"], deadline)
+    left = deadline - context.clock.monotonic()
+    if left <= 0 or context.stopping.is_set():
+        return False
+    with context.resting() as rests:
+        if rests:
+            progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
+            context.follower.wait(task["taskId"], progress, left)
+        return rests
 
 
 def _is_awaited(request: Request, task: Document) -> bool:

@@ -5,6 +5,7 @@ from common.domain.status import Answer, Status
 from common.domain.workflows.workflow import LARGEST, Workflow
 from common.service.schedules import Document
 from common.service.store_service import StoreService
+from dts_client.workflows import last_to_end
 from stage4_api.api import workflow_models as models
 from stage4_api.api.operation_routes import page_of, plain_route, route_for
 from stage4_api.api.problems import (
@@ -21,6 +22,7 @@ from stage4_api.api.problems import (
 )
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.tasks import preferred_wait
 
 
 def submit_workflow(context: Context, request: Request) -> Reply:
@@ -51,6 +53,25 @@ def submit_workflow(context: Context, request: Request) -> Reply:
     if not new:
         document["existed"] = True
     return Reply(document, 201 if new else 200, {"Location": f"/api/v1/workflows/{workflow_id}"})
+
+
+def get_workflow(context: Context, request: Request) -> Reply:
+    """Get a workflow: its status, and how each of its tasks stands. With `Prefer: wait=N` the answer waits up to N
+    seconds until the workflow has ended.
+    """
+    waited = preferred_wait(request)
+    workflow = wait_for_workflow(context, request.path["workflowId"], waited)
+    return Reply(workflow, headers={"Preference-Applied": f"wait={waited}"} if waited else {})
+
+
+def wait_for_workflow(context: Context, workflow_id: str, seconds: float) -> Document:
+    """Return the workflow when it has ended, or after so many seconds. Raises Problem if it does not exist."""
+    deadline = context.clock.monotonic() + seconds
+    while True:
+        workflow = _shown(context, workflow_id)
+        awaited = last_to_end(workflow)
+        if not awaited or not context.wait_for_end(awaited, deadline):
+            return workflow
 
 
 def cancel_workflow(context: Context, request: Request) -> Reply:
@@ -112,12 +133,6 @@ def _none(workflow_id: str) -> Problem:
 
 
 LOCATION = {"Location": "where the workflow is found"}
-get_workflow = plain_route(
-    StoreService.workflow,
-    ResponseSpec("The workflow.", models.WorkflowShown),
-    named="getWorkflow",
-    problems=(NOT_FOUND,),
-)
 list_workflows = plain_route(
     StoreService.workflows,
     ResponseSpec("A page of workflows.", models.WorkflowPage),
@@ -137,7 +152,13 @@ ROUTES = [
         problems=(INVALID_WORKFLOW, ID_TAKEN, QUEUE_FULL, NOT_FOUND),
     ),
     list_workflows,
-    get_workflow,
+    route_for(
+        StoreService.workflow,
+        get_workflow,
+        headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for the workflow's end"},
+        answers={200: ResponseSpec("The workflow.", models.WorkflowShown)},
+        problems=(NOT_FOUND,),
+    ),
     route_for(
         StoreService.cancel_workflow,
         cancel_workflow,

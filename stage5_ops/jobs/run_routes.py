@@ -12,6 +12,7 @@ from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, retry_once
 from stage4_api.api.tasks import log_outcomes, preferred_wait
+from stage4_api.api.workflows import wait_for_workflow
 from stage5_ops.jobs import api_models as models
 from stage5_ops.jobs.api_models import IDS, LOCATION, no_job
 from stage5_ops.jobs.operations import StoreJobs
@@ -39,7 +40,9 @@ def run_job(context: Context, request: Request) -> Reply:
     log_outcomes(f"started as a run of {job_id}", request, [(Answer(run["answer"]), run[f"{kind}Id"])])
     headers = {"Location": f"/api/v1/{kind}s/{run[f'{kind}Id']}"}
     if seconds := preferred_wait(request):
-        document["status"] = _wait_for_end(context, document, seconds)
+        # The run is stored, so an error only ends the wait.
+        with suppress(DtsError, Problem):
+            document["status"] = _status(context, document, seconds)
         headers["Preference-Applied"] = f"wait={seconds}"
     return Reply(document, 201 if new else 200, headers)
 
@@ -74,40 +77,21 @@ def _started(context: Context, run: Document, *, new: bool) -> Document:
     if new:
         return document | {"status": Status.PENDING}
     try:
-        return document | {"status": _state(context, run)[0], "existed": True}
+        return document | {"status": _status(context, run), "existed": True}
     except Unavailable as error:
         # The run is stored, so the answer must not be "nothing was done".
         raise Unanswered(str(error)) from error
 
 
-def _state(context: Context, run: Document) -> tuple[Status, str]:
-    """Return the status of a run and, unless it has ended, the id of a task that has not."""
-    if "taskId" in run:
-        return context.progress(run["taskId"]).status, run["taskId"]
-    workflow = context.service.workflow(run["workflowId"])
-    if workflow is None:
-        raise Problem(NOT_FOUND, f"there is no workflow {run['workflowId']!r}")
-    unfinished = (task["taskId"] for task in workflow["tasks"] if not Status(task["status"]).final)
-    return Status(workflow["status"]), next(unfinished, "")
-
-
-def _wait_for_end(context: Context, run: Document, seconds: int) -> Status:
-    """Return the status of the run when it has ended, or after so many seconds."""
-    status, deadline = Status(run["status"]), context.clock.monotonic() + seconds
-    # The run is stored, so an error only ends the wait.
-    with suppress(DtsError, Problem):
-        while True:
-            status, task_id = _state(context, run)
-            left = deadline - context.clock.monotonic()
-            if status.final or left <= 0 or context.stopping.is_set():
-                break
-            progress = context.progress(task_id)
-            with context.resting() as rests:
-                if not rests:
-                    break
-                if not progress.status.final:
-                    context.follower.wait(task_id, progress, left)
-    return status
+def _status(context: Context, run: Document, seconds: float = 0.0) -> Status:
+    """Return the status of a run when it has ended, or after so many seconds."""
+    if "taskId" not in run:
+        return Status(wait_for_workflow(context, run["workflowId"], seconds)["status"])
+    deadline = context.clock.monotonic() + seconds
+    while True:
+        status = context.progress(run["taskId"]).status
+        if status.final or not context.wait_for_end(run["taskId"], deadline):
+            return status
 
 
 RUN_ROUTES = [

@@ -15,8 +15,8 @@ from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_script
 
-READING = frozenset({"leader", "summaries", "inspect", "members"})
-"""Scripts that write nothing."""
+READING = frozenset({"leader", "summaries", "inspect", "members", "watch"})
+"""Scripts that write nothing that a replica must have."""
 
 SHARED = {
     "submit": ["create_task"],

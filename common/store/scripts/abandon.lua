@@ -10,7 +10,7 @@ local function abandon(task, history, id, agent)
   if stale_term then
     return 'FENCED'
   end
-  local status, attempt, linked = unpack(fields(task, 'status', 'attempt', 'linked'), 1, 3)
+  local status, attempt, linked, watches = unpack(fields(task, 'status', 'attempt', 'linked', 'watches'), 1, 4)
   if status ~= 'PENDING' then
     return status and 'STALE_STATE' or 'NOT_FOUND'
   end
@@ -21,6 +21,9 @@ local function abandon(task, history, id, agent)
   redis.call('RPUSH', history, entry('expire', status, 'FAILED', attempt, ',"reason":"AGENT_LOST"'))
   if linked then
     settle(task, id, 'FAILED')
+  end
+  if watches then
+    wake(id, task, watches, true)
   end
   return 'OK'
 end

@@ -32,7 +32,8 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why, w
   if stale_term then
     return { 'FENCED', 0 }
   end
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'taskId', 'startedAt', 'expiresAt', 'waiting', 'limits')
+  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'taskId', 'startedAt', 'expiresAt', 'waiting', 'limits',
+    'watches')
   local status, attempt = found[1], tonumber(last_attempt(id, found[5], found[2]))
   if not attempt then
     forget_id(KEYS[9], id)
@@ -68,6 +69,9 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why, w
   attempt = next_attempt(found[2])
   move(id, task, 'PENDING', 'SCHEDULED', 'attempt', attempt, 'agent', agent, 'boot', boot, 'epoch', ARGV[3])
   given.holds = given.holds + hold(held, id)
+  if found[10] then
+    wake(id, task, found[10])
+  end
   if not given.noted then
     -- Only the tasks of known agents are taken back if the agent is lost.
     redis.call('SADD', KEYS[12], agent)

@@ -8,7 +8,7 @@ local answers = {}
 local k = 8
 
 local function note(task, history, id, attempt, agent, boot, ago)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'onAgentLost')
+  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'onAgentLost', 'watches')
   local status = found[1]
   if not status then
     return 'NOT_FOUND'
@@ -28,6 +28,9 @@ local function note(task, history, id, attempt, agent, boot, ago)
   end
   move(id, task, status, 'RUNNING', 'startedAt', began(ago))
   redis.call('RPUSH', history, start_entry(status, attempt, agent, boot))
+  if found[6] then
+    wake(id, task, found[6])
+  end
   if found[5] == 'wait' then
     wait_from_now(task, space .. 'agent:' .. agent)
   end

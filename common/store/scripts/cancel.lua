@@ -9,7 +9,7 @@ local answers = {}
 local k = 12
 
 local function cancel(task, history, id)
-  local found = fields(task, 'status', 'attempt', 'cancelRequested', 'agent', 'linked')
+  local found = fields(task, 'status', 'attempt', 'cancelRequested', 'agent', 'linked', 'watches')
   local status, attempt = found[1], found[2]
   if not status then
     return 'NOT_FOUND'
@@ -25,6 +25,9 @@ local function cancel(task, history, id)
     redis.call('HSET', task, 'cancelRequested', 1, 'updatedAt', stamp)
     redis.call('ZADD', KEYS[11], now, id)
     redis.call('RPUSH', history, entry('cancel', status, status, attempt, ''))
+    if found[6] then
+      wake(id, task, found[6])
+    end
     return 'REQUESTED'
   end
   redis.call('ZREM', KEYS[8], id)
@@ -37,6 +40,9 @@ local function cancel(task, history, id)
   redis.call('RPUSH', history, entry('cancel', status, 'CANCELLED', attempt, ''))
   if found[5] then
     settle(task, id, 'CANCELLED')
+  end
+  if found[6] then
+    wake(id, task, found[6], true)
   end
   return 'OK'
 end

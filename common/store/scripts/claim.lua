@@ -19,7 +19,7 @@ while #granted <= limit and parked < PARKED_AT_MOST do
   for i = 1, #popped, 2 do
     local id = popped[i]
     local task = KEYS[11] .. id
-    local found = fields(task, 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'limits', 'stage5')
+    local found = fields(task, 'status', 'attempt', 'taskId', 'startedAt', 'expiresAt', 'limits', 'stage5', 'watches')
     local attempt = last_attempt(id, found[3], found[2])
     -- The queue is only a hint. Tasks that are not PENDING any more are skipped.
     if not attempt then
@@ -41,6 +41,9 @@ while #granted <= limit and parked < PARKED_AT_MOST do
       end
       move(id, task, 'PENDING', 'RUNNING', 'attempt', attempt, 'agent', agent, 'boot', boot, 'startedAt', stamp)
       hold(KEYS[10], id)
+      if found[8] then
+        wake(id, task, found[8])
+      end
       redis.call('RPUSH', task .. ':history', entry('assign', 'PENDING', 'SCHEDULED', attempt, where_of(agent, boot)),
         start_entry('SCHEDULED', attempt, agent, boot))
       granted[#granted + 1] = redis.call('HGETALL', task)

@@ -141,7 +141,11 @@ local function expire(id, task, history, before, attempt, expires_at)
   move(id, task, before, 'FAILED', 'reason', 'EXPIRED', 'finishedAt', stamp,
     'error', 'it had not started by ' .. expires_at)
   redis.call('RPUSH', history, entry('expire', before, 'FAILED', attempt, ',"reason":"EXPIRED"'))
-  if fields(task, 'linked')[1] then
+  local found = fields(task, 'linked', 'watches')
+  if found[1] then
     settle(task, id, 'FAILED')
+  end
+  if found[2] then
+    wake(id, task, found[2], true)
   end
 end

@@ -12,7 +12,7 @@ local function dispatched(task, history, id, attempt)
   if stale_term then
     return 'FENCED'
   end
-  local found = fields(task, 'status', 'attempt')
+  local found = fields(task, 'status', 'attempt', 'watches')
   local status = found[1]
   if not status then
     return 'NOT_FOUND'
@@ -27,6 +27,9 @@ local function dispatched(task, history, id, attempt)
   end
   move(id, task, 'SCHEDULED', 'DISPATCHED')
   redis.call('RPUSH', history, entry('dispatched', 'SCHEDULED', 'DISPATCHED', attempt, ''))
+  if found[3] then
+    wake(id, task, found[3])
+  end
   return 'OK'
 end
 

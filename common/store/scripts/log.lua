@@ -7,7 +7,7 @@ local answers = {}
 local k = 8
 
 local function write(task, log, attempt, agent, boot, offset, text)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLeft')
+  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLeft', 'watches')
   local archived = found[5] and tonumber(attempt) <= (tonumber(found[5]) or 0) and has_archive()
   if not found[1] then
     return 'NOT_FOUND'
@@ -26,6 +26,8 @@ local function write(task, log, attempt, agent, boot, offset, text)
   end
   if final[found[1]] then
     queue_for_archive(string.sub(task, #space + 6), task)
+  elseif found[6] then
+    wake(string.sub(task, #space + 6), task, found[6])
   end
   return 'OK'
 end

@@ -59,9 +59,9 @@ end
 
 local function read(task)
   local f = fields(task, 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'cancelRequested',
-    'createdAt', 'dueAt', 'linked')
+    'createdAt', 'dueAt', 'linked', 'watches')
   return { status = f[1], attempt = f[2], agent = f[3], boot = f[4], reported = f[5], failures = f[6], lost = f[7],
-    cancelRequested = f[8], createdAt = f[9], dueAt = f[10], linked = f[11] }
+    cancelRequested = f[8], createdAt = f[9], dueAt = f[10], linked = f[11], watches = f[12] }
 end
 
 local function report(task, history, log, held, at)
@@ -142,6 +142,9 @@ local function report(task, history, log, held, at)
   end
   if found.linked then
     settle(task, id, after)
+  end
+  if found.watches then
+    wake(id, task, found.watches, final[after])
   end
   -- Last: where somebody has spoilt the history, an agent that tells it again is answered SAME, and goes on with others.
   redis.call('RPUSH', history, entry('report', 'RUNNING', after, attempt, detail))

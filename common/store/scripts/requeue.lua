@@ -39,7 +39,8 @@ local function requeue(task, history, lease, held, id, attempt, seen, boot, reas
   if stale_term then
     return { 'FENCED', '' }
   end
-  local found = fields(task, 'status', 'attempt', 'boot', 'cancelRequested', 'lost', 'onAgentLost', 'agent', 'linked')
+  local found = fields(task, 'status', 'attempt', 'boot', 'cancelRequested', 'lost', 'onAgentLost', 'agent', 'linked',
+    'watches')
   local status = found[1]
   if not status then
     return { 'NOT_FOUND', '' }
@@ -87,6 +88,9 @@ local function requeue(task, history, lease, held, id, attempt, seen, boot, reas
   redis.call('RPUSH', history, entry('requeue', status, after, attempt, detail))
   if found[8] then
     settle(task, id, after)
+  end
+  if found[9] then
+    wake(id, task, found[9], final[after])
   end
   return { 'OK', after }
 end

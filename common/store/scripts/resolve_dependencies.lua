@@ -47,7 +47,7 @@ local RUNS = {
 local WHY = { failure = '%s failed', cancel = '%s was cancelled', gone = '%s does not exist any more',
   ok = 'no task that it needs failed' }
 
-local function skip(id, task, attempt, causes, linked)
+local function skip(id, task, attempt, causes, linked, watches)
   local how = causes.failure and 'failure' or causes.cancel and 'cancel' or causes.gone and 'gone' or 'ok'
   local cause = causes[how] or id
   local why = string.format(WHY[how], cause)
@@ -57,6 +57,9 @@ local function skip(id, task, attempt, causes, linked)
     ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
   if linked then
     settle(task, id, 'CANCELLED')
+  end
+  if watches then
+    wake(id, task, watches, true)
   end
 end
 
@@ -119,7 +122,7 @@ end
 -- Judge a task once all that it needs has ended. `hint` is the task whose end led here: it waits for one at a time.
 local function judge(id, hint)
   local task = KEYS[11] .. id
-  local found = fields(task, 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow')
+  local found = fields(task, 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow', 'watches')
   if found[1] ~= 'PENDING' or not found[2] or hint and found[2] ~= hint then
     return
   end
@@ -155,7 +158,7 @@ local function judge(id, hint)
     set_deadline(KEYS[12], task, id)
     wait_in_turn(KEYS[8], KEYS[9], KEYS[10], id, turn(task))
   else
-    skip(id, task, found[5], causes, found[6])
+    skip(id, task, found[5], causes, found[6], found[8])
   end
 end
 

@@ -15,7 +15,7 @@ local answers = {}
 local k = 10
 
 local function start(task, history, id, attempt)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost')
+  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost', 'watches')
   local status = found[1]
   if not status then
     return 'NOT_FOUND'
@@ -39,6 +39,9 @@ local function start(task, history, id, attempt)
   end
   move(id, task, status, 'RUNNING', 'startedAt', stamp)
   redis.call('RPUSH', history, start_entry(status, attempt, agent, boot))
+  if found[8] then
+    wake(id, task, found[8])
+  end
   return 'OK', found[7]
 end
 

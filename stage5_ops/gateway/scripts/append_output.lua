@@ -9,7 +9,7 @@ local answers = {}
 local k = 8
 
 local function write(task, log, attempt, boot, offset, text)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLimit')
+  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLimit', 'watches')
   if found[1] ~= 'RUNNING' or found[2] ~= attempt or found[3] ~= by or found[4] ~= boot then
     return { 'FENCED', 0 }
   end
@@ -19,7 +19,11 @@ local function write(task, log, attempt, boot, offset, text)
     return { have < most and 'GAP' or 'FULL', have }
   end
   local fitting = string.sub(text, 1, math.max(0, most - offset))
-  return { #fitting < #text and 'FULL' or 'OK', math.max(have, (append(log, offset, fitting))) }
+  have = math.max(have, (append(log, offset, fitting)))
+  if found[6] then
+    wake(string.sub(task, #space + 6), task, found[6])
+  end
+  return { #fitting < #text and 'FULL' or 'OK', have }
 end
 
 for at = 4, #ARGV, 4 do

@@ -15,6 +15,7 @@ from common.domain.result import Reason, Result, failure
 from common.domain.status import Status
 from common.service.store_service import StoreService
 from dts_tools.lab.until import until
+from stage4_api.api import app
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 
 TASKS = "/api/v1/tasks"
@@ -177,8 +178,9 @@ def test_a_stream_survives_an_outage(make_api: MakeApi, backend: ApiBackend) -> 
 
 
 def test_many_streams_block_no_others_and_too_many_are_refused_with_a_time_to_retry(
-    make_api: MakeApi, backend: ApiBackend
+    make_api: MakeApi, backend: ApiBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(app, "STREAMS_FOR_THREAD", 8)
     api = make_api(api_threads=2)
     task_id = api.submit()
     held = backend.run(task_id)
@@ -196,7 +198,10 @@ def test_many_streams_block_no_others_and_too_many_are_refused_with_a_time_to_re
     assert [stream.text() for stream in streams] == ["bye"] * 16
 
 
-def test_a_disconnected_client_frees_its_stream(make_api: MakeApi, backend: ApiBackend) -> None:
+def test_a_disconnected_client_frees_its_stream(
+    make_api: MakeApi, backend: ApiBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(app, "STREAMS_FOR_THREAD", 8)
     api = make_api(api_threads=1)
     task_id = api.submit()
     held = backend.run(task_id)

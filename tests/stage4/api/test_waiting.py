@@ -9,6 +9,8 @@ import pytest
 from common.service.store_service import StoreService
 from common.store.reading import Progress
 from dts_tools.lab.until import until
+from stage4_api.api import task_watcher
+from stage4_api.api.app import STREAMS_FOR_THREAD
 from tests.stage4.api.conftest import ApiBackend, ApiClient, ApiResponse, MakeApi
 
 TASKS = "/api/v1/tasks"
@@ -36,6 +38,7 @@ def waits(api: ApiClient, monkeypatch: pytest.MonkeyPatch) -> list[float]:
         return known
 
     monkeypatch.setattr(api.app.context.follower, "wait", wait)
+    monkeypatch.setattr(api.app.context.follower, "wait_for_end", lambda _, seconds: waited.append(seconds))
     monkeypatch.setattr(api.app.context.clock, "monotonic", lambda: sum(waited))
     return waited
 
@@ -100,7 +103,10 @@ def test_an_invalid_preference_is_ignored(api: ApiClient, prefer: str) -> None:
 
 
 @pytest.mark.long
-def test_a_hundred_waiting_requests_cause_one_read(make_api: MakeApi, backend: ApiBackend) -> None:
+def test_a_hundred_waiting_requests_cause_one_read(
+    make_api: MakeApi, backend: ApiBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(task_watcher, "WITH_HINTS", 0.1)
     service = CountingService(backend)
     api = make_api(service)
     tasks = [api.submit() for _ in range(100)]
@@ -136,12 +142,13 @@ def test_when_the_process_stops_waiting_requests_are_answered_at_once(api: ApiCl
 def test_waiting_requests_leave_threads_for_others(make_api: MakeApi) -> None:
     api = make_api(api_threads=1)
     task_id = api.submit()
-    with ThreadPoolExecutor(8) as pool:
-        asked = [pool.submit(api, "GET", f"{TASKS}/{task_id}", headers={"Prefer": "wait=30"}) for _ in range(8)]
-        until(lambda: api.app.context.follower._waiting[task_id] == 8)
+    with ThreadPoolExecutor(STREAMS_FOR_THREAD) as pool:
+        path, headers = f"{TASKS}/{task_id}", {"Prefer": "wait=30"}
+        asked = [pool.submit(api, "GET", path, headers=headers) for _ in range(STREAMS_FOR_THREAD)]
+        until(lambda: len(api.app.context.follower._waiting.get(task_id, ())) == STREAMS_FOR_THREAD)
         assert api("GET", f"{TASKS}/{task_id}", headers={"Prefer": "wait=30"}).json["status"] == "PENDING"
         assert not any(one.done() for one in asked)
         assert api("DELETE", f"{TASKS}/{task_id}").status == 200
         assert {one.result(timeout=10).json["status"] for one in asked} == {"CANCELLED"}
     assert api.app.context.working._value == 1
-    assert api.app.context.streams._value == 8
+    assert api.app.context.streams._value == STREAMS_FOR_THREAD

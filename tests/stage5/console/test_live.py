@@ -86,7 +86,7 @@ def test_one_look_serves_all_open_pages(
 
     with ThreadPoolExecutor(len(paths)) as pool:
         found = [pool.submit(response, path) for path in paths]
-        until(lambda: follower._waiting[""] > 1)
+        until(lambda: len(follower._waiting.get("", ())) > 1)
         backend.ends(backend.run(backend.submit("later")), failure(Reason.EXIT_CODE, "exit code 1", exit_code=1))
         assert all(one.result(60) for one in found)
     assert looks
