@@ -127,11 +127,11 @@ def crowd(clients: int, seconds: float) -> None:
 
         def measure(waiting: int) -> None:
             with closing(Connection(server)) as own:
-                task = {"content": "true", "runAt": LATER}
+                task = {"content": "true", "startAt": LATER}
                 _measure(server, f"POST while {waiting} wait", lambda: own.ask("POST", TASKS, task), seconds, gap=0)
                 _measure(server, f"POST and GET while {waiting} wait", own.run, seconds, gap=0)
 
-        ids = [one.task_id for one in client.submit_all([{"content": "true", "run_at": LATER}] * clients)]
+        ids = [one.task_id for one in client.submit_all([{"content": "true", "start_at": LATER}] * clients)]
         measure(0)
         waiting = [opened.enter_context(closing(Connection(server))) for _ in ids]
         answered = opened.enter_context(selectors.DefaultSelector())
