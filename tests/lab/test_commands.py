@@ -132,10 +132,11 @@ def test_down_ends_the_task_of_an_agent_that_was_killed(dts: Dts, home: Path, tm
     for member in shown(dts).values():
         process = find(member["pid"])
         assert process
-        # The agent is frozen, so it can't end its task after its fence has died.
+        # An agent or its fence would end the task after the other's death, even a frozen agent: Linux wakes it then.
         body = fenced_child(process) or process
-        body.send(signal.SIGSTOP)
-        until(body.frozen)
+        process.send(signal.SIGSTOP)
+        until(process.frozen)
+        body.send(signal.SIGKILL)
         process.send(signal.SIGKILL)
     until(lambda: {member.state for member in Cluster.at(home).members()} == {"dead"})
     assert {one["pid"] for one in shown(dts).values()} == {None}
