@@ -44,6 +44,8 @@ class Endpoint:
         return _PARAMETER.sub(object_id, self.path)
 
     def ask(self, visitor: Visitor, path: str) -> Seen:
+        if path.endswith(":search"):
+            path += "?grep=output"
         if not self.is_page:
             return visitor.call(path, self.method, {} if path.endswith("/runs") and self.method == "POST" else None)
         seen = visitor.page(path, self.method)
