@@ -8,7 +8,8 @@ A variant is a<agents>s<slots>, like a2s128. A `q` at the end means that agents 
 selects a later stage, as in t3a2s128q; then a scheduler and, from stage 3 on, a task-manager run, too. ZooKeeper and
 Kafka are used if DTS_ZOOKEEPER and DTS_KAFKA are set (`eval "$(dts infra env)"`). Everything else is unchanged: the
 store's own submit, and the executor of SHELL. Each task writes the harness's record of its execution. A no-op stands
-for a Python function. It runs in the agent; with an `f` at the end of the variant, in a process of its own.
+for a Python function. It runs in the agent; with an `f` at the end of the variant, in a process of its own; with
+an `r`, as a CALL task with `reuse`.
 """
 
 import json
@@ -41,6 +42,8 @@ PLAN = {
         ["t3a2s512q", ["noop", "--n", "30000", "--bulk"]],
         ["t4a1s512q", ["noop", "--n", "30000", "--bulk"]],
         ["a2s4qf", ["noop", "--n", "2000"]],
+        ["a2s4qr", ["noop", "--n", "20000", "--bulk"]],
+        ["a2s16qr", ["noop", "--n", "20000", "--bulk"]],
     ],
     "bulk": [["a2s128q", ["noop", "--n", "50000", "--bulk"]]],
     "stream": [["a2s128q", ["stream", "--n", "20000", "--bulk"]]],
@@ -59,10 +62,10 @@ PLAN = {
 }
 COMMANDS: dict[str, str | list[str]] = {"argv": ["/bin/true"], "shell": "/bin/true"}
 
-_variant = re.fullmatch(r"(?:t(\d))?a(\d+)s(\d+)(q?)(f?)", bodies.VARIANT)
+_variant = re.fullmatch(r"(?:t(\d))?a(\d+)s(\d+)(q?)([fr]?)", bodies.VARIANT)
 AGENTS, SLOTS, QUIET = (int(_variant[2]), int(_variant[3]), bool(_variant[4])) if _variant else (1, 4, False)
 STAGE = int(_variant[1] or 1) if _variant else 1
-FORKS = bool(_variant and _variant[5])
+FORKS, REUSE = (bool(_variant and _variant[5] == letter) for letter in "fr")
 PACKAGES = {1: "stage1_mvp", 2: "stage2_zk", 3: "stage3_kafka", 4: "stage4_api"}
 # The harness imports this module before it starts the agents, so that they inherit these variables.
 os.environ |= {
@@ -146,6 +149,6 @@ def _role(role: str, number: int) -> list[str]:
 def _submission(kind: str, args: Sequence[Any]) -> Submission:
     if kind in COMMANDS:
         return Submission(type="RECORDED", name=str(args[0]), content=COMMANDS[kind])
-    if FORKS:
-        return Submission(type="CALL", content=f"bodies:{kind}", args=list(args))
+    if FORKS or REUSE:
+        return Submission(type="CALL", content=f"bodies:{kind}", args=list(args), reuse=REUSE)
     return Submission(type="INSIDE", name=kind, content=json.dumps(args))
