@@ -102,9 +102,10 @@ def test_variables_and_threads_of_an_import_stay(workers: Workers) -> None:
     [
         "import threading; threading.Thread(target=threading.Event().wait, daemon=True).start()",
         "import io; sys.stdout = io.StringIO()",
+        "sys.stderr.close()",
         "import colorsys; os.environ['A'] = '1'",
     ],
-    ids=["thread", "stdout", "variables of a late import"],
+    ids=["thread", "stdout", "closed stderr", "variables of a late import"],
 )
 def test_a_worker_ends_after_a_call_whose_changes_can_not_be_undone(workers: Workers, code: str) -> None:
     assert not alive(workers.pid(code))

@@ -121,15 +121,15 @@ class WorkerRunner:
         """Return the result of a call that has left nothing running, and keep its worker if possible."""
         enclosure = worker.process.enclosure
         outcome = read_outcome(answer.report or "{}", answer.returned)
-        code = outcome.get("code", 0 if outcome else None)
-        result = exit_result(code if type(code) is int else 1, enclosure.overrun()) if code != 0 else None
+        # Only a failure has an exit code. Its limits must be read before another call gets the worker.
+        failed = exit_result(1, enclosure.overrun()) if "code" in outcome or not outcome else None
         why = self._why_not_kept(worker, call, answer)
         proof = _proof(enclosure.means, certain=enclosure.rest())
         if why or not self._pool.give_back(call.key, worker):
             enclosure.resume()
             self._retire(worker, call, why or "the agent keeps no more")
-        if result:
-            return explained(replace(result, proof=proof), outcome)
+        if failed:
+            return explained(replace(failed, proof=proof), outcome)
         return Result(Status.SUCCESS, None, 0, proof=proof, returned_json=answer.returned)
 
     def _why_not_kept(self, worker: StartedWorker, call: _Call, answer: Answer) -> str:

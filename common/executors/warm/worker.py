@@ -28,7 +28,7 @@ from .loading import import_in_call
 from .program import set_variables
 from .running import NOT_REPORTED, find_function, outcome_of
 from .values import to_json
-from .worker_checks import LoadedCode, MemoryGrowth, has_children, is_untouched, other_threads
+from .worker_checks import LoadedCode, MemoryGrowth, PrivateDirectory, has_children, other_threads
 from .worker_state import Descriptors, Variables
 
 TYPE_CHECKING = False
@@ -53,6 +53,7 @@ class Worker:
         self._descriptors = Descriptors(control)
         self._variables = Variables(settings["env"])
         self._code, self._memory = LoadedCode(), MemoryGrowth(settings["growth"], settings["memory"])
+        self._private = PrivateDirectory(settings["private"])
         self._functions: set[str] = set()
         self._failed: dict[str, BaseException] | None = None
         self._exit_code = 0
@@ -71,7 +72,8 @@ class Worker:
         self._descriptors.begin(mark)
         call = {"function": name, "args": args, "kwargs": kwargs, "most": self._settings["most"]}
         self._exit_code, outcome = outcome_of(call, self._load if first else self._find)
-        self._flush_or_end(outcome)
+        self._end_if_unusable(outcome)
+        flushed = self._descriptors.flush()
         returned = outcome.pop("returned", "")
         report = "" if returned else to_json({**outcome, "code": self._exit_code})
         if why := self._left_running() or ("" if returned or outcome else "the function called sys.exit"):
@@ -79,8 +81,8 @@ class Worker:
             end_call(self._exit_code)
         self._descriptors.end()
         self._code.note(began)
-        why = "the function could not be called" if "reason" in outcome else self._reset(first=first)
-        dirty = "" if is_untouched(self._settings["private"]) else "1"
+        why = "the function could not be called" if "reason" in outcome else self._reset(first=first, flushed=flushed)
+        dirty = "" if self._private.untouched() else "1"
         self._answer(SPENT if why else READY, why, dirty, report, returned)
 
     def end(self) -> NoReturn:
@@ -113,7 +115,7 @@ class Worker:
     def _note_imports(self) -> None:
         self._threads, self._streams, self._modules = other_threads(), (sys.stdout, sys.stderr), len(sys.modules)
 
-    def _flush_or_end(self, outcome: dict[str, Any]) -> None:
+    def _end_if_unusable(self, outcome: dict[str, Any]) -> None:
         if os.getpid() != self._pid:
             # The function has forked, and returned in both processes.
             end_call(self._exit_code)
@@ -121,14 +123,13 @@ class Worker:
             # Their numbers may now be those of other files.
             lost = outcome.get("done") or outcome.get("returned", "null") != "null"
             end_call(NOT_REPORTED if lost else self._exit_code)
-        self._descriptors.flush()
 
     def _left_running(self) -> str:
         if has_children():
             return "the call left a process running"
         return "" if other_threads() <= self._threads else "the call left a thread running"
 
-    def _reset(self, *, first: bool) -> str:
+    def _reset(self, *, first: bool, flushed: bool) -> str:
         """Undo what the call has changed. Returns why the worker must be replaced instead, or ''."""
         signal.setitimer(signal.ITIMER_REAL, 0)
         modules, self._modules = self._modules, len(sys.modules)
@@ -137,7 +138,7 @@ class Worker:
         if self._variables.restore() and self._modules != modules:
             # Such a module would not set its variables again.
             return "the call both imported modules and changed variables"
-        if (sys.stdout, sys.stderr) != self._streams or any(getattr(one, "closed", False) for one in self._streams):
+        if (sys.stdout, sys.stderr) != self._streams or not flushed:
             return "the call replaced or closed sys.stdout or sys.stderr"
         return "its memory has grown too much" if self._memory.too_much(expected=first) else ""
 

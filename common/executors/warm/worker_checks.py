@@ -1,6 +1,6 @@
 """What a worker checks around each call: its code, its memory, and what the function has left behind. Internal."""
 
-# ruff: noqa: PTH116, PTH208, SLF001, TID252
+# ruff: noqa: PTH116, PTH120, PTH208, SLF001, TID252
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ _FEW_FILES = 20
 _CHECK_EVERY = 0.05
 """Seconds between two checks of more than a few files. Each file takes about 2 µs."""
 _NEW_DIRECTORY = 0o40700
+_OWN = os.path.dirname(__file__) + os.sep
 
 
 class LoadedCode:
@@ -30,7 +31,8 @@ class LoadedCode:
         if len(sys.modules) != self._modules:
             self._modules = len(sys.modules)
             for path, *seen in loaded_files(began):
-                self._files.setdefault(path, seen)
+                if not path.startswith(_OWN):
+                    self._files.setdefault(path, seen)
 
     def changed(self) -> str:
         """Return why the code is outdated, or ''."""
@@ -70,6 +72,34 @@ class MemoryGrowth:
         return now - self._usual > most
 
 
+class PrivateDirectory:
+    """Finds out whether a call has used the worker's directory."""
+
+    def __init__(self, path: str) -> None:
+        self._path = path
+        self._empty: tuple[int, ...] = ()
+
+    def untouched(self) -> bool:
+        """Return whether it is empty and private. It is listed only after a change, which takes five system calls."""
+        try:
+            if self._appearance() == self._empty:
+                return True
+            # The clock of file systems is coarse. With an earlier time, even an immediate change is visible.
+            earlier = time.time_ns() - 10**10
+            os.utime(self._path, ns=(earlier, earlier))
+            seen = self._appearance()
+            if seen[0] != _NEW_DIRECTORY or os.listdir(self._path):
+                return False
+        except OSError:
+            return False
+        self._empty = seen
+        return True
+
+    def _appearance(self) -> tuple[int, ...]:
+        seen = os.lstat(self._path)
+        return seen.st_mode, seen.st_ino, seen.st_mtime_ns, seen.st_ctime_ns
+
+
 def has_children() -> bool:
     """Return whether this process has a live child. Reaps the others."""
     try:
@@ -83,11 +113,3 @@ def has_children() -> bool:
 def other_threads() -> set[int]:
     """Return the ids of Python's threads, except this one."""
     return sys._current_frames().keys() - {_thread.get_ident()} if _thread._count() else set()
-
-
-def is_untouched(directory: str) -> bool:
-    """Return whether a directory is empty and private."""
-    try:
-        return os.lstat(directory).st_mode == _NEW_DIRECTORY and not os.listdir(directory)
-    except OSError:
-        return False

@@ -29,8 +29,9 @@ class Variables:
 
     def begin(self, of_call: dict[bytes, bytes | None]) -> None:
         """Set the variables of a call. None removes one."""
-        self._of_call = of_call
-        set_variables(of_call)
+        last, self._of_call = self._of_call, of_call
+        # Most are the same as in the last call.
+        set_variables(dict(of_call.items() - last.items()))
         self._expected = dict(VARIABLES)
 
     def restore(self) -> bool:
@@ -64,6 +65,8 @@ class Variables:
         finally:
             kind.__getitem__, kind.__iter__ = get, iterate
         self.read_by_import = next((name for name, count in reads.items() if count > 0), "")
+        # The variables of a call are not the import's to keep.
+        set_variables(self._of_call)
         self._expected = dict(VARIABLES)
 
 
@@ -99,14 +102,16 @@ class Descriptors:
         except OSError:
             return False
 
-    def flush(self) -> None:
-        """Write what Python and C code have buffered, which would otherwise appear in the next call's output."""
+    def flush(self) -> bool:
+        """Write what Python and C code have buffered, or it would be in the next call's output. False if that fails."""
+        flushed = True
         for stream in (sys.stdout, sys.stderr):
-            try:  # noqa: SIM105 - `suppress` takes longer than the flush
+            try:
                 stream.flush()
             except (AttributeError, OSError, ValueError):
-                pass
+                flushed = False
         self._flush_c(None)
+        return flushed
 
 
 def _c_flusher() -> Callable[[None], object]:
