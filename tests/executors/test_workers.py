@@ -111,10 +111,11 @@ def test_a_worker_ends_after_a_call_whose_changes_can_not_be_undone(workers: Wor
     assert not alive(workers.pid(code))
 
 
-def test_a_module_that_keeps_the_id_of_a_task_is_imported_for_each(workers: Workers) -> None:
+@pytest.mark.parametrize("call", [["keeps:get"], ["app:value", "__import__('keeps').ID"]], ids=["first", "late"])
+def test_a_module_that_keeps_the_id_of_a_task_is_imported_for_each(workers: Workers, call: list[str]) -> None:
     workers.write("keeps", "import os\nID = os.environ['TASK_ID']\ndef get():\n    return ID")
     for _ in range(2):
-        attempt = workers.attempt("keeps:get")
+        attempt = workers.attempt(*call)
         assert attempt.result().returned == attempt.task.task_id
 
 
@@ -173,7 +174,9 @@ def test_an_idle_worker_does_not_count_as_a_running_task(workers: Workers) -> No
 def test_the_path_of_a_secret_file_stays_valid_and_another_value_gets_another_worker(
     workers: Workers, tmp_path: Path
 ) -> None:
-    workers.write("keys", "import os\nPATH = os.environ['KEY']\ndef get():\n    return [os.getpid(), open(PATH).read()]")
+    workers.write(
+        "keys", "import os\nPATH = os.environ['KEY']\ndef get():\n    return [os.getpid(), open(PATH).read()]"
+    )
     seen = []
     for number, value in enumerate(["old", "old", "new"]):
         file = tmp_path / f"secret{number}"

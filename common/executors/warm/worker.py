@@ -102,12 +102,12 @@ class Worker:
 
     def _load(self, name: str) -> Any:
         """Find a function for the first time. What its imports set up stays for later calls."""
-        with self._variables.importing():
-            if self._failed is None:
-                preload = self._settings["preload"]
-                self._failed = import_in_call(preload, self._settings["directory"]) if preload else {}
-                set_variables(self._settings["own"])
-            function = self._find(name)
+        if self._failed is None:
+            preload = self._settings["preload"]
+            self._failed = import_in_call(preload, self._settings["directory"]) if preload else {}
+            set_variables(self._settings["own"])
+        function = self._find(name)
+        self._variables.keep()
         self._functions.add(name)
         self._note_imports()
         return function
@@ -133,7 +133,7 @@ class Worker:
         """Undo what the call has changed. Returns why the worker must be replaced instead, or ''."""
         signal.setitimer(signal.ITIMER_REAL, 0)
         modules, self._modules = self._modules, len(sys.modules)
-        if name := self._variables.read_by_import:
+        if name := self._variables.read_by_import():
             return f"an import read {name}, which belongs to one call. Read it inside the function"
         if self._variables.restore() and self._modules != modules:
             # Such a module would not set its variables again.

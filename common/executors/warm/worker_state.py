@@ -4,7 +4,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import sys
 
@@ -13,7 +12,7 @@ from .program import ROOM, find_room, set_variables
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable
     from typing import Any
 
 
@@ -24,12 +23,13 @@ class Variables:
         set_variables({**shared, ROOM.encode(): None})
         self._expected = dict(VARIABLES)
         self._of_call: dict[bytes, bytes | None] = {}
-        self.read_by_import = ""
-        """A variable of one call that a module has read at its import, and so may have kept."""
+        self._reads: dict[bytes, int] = {}
+        """How often imports have read each variable of the call, other than to copy all variables."""
+        self._note_reads()
 
     def begin(self, of_call: dict[bytes, bytes | None]) -> None:
         """Set the variables of a call. None removes one."""
-        last, self._of_call = self._of_call, of_call
+        last, self._of_call, self._reads = self._of_call, of_call, {}
         # Most are the same as in the last call.
         set_variables(dict(of_call.items() - last.items()))
         self._expected = dict(VARIABLES)
@@ -41,33 +41,40 @@ class Variables:
         set_variables({**dict.fromkeys(VARIABLES), **self._expected})
         return True
 
-    @contextlib.contextmanager
-    def importing(self) -> Iterator[None]:
-        """Keep the variables that are set meanwhile, and note which are read."""
+    def keep(self) -> None:
+        """Keep the variables that imports have set, except those of the call."""
+        set_variables(self._of_call)
+        self._expected = dict(VARIABLES)
+
+    def read_by_import(self) -> str:
+        """Return a variable of one call that a module has read at its import, and so may have kept; or ''."""
+        return next((os.fsdecode(name) for name, count in self._reads.items() if count > 0), "") if self._reads else ""
+
+    def _note_reads(self) -> None:
         kind: Any = type(os.environ)
         get, iterate = kind.__getitem__, kind.__iter__
-        reads = dict.fromkeys(map(os.fsdecode, self._of_call), 0)
 
         def noting_get(environ: Any, name: Any) -> Any:
-            if name in reads:
-                reads[name] += 1
+            key = environ.encodekey(name)
+            if key in self._of_call and _importing():
+                self._reads[key] = self._reads.get(key, 0) + 1
             return get(environ, name)
 
         def noting_iterate(environ: Any) -> Any:
             # Many libraries copy all variables, and use none of these.
-            for name in reads:
-                reads[name] -= os.fsencode(name) in VARIABLES
+            for key in self._of_call.keys() & VARIABLES.keys() if _importing() else ():
+                self._reads[key] = self._reads.get(key, 0) - 1
             return iterate(environ)
 
         kind.__getitem__, kind.__iter__ = noting_get, noting_iterate
-        try:
-            yield
-        finally:
-            kind.__getitem__, kind.__iter__ = get, iterate
-        self.read_by_import = next((name for name, count in reads.items() if count > 0), "")
-        # The variables of a call are not the import's to keep.
-        set_variables(self._of_call)
-        self._expected = dict(VARIABLES)
+
+
+def _importing() -> bool:
+    """Return whether this thread is importing a module."""
+    frame: Any = sys._getframe()  # noqa: SLF001
+    while frame and not frame.f_code.co_filename.startswith("<frozen importlib"):
+        frame = frame.f_back
+    return frame is not None
 
 
 class Descriptors:
