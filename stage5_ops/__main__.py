@@ -45,6 +45,7 @@ from stage5_ops.archive.reading.store import manager_store
 from stage5_ops.archive.services import announce_features
 from stage5_ops.artifacts.agent.server import ManagerServer
 from stage5_ops.artifacts.agent.wiring import support_artifacts
+from stage5_ops.dependencies.wiring import support_dependencies
 from stage5_ops.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.gateway.scheduling.roster import Roster
 from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
@@ -76,12 +77,13 @@ def compose_agent(
     )
     uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
     support_secrets(agent_process, users)
+    janitor = support_dependencies(agent_process, users)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
     gate = RemoteService(managers)
     wait = support_wait(agent_process, gate.start, gate.confirm)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)
     metered, on_deadline = partial(MeteredReport, seen=seen), seen.recording(wait.on_deadline)
-    first = [*first, uploader, *wait.services]
+    first = [*first, uploader, janitor, *wait.services]
     return bus_agent(agent_process, assigned, wait.start, metered=metered, on_deadline=on_deadline, first=first)
 
 

@@ -25,6 +25,7 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     USER: lambda spec: spec.user,
     SECRETS: lambda spec: spec.secrets,
     SECRET_FILES: lambda spec: spec.secret_files,
+    DEPENDENCIES: lambda spec: spec.dependencies,
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
@@ -34,7 +35,7 @@ STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOB
 FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in STAGE_5_FIELDS)
 """The fields of a task that all agents of this version understand."""
 _SINCE_0_2 = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify")
-_ADDED = (*_SINCE_0_2, REUSE, DEPENDENCIES)
+_ADDED = (*_SINCE_0_2, REUSE)
 """The fields that version 0.1.0 lacks. Their defaults must be empty. `kwargs` comes only with the type CALL."""
 STORED_BY_AGENT = frozenset({"limits", "notify"})
 """Fields that take effect when the result is stored. An agent that reports to a task-manager does not need them."""
@@ -45,10 +46,9 @@ NOTIFY_0_3 = "notify-0.3"
 FEATURES = {
     NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0",
     REUSE: "the field `reuse`",
-    DEPENDENCIES: "the field `dependencies`",
 }
 """The features that an older scheduler or task-manager would break, and how to name them to users."""
-_FIELD_FEATURES = frozenset({*STAGE_5_FIELDS, REUSE, DEPENDENCIES})
+_FIELD_FEATURES = frozenset({*STAGE_5_FIELDS, REUSE})
 
 
 def features_used(notify: Iterable[NotifyValue | None], tasks: Iterable[TaskSpec] = ()) -> list[str]:

@@ -16,6 +16,13 @@ from common.executors.context import ExecutorContext
 from common.executors.warm.scripts import OPTIONS, ScriptRunner
 
 SCRIPT = "script.py"
+VIRTUAL_ENV = "VIRTUAL_ENV"
+"""The variable in which stage 5 passes the environment that it has built for a task with `dependencies`."""
+_HEADER = "# /// script"
+_HEADER_HINT = (
+    'the script has a PEP 723 header, but its dependencies are installed only with "dependencies": "inline" '
+    "(`dts submit --dependencies inline`, stage 5)"
+)
 _ANY = re.compile(r"(\S*/env )?(python3?|pyw?( -3)?)")
 """First lines that don't name a specific Python interpreter. `py` is the launcher on Windows."""
 _OF_WINDOWS = re.compile(r"\"?[A-Za-z]:[\\/].*")
@@ -49,14 +56,39 @@ class PythonScriptExecutor:
         text = normalize_script(spec.content)
         script = text.encode(spec.script_encoding) if spec.script_encoding else python_bytes(text)
         interpreter, start = interpreter_of(text), None
-        if interpreter and not _left_open(interpreter, task):
+        if spec.dependencies:
+            if VIRTUAL_ENV not in spec.env:
+                return failure(Reason.SPAWN_ERROR, "dependencies: needs an agent of stage 5 that has uv")
+            interpreter = [f"{spec.env[VIRTUAL_ENV]}/bin/python", *OPTIONS]
+        elif interpreter and not _left_open(interpreter, task):
             # If the interpreter is not Python, it ignores these variables.
             task = replace(task, spec=spec.model_copy(update={"env": {"PYTHONUTF8": "1", **spec.env}}))
         else:
             interpreter = [self._python, *OPTIONS]
             if self._warm and not spec.script_encoding and self._warm.can_run(spec.env):
                 start = partial(self._warm.start, own=spec.env)
-        return self._commands.run_script(task, interpreter, script, cancelled, output, name=SCRIPT, start=start)
+        run = partial(self._commands.run_script, task, interpreter, script, cancelled, name=SCRIPT, start=start)
+        if spec.dependencies or _HEADER not in text:
+            return run(output)
+        result = run(watched := _ImportWatch(output))
+        if watched.failed and result.reason is Reason.EXIT_CODE:
+            return replace(result, error=f"{result.error}; {_HEADER_HINT}")
+        return result
+
+
+class _ImportWatch:
+    """Passes output on, and notes whether an import has failed near its end."""
+
+    def __init__(self, output: Output) -> None:
+        self._output, self._end = output, b""
+
+    def write(self, data: bytes) -> None:
+        self._end = (self._end + data)[-4096:]
+        self._output.write(data)
+
+    @property
+    def failed(self) -> bool:
+        return any(text in self._end for text in (b"ModuleNotFoundError", b"ImportError", b"No module named"))
 
 
 def _left_open(interpreter: Sequence[str], task: Task) -> bool:

@@ -18,7 +18,7 @@ from common.domain.phrases import Phrase, phrase, values_of, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
-from common.domain.versions import STORED_BY_AGENT, fields_lacking, fields_used, version_of
+from common.domain.versions import DEPENDENCIES, STORED_BY_AGENT, fields_lacking, fields_used, version_of
 
 if TYPE_CHECKING:
     from common.store.reading import TaskReader
@@ -147,7 +147,7 @@ def agent_documents(store: "TaskReader") -> list[dict[str, Any]]:
     """Return all agents that ever had a lease, sorted by id.
 
     Their `state` is live, drained, quarantined, unready or gone; `unready` says why one can't start tasks. `lacks` are
-    the fields of a task that it is too old for.
+    the fields of a task that it is too old for; also `dependencies` if it has no uv.
     They run tasks with these `types` and `labels`. If an agent does not report them, they are empty, or null.
     Tasks may name their `users`. `joined` says whether a live agent has joined, or is a direct one.
     `seenAt` and `seenOn` say when it last renewed its lease, and on which host; `stopped`, if it then ended itself.
@@ -238,6 +238,9 @@ def placement_warning(task: TaskSpec, agents: Agents) -> str:
     lacking = [fields_used(task).intersection(one.get("lacks", ())) - STORED_BY_AGENT for one in labelled]
     if lacking and all(lacking):
         fields = " and ".join(sorted(lacking[0]))
+        if fields == DEPENDENCIES:
+            english = "can't be placed: no agent has uv; install 'dts-scheduler[uv]>=0.5' on one, and restart it"
+            return phrase("warning.uv", english)
         return phrase("warning.old", "can't be placed: the agents are too old for {}; upgrade one", fields)
     if task.user and labelled and not any(task.user in one.get("users", ()) for one in labelled):
         english = "can't be placed: no agent allows the user {}; add it to DTS_USERS on an agent that is root"

@@ -152,7 +152,7 @@ def _waiting_reason(fields: dict[str, str]) -> str:
 
 _ASKED = (
     *("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
-    *("labels", "strategy", "user", "secrets", "secretFiles"),
+    *("labels", "strategy", "user", "secrets", "secretFiles", "dependencies"),
 )
 BRIEF = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent", *_ASKED)
 """The fields that can affect the choice of an agent: all except the task's content and result."""

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from common.contracts import Registry
 from common.domain.errors import Unavailable
-from common.domain.versions import JOINED_AGENTS
+from common.domain.versions import DEPENDENCIES, JOINED_AGENTS, fields_lacking
 from common.process.announcer import unannounced_processes
 from common.store.features import Features
 from common.store.hold import Hold
@@ -18,7 +18,7 @@ SCHEDULERS, MANAGERS, APIS = "live-schedulers", "live-managers", "live-apis"
 
 
 def role_checks(store: TaskReader, registry: Registry, api_url: str = "") -> Iterator[CheckResult]:
-    """Yield a check for each of NAMES, and one more during an upgrade or after a restore.
+    """Yield a check for each of NAMES, and one more during an upgrade, after a restore, or if tasks need uv.
 
     Kinds of processes that never ran here are not needed. `api_url` is the API's address for clients.
     """
@@ -32,6 +32,8 @@ def role_checks(store: TaskReader, registry: Registry, api_url: str = "") -> Ite
     with suppress(Unavailable):
         if old := unannounced_processes(registry):
             yield _versions(store, old)
+        if isinstance(store, Features) and DEPENDENCIES in store.used_features():
+            yield _uv(store)
 
 
 def _hold(hold: Hold) -> CheckResult:
@@ -89,6 +91,15 @@ def _versions(store: TaskReader, old: Sequence[str]) -> CheckResult:
     if isinstance(store, Features) and store.used_features():
         return bad("versions", f"{seen}, but newer features are in use", "stop or upgrade them: `dts docs upgrade`")
     return warn("versions", f"{seen}; newer features are refused", "finish the upgrade: `dts docs upgrade`")
+
+
+def _uv(store: TaskReader) -> CheckResult:
+    live = {name: lease for name, lease in sorted(store.leases(store.agents()).items()) if lease}
+    without = [name for name, lease in live.items() if DEPENDENCIES in fields_lacking(lease)]
+    if having := [name for name in live if name not in without]:
+        return ok("uv", f"agents with it: {_some(having)}" + (f"; without it: {_some(without)}" if without else ""))
+    advice = "install 'dts-scheduler[uv]>=0.5' on an agent, or set DTS_UV there; then restart it"
+    return warn("uv", "no live agent has it, so scripts with `dependencies` wait", advice)
 
 
 def _some(names: Sequence[str]) -> str:

@@ -18,7 +18,7 @@ from common.clock import Clock
 from common.contracts import Candidate, Strategy
 from common.domain.phrases import Phrase, id_of, phrase, phrases_in, values_of
 from common.domain.task import UNPLACEABLE, Task
-from common.domain.versions import STAGE_5_FIELDS, fields_used
+from common.domain.versions import DEPENDENCIES, STAGE_5_FIELDS, fields_used
 from common.store.attempts import Assignment, Deferral
 from common.store.reading import TaskReader
 from common.store.reasons import load_phrase
@@ -264,6 +264,9 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
                 return short, phrase("agent.other-label", "has {}={}", name, one.labels[name])
             return short, phrase("agent.no-label", "has no label {}", name)
     if lacks := " and ".join(sorted(one.lacks & fields_used(task.spec))):
+        if lacks == DEPENDENCIES:
+            english = "has no uv; install 'dts-scheduler[uv]>=0.5' there, and restart it"
+            return phrase("agents.uv", "have no uv"), phrase("agent.uv", english)
         short = phrase("agents.old", "are too old for {}", lacks)
         return short, phrase("agent.old", "too old for {}; upgrade it", lacks)
     if (user := task.spec.user) and user not in one.users:

@@ -180,6 +180,7 @@ _LISTED = (
     Field("limits", "limits", _counts, _as_pairs, hint="database:2"),
     Field("cwd", "environment", hint="/srv/app"),
     Field("user", "environment", hint="postgres"),
+    Field("dependencies", "environment", choices=("installed", "inline")),
     Field("args", "environment", _json, _as_json, hint='["--all", "a b"]'),
     Field("kwargs", "environment", _json, _as_json, hint='{"currency": "EUR"}'),
     Field("env", "environment", _lines, _as_lines, hint="NAME=value", exact=True, kind="text"),
@@ -238,6 +239,10 @@ def submission_of(given: Mapping[str, str], request_id: str) -> tuple[Submission
     # Check each field by itself, so that its error can be shown beside it.
     valid = {"content": "a:b", "type": CALL} if values.get("type") == CALL else {"content": "true"}
     alone = {_alias(name): _error({**valid, name: value}) for name, value in values.items() if name != "when"}
+    if "dependencies" in values:
+        # It is valid only together with these.
+        script = {name: values[name] for name in ("type", "content", "dependencies") if name in values}
+        alone["dependencies"] = "" if alone.get("content", "empty") or alone.get("type") else _error(script)
     single = {name: error for name, error in alone.items() if error}
     return None, ({name: error for name, error in wrong.items() if name} | single) or wrong
 

@@ -19,6 +19,7 @@ from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage3_kafka.agent.heartbeat import LoadMeter
 from stage5_ops.artifacts.agent.wiring import support_artifacts
+from stage5_ops.dependencies.wiring import support_dependencies
 from stage5_ops.gateway.protocol import STOPPING
 from stage5_ops.joined_agent.backend import GatewayBackend
 from stage5_ops.joined_agent.client import GatewayClient
@@ -56,6 +57,7 @@ def compose(
     transfers, questions = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(2))
     uploader = support_artifacts(process, users, transfers, questions)
     support_secrets(process, users)
+    janitor = support_dependencies(process, users)
     assigned = AssignedAttempts(agent, boot)
     orders = Orders(assigned, process.runs, report, signals.stop)
     poller = OrderPoller(polling, boot, orders.follow, clock)
@@ -69,6 +71,7 @@ def compose(
     # results are reported, and newly assigned tasks are returned.
     return process.serve(
         uploader,
+        janitor,
         *wait.services,
         process.lease(on_deadline=wait.on_deadline),
         *process.reporting(report),

@@ -44,7 +44,7 @@ class UserExecutors:
         self, account: Account, loaded: Mapping[str, Executor], context: ExecutorContext, *, python_is_set: bool
     ) -> None:
         self._account, self._loaded, self._python_is_set = account, loaded, python_is_set
-        self._context = replace(
+        self.context = replace(
             context,
             environ=_environment(account, context.environ),
             passthrough=(*context.passthrough, "USER", "LOGNAME"),
@@ -56,7 +56,7 @@ class UserExecutors:
 
     def open(self) -> None:
         """Load the modules of DTS_PRELOAD as this user, in the background."""
-        if self._context.preload:
+        if self.context.preload:
             for type_ in [type_ for type_, one in self._loaded.items() if type(one) is CallExecutor]:
                 self._executor(type_)
 
@@ -94,7 +94,7 @@ class UserExecutors:
         if not switches_user(loaded):
             return _Refusal(cant_switch(type_, account.name)) if account.uid else loaded
         kind: type = type(loaded)
-        context = replace(self._context, python=self._python)
+        context = replace(self.context, python=self._python)
         if kind in _PYTHON_TYPES and account.uid and not account.can_run(self._python, "-c", ""):
             return self._without_python(kind)
         made: Executor = kind(context)
@@ -110,10 +110,10 @@ class UserExecutors:
             return refusal
         system = shutil.which("python3", path=DEFAULT_PATH)
         if self._python_is_set or not (system and account.can_run(system, "-c", "")):
-            scripts = PythonScriptExecutor(replace(self._context, python=self._python, warm_scripts=False))
+            scripts = PythonScriptExecutor(replace(self.context, python=self._python, warm_scripts=False))
             return _NoPython(scripts, refusal)
         log.warning("%s, so its PYTHON scripts run with %s. Set DTS_PYTHON to choose another one", problem, system)
-        return PythonScriptExecutor(replace(self._context, python=system))
+        return PythonScriptExecutor(replace(self.context, python=system))
 
 
 def cant_switch(type_: str, user: str) -> str:
@@ -135,7 +135,7 @@ class _Refusal:
 
 
 class _NoPython:
-    """Runs only the scripts that name their own interpreter."""
+    """Runs only the scripts that name their own interpreter, or have an environment of their own."""
 
     def __init__(self, scripts: PythonScriptExecutor, refusal: _Refusal) -> None:
         self._scripts, self._refusal, self.close = scripts, refusal, scripts.close
@@ -143,7 +143,7 @@ class _NoPython:
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         line = interpreter_of(normalize_script(str(task.spec.content)))
         names_one = line and not line[0].endswith("/env") and line[0].startswith("/")
-        return (self._scripts if names_one else self._refusal).run(task, cancelled, output)
+        return (self._scripts if names_one or task.spec.dependencies else self._refusal).run(task, cancelled, output)
 
 
 def _with_note(result: Result, note: str) -> Result:

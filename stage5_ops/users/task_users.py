@@ -37,12 +37,13 @@ class AgentUsers:
         self._place = WorkPlace(settings) if policy.others else None
         self.work_dir = self._place.path if self._place else None
         self._boot_dir = Path()
+        self._context: ExecutorContext | None = None
         self._loaded: Mapping[str, Executor] = {}
         self._by_user: dict[str, UserExecutors] = {}
         """By the task's `user`, which is '' for most. It is empty if tasks run as the agent itself."""
 
     def around(self, executors: Mapping[str, Executor], context: ExecutorContext) -> Mapping[str, Executor]:
-        self._loaded, self._boot_dir = executors, context.work_dir
+        self._loaded, self._boot_dir, self._context = executors, context.work_dir, context
         # From now on the place is not empty, so no other agent removes it.
         if self._place and (problem := self._place.prepare(self._boot_dir.parent)):
             raise unusable([problem])
@@ -64,6 +65,17 @@ class AgentUsers:
     def user_of(self, task: Task) -> pwd.struct_passwd | None:
         """Return who runs this task; None for the agent's own user, and for a task that `run` refuses."""
         return self._policy.listed.get(task.spec.user) if task.spec.user else self._policy.default
+
+    def context_of(self, task: Task) -> ExecutorContext | None:
+        """Return how programs of this task's user are run; None for a task that `run` refuses."""
+        user = task.spec.user
+        if user and user not in self._policy.listed:
+            return None
+        return self._by_user[user].context if user in self._by_user else self._context
+
+    def has_built_in_scripts(self) -> bool:
+        """Return whether PYTHON tasks are run by the executor of dts, and not by one that replaces it."""
+        return isinstance(self._loaded["PYTHON"], PythonScriptExecutor)
 
     def check(self) -> str:
         problem = self._place.prepare(self._boot_dir) if self._place else ""

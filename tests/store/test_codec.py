@@ -22,7 +22,7 @@ UNUSUAL: list[dict[str, Any]] = [
     {"user": "postgres", "on_agent_lost": "wait", "secrets": {"A": "db"}, "secret_files": {"B": "key"}},
     {"notify": {"url": "https://example.org/hook"}},
     {"type": "CALL", "reuse": True},
-    {"type": "PYTHON", "dependencies": "inline"},
+    {"type": "PYTHON", "dependencies": "inline", "content": "# /// script\n# ///"},
 ]
 
 

@@ -1,0 +1,87 @@
+"""A real server and its agents, with and without uv."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from common.domain.errors import BadSetting
+from common.process.settings import Settings
+from dts_tools.lab.until import until
+from stage5_ops.dependencies.wiring import FOLDER, find_uv
+from tests.dependencies.wheels import SourcePackage, script, settings_for
+from tests.executors.conftest import alive
+from tests.joined.servers import Site
+from tests.users.agents import open_folder
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with Site(tmp_path_factory.mktemp("site")) as site:
+        site.start().join("plain", env={"DTS_UV": "off"})
+        yield site
+
+
+@pytest.fixture
+def work() -> Iterator[Path]:
+    with open_folder() as folder:
+        yield folder
+
+
+def settings(packages: Path, work: Path) -> dict[str, str]:
+    return {**settings_for(packages), "DTS_WORK_DIR": str(work), "DTS_USERS": "daemon", "DTS_TASK_USER": "nobody"}
+
+
+def test_a_uv_that_does_not_exist_stops_the_agent() -> None:
+    with pytest.raises(BadSetting, match="DTS_UV: '/no/uv' is not a program"):
+        find_uv(Settings(uv="/no/uv"))
+
+
+@pytest.mark.long
+def test_a_script_waits_for_an_agent_with_uv(site: Site, packages: Path, work: Path, tmp_path: Path) -> None:
+    (file := tmp_path / "greet").write_text(script("greeting", code="import greeting; greeting.main()"))
+    submitted = site.dts("submit", "--json", "--file", file, "--dependencies", "inline")
+    assert "no agent has uv" in submitted.stdout + submitted.stderr
+    task_id = json.loads(submitted.stdout)["taskId"]
+    until(lambda: "has no uv; install" in site.dts("get", task_id, "--explain").stdout, within=60)
+    assert "no live agent has it" in site.dts("doctor", "--data", site.server.data).stdout
+    agent = site.join("with-uv", env={**settings(packages, work), "DTS_UV_RETENTION": "1"})
+    assert site.client().task(task_id).wait(60).result.endswith("greeting 2.0\n")
+    until(lambda: [one.name for one in work.glob(f"{FOLDER}/*/*")] == ["home"], within=60)
+    agent.stop()
+
+
+@pytest.mark.long
+def test_a_script_of_a_job_gets_its_needs_and_secrets_but_its_build_does_not(
+    site: Site, packages: Path, work: Path
+) -> None:
+    agent = site.join("jobs", env=settings(packages, work))
+    (package := SourcePackage(packages, "native")).finish()
+    assert site.request("PUT", "/api/v1/secrets/db", {"value": "very-secret"}).status < 300
+    make = "import native, os; print(len(os.environ['DB'])); open(os.environ['TASK_ARTIFACTS'] + '/a', 'w').write('A')"
+    use = "import os, tally; os.system('cd $TASK_NEEDS/make; cat output artifacts/a')"
+    inline = {"type": "PYTHON", "dependencies": "inline"}
+    tasks = {
+        "make": {**inline, "content": script("native", code=make), "secrets": {"DB": "db"}},
+        "use": {**inline, "content": script("tally", code=use), "needs": ["make"], "user": "daemon"},
+    }
+    assert site.request("PUT", "/api/v1/jobs/report", {"workflow": {"tasks": tasks}}).status < 300
+    run = site.dts("run", "report", "--wait", "--json")
+    assert run.returncode == 0, run.stdout + run.stderr
+    (last,) = [one for one in json.loads(run.stdout)["tasks"] if one["name"] == "use"]
+    assert site.client().task(last["taskId"]).wait(60).result == "11\nA"
+    assert "very-secret" not in json.dumps(package.started().env)
+    agent.stop()
+
+
+@pytest.mark.long
+def test_the_next_boot_removes_the_build_of_a_killed_agent(site: Site, packages: Path, work: Path) -> None:
+    agent, package = site.join("killed", env=settings(packages, work)), SourcePackage(packages, "native")
+    site.client().submit(script("native"), type="PYTHON", dependencies="inline", on_agent_lost="fail")
+    build = package.started()
+    (unfinished,) = work.glob(f"{FOLDER}/*/*.*/venv")
+    agent.part().kill()
+    until(lambda: not any(map(alive, build.pids)), within=60)
+    until(lambda: not unfinished.parent.exists(), within=60)
+    agent.stop()
