@@ -5,6 +5,7 @@ import json
 import tarfile
 import zipfile
 from dataclasses import dataclass
+from importlib.metadata import distribution
 from pathlib import Path
 
 from dts_tools.lab.until import until
@@ -52,6 +53,15 @@ def add_wheel(folder: Path, name: str, version: str = "1.0") -> Path:
         for inside, text in files.items():
             wheel.writestr(inside, text)
     return path
+
+
+def add_installed(folder: Path, name: str) -> None:
+    """Make a wheel from a pure Python package of this environment."""
+    installed = distribution(name)
+    with zipfile.ZipFile(folder / f"{name}-{installed.version}-py3-none-any.whl", "w") as wheel:
+        for file in installed.files or ():
+            if file.suffix != ".pyc" and file.name not in ("INSTALLER", "REQUESTED"):
+                wheel.writestr(str(file), file.read_binary())
 
 
 @dataclass
