@@ -10,10 +10,12 @@ from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from dts_tools.lab.until import until
 from stage5_ops.dependencies.wiring import FOLDER, find_uv
-from tests.dependencies.wheels import SourcePackage, script, settings_for
+from tests.dependencies.wheels import SourcePackage, add_installed, script, settings_for
 from tests.executors.conftest import alive
 from tests.joined.servers import Site
 from tests.users.agents import open_folder
+
+EXAMPLE = Path(__file__).parents[2] / "examples" / "check_urls.py"
 
 
 @pytest.fixture(scope="module")
@@ -33,6 +35,13 @@ def settings(packages: Path, work: Path) -> dict[str, str]:
     return {**settings_for(packages), "DTS_WORK_DIR": str(work), "DTS_USERS": "daemon", "DTS_TASK_USER": "nobody"}
 
 
+def output_of(site: Site, task_id: str) -> str:
+    with site.client() as client:
+        result = client.wait(task_id, 60).result
+    assert result
+    return result.output
+
+
 def test_a_uv_that_does_not_exist_stops_the_agent() -> None:
     with pytest.raises(BadSetting, match="DTS_UV: '/no/uv' is not a program"):
         find_uv(Settings(uv="/no/uv"))
@@ -47,7 +56,11 @@ def test_a_script_waits_for_an_agent_with_uv(site: Site, packages: Path, work: P
     until(lambda: "has no uv; install" in site.dts("get", task_id, "--explain").stdout, within=60)
     assert "no live agent has it" in site.dts("doctor", "--data", site.server.data).stdout
     agent = site.join("with-uv", env={**settings(packages, work), "DTS_UV_RETENTION": "1"})
-    assert site.client().task(task_id).wait(60).result.endswith("greeting 2.0\n")
+    assert output_of(site, task_id).endswith("greeting 2.0\n")
+    add_installed(packages, "urllib3")
+    url = f"{site.url}/healthz"
+    example = site.dts("submit", "--file", EXAMPLE, "--dependencies", "inline", "--arg", url, "--wait")
+    assert example.stdout.endswith(f"{url} 200\n"), example.stderr
     until(lambda: [one.name for one in work.glob(f"{FOLDER}/*/*")] == ["home"], within=60)
     agent.stop()
 
@@ -70,7 +83,7 @@ def test_a_script_of_a_job_gets_its_needs_and_secrets_but_its_build_does_not(
     run = site.dts("run", "report", "--wait", "--json")
     assert run.returncode == 0, run.stdout + run.stderr
     (last,) = [one for one in json.loads(run.stdout)["tasks"] if one["name"] == "use"]
-    assert site.client().task(last["taskId"]).wait(60).result == "11\nA"
+    assert output_of(site, last["taskId"]) == "11\nA"
     assert "very-secret" not in json.dumps(package.started().env)
     agent.stop()
 
@@ -78,7 +91,8 @@ def test_a_script_of_a_job_gets_its_needs_and_secrets_but_its_build_does_not(
 @pytest.mark.long
 def test_the_next_boot_removes_the_build_of_a_killed_agent(site: Site, packages: Path, work: Path) -> None:
     agent, package = site.join("killed", env=settings(packages, work)), SourcePackage(packages, "native")
-    site.client().submit(script("native"), type="PYTHON", dependencies="inline", on_agent_lost="fail")
+    with site.client() as client:
+        client.submit(script("native"), type="PYTHON", dependencies="inline", on_agent_lost="fail")
     build = package.started()
     (unfinished,) = work.glob(f"{FOLDER}/*/*.*/venv")
     agent.part().kill()
