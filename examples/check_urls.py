@@ -2,7 +2,7 @@
 # requires-python = ">=3.10"
 # dependencies = ["urllib3>=2.2,<3"]
 # ///
-# ruff: noqa: INP001, T201, ERA001
+# ruff: noqa: T201
 """Requests each URL in its arguments, and fails unless all of them answer. The agent installs urllib3 for it."""
 
 import sys

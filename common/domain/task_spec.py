@@ -193,12 +193,23 @@ class TaskSpec(BaseModel):
             self._check_variables()
         if self.reuse or self.dependencies:
             self._check_type()
+        if self.dependencies:
+            self._check_header()
         return self
 
     def _check_type(self) -> None:
         for name, type_ in (("reuse", CALL), ("dependencies", "PYTHON")):
             if getattr(self, name) and self.type != type_:
                 raise ValueError(f"{name}: only {type_} tasks take it, and this task's type is {self.type}")
+
+    def _check_header(self) -> None:
+        # Loaded late, because few tasks need its libraries.
+        from common.domain.script_header import read_header
+
+        try:
+            read_header(self.content if isinstance(self.content, str) else "")
+        except ValueError as error:
+            raise ValueError(in_field("dependencies", error.args[0])) from None
 
     def _check_variables(self) -> None:
         both = self.secrets.keys() & self.secret_files.keys()

@@ -193,6 +193,15 @@ class Settings(BaseModel):
     preload: tuple[str, ...] = Field(
         (), description="Python modules that agents load before the first CALL task, comma-separated"
     )
+    uv: str = Field(
+        "",
+        description="stage 5: the uv for scripts with `dependencies`, or off; if unset, the one beside dts or in PATH",
+    )
+    uv_retention: float = Field(
+        7 * 86_400.0,
+        ge=1,
+        description="how long an agent keeps the unused environments of such scripts, and uv's cache",
+    )
     work_dir: Path | None = Field(
         None, description="the parent of the tasks' private directories; <home>/work if unset"
     )

@@ -34,7 +34,8 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
 
     Raises click.UsageError if options can't be combined.
     """
-    values = _command_fields(tuple(options["content"]), options["file"], options["type"], argv=options["argv"])
+    type_ = options["type"] or ("PYTHON" if options["dependencies"] else None)
+    values = _command_fields(tuple(options["content"]), options["file"], type_, argv=options["argv"])
     values |= {name: options[name] for name in _SAME_NAME if options[name] is not None}
     values |= {name: list(options[name]) for name in ("args", "needs") if options[name]}
     values |= {name: dict(options[name]) for name in _PAIRS if options[name]}
@@ -57,7 +58,7 @@ _PAIRS = ("env", "labels", "tags", "secrets", "secret_files")
 _SAME_NAME = (
     *("name", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "output_limit", "output_encoding"),
     *("memory", "processes", "on_agent_lost", "strategy", "priority", "delay", "start_at", "task_id", "request_id"),
-    *("cwd", "when", "user"),
+    *("cwd", "when", "user", "dependencies"),
 )
 
 

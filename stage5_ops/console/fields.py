@@ -241,7 +241,7 @@ def submission_of(given: Mapping[str, str], request_id: str) -> tuple[Submission
     alone = {_alias(name): _error({**valid, name: value}) for name, value in values.items() if name != "when"}
     if "dependencies" in values:
         # It is valid only together with these.
-        script = {name: values[name] for name in ("type", "content", "dependencies") if name in values}
+        script = {name: value for name, value in values.items() if name in ("type", "content", "dependencies")}
         alone["dependencies"] = "" if alone.get("content", "empty") or alone.get("type") else _error(script)
     single = {name: error for name, error in alone.items() if error}
     return None, ({name: error for name, error in wrong.items() if name} | single) or wrong

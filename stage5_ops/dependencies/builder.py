@@ -28,7 +28,7 @@ _REQUIREMENTS = "requirements.txt"
 
 
 class Builder:
-    """`context` is that of the user's tasks. `python_is_set` says whether the operator chose its Python. Thread-safe."""
+    """`context` is that of the user's tasks; `python_is_set`, whether the operator chose its Python. Thread-safe."""
 
     def __init__(self, context: ExecutorContext, uv: str, root: Path, *, python_is_set: bool) -> None:
         self._context, self._uv, self._python_is_set = context, uv, python_is_set

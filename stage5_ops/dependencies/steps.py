@@ -1,4 +1,4 @@
-"""BuildSteps: runs the programs of a build as part of an attempt, with its user, time limit and cancellation. Internal."""
+"""BuildSteps: runs the programs of a build with the user, time limit and cancellation of an attempt. Internal."""
 
 import select
 import time

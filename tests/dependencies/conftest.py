@@ -20,7 +20,9 @@ from tests.users.agents import SYSTEM_PYTHON, Agent, open_folder
 class UvAgent(Agent):
     """Its tasks run as nobody, unless they name daemon."""
 
-    def __init__(self, home: Path, packages: Path, within: Enclosures | None = None, uv: str = "", **given: Any) -> None:
+    def __init__(
+        self, home: Path, packages: Path, within: Enclosures | None = None, uv: str = "", **given: Any
+    ) -> None:
         environ = {**settings_for(packages), **given.pop("environ", {})}
         super().__init__(home, within, environ=environ, **{"python": SYSTEM_PYTHON, "python_start": "new", **given})
         self.root = self.directory.parent.parent / FOLDER

@@ -36,7 +36,7 @@ def test_a_date_freezes_the_versions(value: str) -> None:
         (script("--index-url=https://example.com"), "invalid value '--index-url"),
         (script("a @ https://example.com/a.whl\n--no-index"), "invalid value"),
         ('# /// script\n# dependencies = "rich"\n# ///', r"invalid value 'rich'; write it like \["),
-        (script(more='requires-python = "3.11"'), "requires-python .* write it like \">=3.11\""),
+        (script(more='requires-python = "3.11"'), 'requires-python .* write it like ">=3.11"'),
         (script(more="dependences = []"), "has 'dependences', but"),
         (script(more="tool = 1"), "tool.uv in the script's header"),
         (script(more='[[tool.uv.index]]\nurl = "https://example.com"'), "'tool.uv.index', but .* on the agents$"),

@@ -40,6 +40,11 @@ if TYPE_CHECKING:
 )
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
 @click.option("--user", metavar="NAME", help="Run it as this user, on an agent that lists it in DTS_USERS (stage 5).")
+@click.option(
+    "--dependencies",
+    type=click.Choice(["inline"], case_sensitive=False),
+    help="Install the packages in the PEP 723 header of a Python script, on an agent that has uv (stage 5).",
+)
 @click.option("-e", "--env", type=PairType(), multiple=True, help="Set an environment variable (repeatable).")
 @click.option(
     "--secret",
@@ -137,6 +142,7 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
       dts submit 'echo hello'
       dts submit --wait --timeout 5m 'make test'
       dts submit --file clean.py --arg --all --retries 3 --follow
+      dts submit --file report.py --dependencies inline --wait
       dts submit --argv -- ls -l /
       dts submit --wait --type CALL --args '[17]' --kwargs '{"currency": "EUR"}' shop.billing:charge
       dts submit --memory 512MiB --processes 100 --file build.sh
