@@ -1,5 +1,6 @@
 """Shows the progress while a command waits for a task or follows it, and then its result."""
 
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -23,7 +24,7 @@ def wait_for_end(watcher: TaskWatcher, clock: Clock) -> AnyTask:
     """Block until the task has ended. On a terminal, show its status and the elapsed time."""
     begun = clock.monotonic()
     with waiting() as show:
-        for task in watcher.until_final():
+        for task in watcher.until_final(brief=sys.stderr.isatty()):
             where = f"on {task.agent}, attempt {task.attempt}," if task.agent else "for"
             show(status_cell(task.status), where, format_duration(clock.monotonic() - begun))
         return task

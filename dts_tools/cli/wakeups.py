@@ -14,6 +14,7 @@ from dts_client.status import Status
 if TYPE_CHECKING:
     from common.service.store_service import StoreService
     from common.service.tasks import Tasks
+    from dts_tools.cli.task_client import TaskClient
 
 LONG, BRIEF = 30, 1
 """How many seconds a request waits at the API: usually, and if the command has to look at something else, too."""
@@ -29,7 +30,7 @@ class Wakeups(Protocol):
         """Wait until the attempt has output at this offset, or no more can follow."""
 
 
-def wakeups_of(tasks: "Tasks", clock: Clock) -> Wakeups:
+def wakeups_of(tasks: "Tasks | TaskClient", clock: Clock) -> Wakeups:
     """Return the wake-ups of an API or a store."""
     http = getattr(tasks, "http", None)
     return _ApiWakeups(http, clock) if http else _StoreWakeups(tasks, clock)  # type: ignore[arg-type]
@@ -40,6 +41,7 @@ class _ApiWakeups:
 
     def __init__(self, http: Http, clock: Clock) -> None:
         self._http, self._clock = http, clock
+        self._last_path = ""
 
     def wait_for_end(self, task_id: str, rest: float, *, brief: bool) -> None:
         self._wait(path_of(task_id), lambda task: Status(task["status"]).final, rest, brief=brief)
@@ -51,7 +53,10 @@ class _ApiWakeups:
     def _wait(self, path: str, is_news: Callable[[Document], bool], rest: float, *, brief: bool) -> None:
         until = self._clock.monotonic() + rest
         with suppress(DtsError):
-            if is_news(self._http.ask("GET", path, headers={"Prefer": f"wait={BRIEF if brief else LONG}"})):
+            found = self._http.ask("GET", path, headers={"Prefer": f"wait={BRIEF if brief else LONG}"})
+            # A log stays complete while its task waits for a retry. That is news only once.
+            if is_news(found) and path != self._last_path:
+                self._last_path = path
                 return
         # An API that is old, or has too many waiting requests, answers at once.
         self._clock.wait(threading.Event(), max(0.0, until - self._clock.monotonic()))

@@ -1,4 +1,4 @@
-"""Watches a task until it ends, by polling: quickly at first, then four times a second."""
+"""Watches a task until it ends. Its news end each wait; without them, it is read up to four times a second."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -10,6 +10,7 @@ from common.domain.errors import Unavailable
 from common.domain.responses import LARGEST_RESULT, LogPage
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.errors import NotFound
+from dts_tools.cli.wakeups import wakeups_of
 
 if TYPE_CHECKING:
     from common.service.tasks import Tasks
@@ -31,6 +32,7 @@ class TaskWatcher:
     def __init__(self, tasks: "Tasks | TaskClient", clock: Clock, task_id: str) -> None:
         self._tasks, self._clock, self._task_id = tasks, clock, task_id
         self._rest = FIRST_REST
+        self._wakeups = wakeups_of(tasks, clock)
 
     def task(self) -> AnyTask:
         """Return the current task. Raises NotFound, or Unavailable after PATIENCE."""
@@ -39,14 +41,14 @@ class TaskWatcher:
             raise NotFound(f"there is no task {self._task_id}")
         return task
 
-    def until_final(self) -> Iterator[AnyTask]:
-        """Yield the task after each poll, until it has ended."""
+    def until_final(self, *, brief: bool = True) -> Iterator[AnyTask]:
+        """Yield the task after each read, until it has ended. If `brief`, that is at least once a second."""
         while True:
             task = self.task()
             yield task
             if task.status.final:
                 return
-            self.rest(news=False)
+            self.await_end(self._task_id, brief=brief)
 
     def log(self, attempt: int, offset: int = 0) -> Iterator[LogPage]:
         """Yield the attempt's log from `offset` on, in parts. The last one says whether it is complete."""
@@ -80,8 +82,19 @@ class TaskWatcher:
 
     def rest(self, *, news: bool) -> None:
         """Wait before the next poll. The wait is longer if nothing changes."""
+        self._clock.wait(threading.Event(), self._next_rest(news=news))
+
+    def await_end(self, task_id: str, *, brief: bool) -> None:
+        """Like `rest`, but the end of this task ends the wait; see Wakeups."""
+        self._wakeups.wait_for_end(task_id, self._next_rest(news=False), brief=brief)
+
+    def await_output(self, attempt: int, offset: int, *, news: bool, brief: bool = False) -> None:
+        """Like `rest`, but output at this position ends the wait, and so does the task's end; see Wakeups."""
+        self._wakeups.wait_for_output(self._task_id, attempt, offset, self._next_rest(news=news), brief=brief)
+
+    def _next_rest(self, *, news: bool) -> float:
         self._rest = FIRST_REST if news else min(self._rest * 1.5, LONGEST_REST)
-        self._clock.wait(threading.Event(), self._rest)
+        return self._rest
 
     def request(self, question: Callable[[], T]) -> T:
         """Return the answer to a question, which is repeated while the server is away, at most PATIENCE seconds."""
@@ -141,4 +154,4 @@ def follow(
         elif task.status.final:
             return task, so_far
         else:
-            watcher.rest(news=news)
+            watcher.await_output(attempt, offset, news=news)

@@ -52,6 +52,10 @@ class _TaskFollower:
             self.exit_code = exit_for(self._read, self._limit)
         return final or before != (self._attempt, self._offset)
 
+    def await_output(self, *, news: bool) -> None:
+        """Wait a moment, or until the task has more output or has ended."""
+        self._watcher.await_output(self._attempt, self._offset, news=news, brief=True)
+
     def _write(self, data: bytes) -> None:
         if self._output is None:
             spec = self._watcher.task().spec
@@ -86,7 +90,12 @@ def follow_workflow(place: TaskConnection, workflow_id: str) -> int:
                     news |= followers[name].advance(task)
             if Status(workflow["status"]).final:
                 break
-            watcher.rest(news=news)
+            active = [task for task in workflow["tasks"] if not (Status(task["status"]).final or task["waitsFor"])]
+            # A request can wait for only one task. So several that run side by side are polled, until one is left.
+            if len(active) == 1:
+                followers[active[0]["name"]].await_output(news=news)
+            else:
+                watcher.rest(news=news)
     _print_end(workflow_id, workflow)
     if workflow["status"] != Status.SUCCESS:
         return ExitCode.FAILED

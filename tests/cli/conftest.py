@@ -21,6 +21,7 @@ from common.service.store_service import StoreService
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import CLIENT_OPTIONS
+from dts_tools.cli import wakeups
 from dts_tools.cli.connection import Backend, Connection
 from dts_tools.cli.root import root
 from stage4_api.api.app import create_app
@@ -79,7 +80,10 @@ def _no_settings_from_outside(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -
 
 
 @pytest.fixture(params=["store", "api"])
-def dts(request: pytest.FixtureRequest) -> Iterator[Dts]:
+def dts(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Dts]:
+    # A test goes on only when the command waits on its clock, so no request may wait at the API.
+    monkeypatch.setattr(wakeups, "LONG", 0)
+    monkeypatch.setattr(wakeups, "BRIEF", 0)
     server, clock = FakeServer(), SteppedClock()
     redis = FakeRedis(server=server, **CLIENT_OPTIONS)
     place = Backend(TaskStore(redis, Keys()), redis, clock)

@@ -302,9 +302,8 @@ def noting_workflow_continues(workflow_id: str) -> Iterator[None]:
 
 def watch_workflow(place: "TaskConnection", workflow_id: str, *, as_json: bool) -> int:
     """Wait until the workflow has ended and show it. Returns the exit code."""
-    import threading
-
     from common.domain.status import Status
+    from dts_client.workflows import last_to_end
     from dts_tools.cli.views.console import print_json, print_note, status_cell, waiting
     from dts_tools.cli.views.workflow import progress_of, show_workflow
     from dts_tools.cli.watcher import TaskWatcher
@@ -314,7 +313,7 @@ def watch_workflow(place: "TaskConnection", workflow_id: str, *, as_json: bool) 
     with noting_workflow_continues(workflow_id), waiting() as update:
         while not Status((found := watcher.request(lambda: require_workflow(place, workflow_id)))["status"]).final:
             update(status_cell(found["status"]), progress_of(found))
-            place.clock.wait(threading.Event(), 0.2)
+            watcher.await_end(last_to_end(found), brief=True)
     if as_json:
         print_json(found)
     else:
