@@ -79,11 +79,15 @@ def _no_settings_from_outside(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -
     monkeypatch.setenv("DTS_HOME", str(tmp_path / "home"))
 
 
-@pytest.fixture(params=["store", "api"])
-def dts(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Dts]:
-    # A test goes on only when the command waits on its clock, so no request may wait at the API.
+def skip_waits_at_the_api(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With a SteppedClock, a test goes on only when the command waits on that clock."""
     monkeypatch.setattr(wakeups, "LONG", 0)
     monkeypatch.setattr(wakeups, "BRIEF", 0)
+
+
+@pytest.fixture(params=["store", "api"])
+def dts(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Dts]:
+    skip_waits_at_the_api(monkeypatch)
     server, clock = FakeServer(), SteppedClock()
     redis = FakeRedis(server=server, **CLIENT_OPTIONS)
     place = Backend(TaskStore(redis, Keys()), redis, clock)

@@ -8,7 +8,7 @@ import pytest
 from common.domain.result import Result
 from common.service.client import Client
 from dts_tools.cli.connection import Backend, Connection
-from tests.cli.conftest import Dts, SteppedClock
+from tests.cli.conftest import Dts, SteppedClock, skip_waits_at_the_api
 from tests.cli.fake_agent import FakeAgent
 from tests.client.backend import ApiBackend
 
@@ -49,7 +49,8 @@ def client(backend: ApiBackend) -> Iterator[Client]:
 
 
 @pytest.fixture
-def dts(backend: ApiBackend, client: Client) -> Dts:
+def dts(backend: ApiBackend, client: Client, monkeypatch: pytest.MonkeyPatch) -> Dts:
+    skip_waits_at_the_api(monkeypatch)
     clock = SteppedClock()
     return Dts(
         Backend(backend.store, backend.redis, clock), clock, backend.server, Connection(client, clock, client.http)

@@ -17,6 +17,7 @@ from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.lab.until import until
 from stage4_api.api import output, task_watcher
+from tests.cli.conftest import SteppedClock
 from tests.conftest import OwnRedis
 from tests.secured import RULES
 from tests.stage4.api.conftest import ApiBackend, ApiClient, ApiResponse, MakeApi
@@ -198,3 +199,14 @@ def test_waiting_needs_no_more_than_the_documented_redis_user_and_works_with_les
         backend.ends(backend.run(task_id))
         assert asked.result(WITHIN).json["status"] == "SUCCESS"
         api.close()
+
+
+def test_clients_pause_if_the_api_does_not_let_them_wait(api: ApiClient) -> None:
+    while api.app.context.streams.acquire(blocking=False):
+        pass
+    clock = SteppedClock()
+    with Client(api.server.url, clock=clock) as client:
+        client.submit_workflow({"a": {"content": "true"}}, "w")
+        assert client.wait("w.a", timeout=2).status == "PENDING"
+        assert client.wait_for_workflow("w", timeout=2)["status"] == "PENDING"
+    assert clock.now == 4
