@@ -29,9 +29,7 @@ TRIES = 6
 def check(trial: CheckRun) -> None:
     """Kill an agent and the leader. Then break the connection of each scheduler to ZooKeeper for a moment."""
     start_agents(trial, *SCHEDULERS)
-    tasks = [trial.push(trial.task(f"t{number}", "echo x")) for number in range(1, 11)]
-    trial.expect("works", all_ended(trial, tasks), within=TAKEOVER)
-    leader = _leader(trial)
+    leader = leading(trial)
     _kill_agent_and_leader(trial, leader)
     start_ready(trial, leader)
     trial.programs[leader].may_end = False
@@ -80,8 +78,10 @@ def _changes(trial: CheckRun, before: Set[str]) -> bool:
     return trial.wait_for(Expectation("", lambda: (entries(trial) != before, "")), 1.0)[0]
 
 
-def _leader(trial: CheckRun) -> str:
+def leading(trial: CheckRun) -> str:
     """Return the scheduler that assigns tasks. Raises CheckFailed if none does, or several."""
+    tasks = [trial.push(trial.task(f"t{number}", "echo x")) for number in range(1, 11)]
+    trial.expect("works", all_ended(trial, tasks), within=TAKEOVER)
     movers = _movers(trial)
     if not movers:
         raise CheckFailed("nobody")
