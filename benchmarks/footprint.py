@@ -3,6 +3,7 @@
     python -m benchmarks.footprint                     the newest stage, embedded
     python -m benchmarks.footprint --stage 3 --profile real
 
+The sum `without Java` leaves out ZooKeeper and Kafka. For `dts server`, see benchmarks/server.py.
 Memory is PSS: shared memory is divided among the processes. Threads of the lab are not included. Only root can measure
 agents, because they are not dumpable, to protect their secrets from tasks.
 """
@@ -10,17 +11,29 @@ agents, because they are not dumpable, to protect their secrets from tasks.
 import os
 import time
 from collections import defaultdict
+from contextlib import closing, suppress
 from pathlib import Path
+from typing import NamedTuple
 
 import click
 import psutil
 
+from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import load_stages, stage
 from dts_tools.lab.until import WaitTimeout, until
 
 REST = 5.0
 """How long a stage rests before the measurement, in seconds."""
+JAVA = ("zookeeper", "kafka")
+
+
+class Share(NamedTuple):
+    """What a member needs: MiB, its share of a core, and wake-ups a second."""
+
+    mib: float
+    cpu: float
+    wakeups: float
 
 
 @click.command()
@@ -36,17 +49,25 @@ def main(number: str, profile: str, seconds: float) -> None:
         ready = time.monotonic() - began
         _pass(REST)
         trees = {member.name: (member.role, _tree(member.pid)) for member in cluster.members()}
-        before = {name: _spent(tree) for name, (_, tree) in trees.items()}
-        _pass(seconds)
-        shares: dict[str, list[tuple[float, float]]] = defaultdict(list)
+        with closing(connect(cluster.redis_url)) as redis:
+            commands = redis.info("stats")["total_commands_processed"]
+            before = {name: (_spent(tree), _wakeups(tree)) for name, (_, tree) in trees.items()}
+            _pass(seconds)
+            after = {name: (_spent(tree), _wakeups(tree)) for name, (_, tree) in trees.items()}
+            commands = redis.info("stats")["total_commands_processed"] - commands
+        shares: dict[str, list[Share]] = defaultdict(list)
         for name, (role, tree) in trees.items():
-            shares[role].append((_pss(tree), (_spent(tree) - before[name]) / seconds))
+            cpu, wakeups = ((new - old) / seconds for old, new in zip(before[name], after[name], strict=True))
+            shares[role].append(Share(_pss(tree) / 1_048_576, cpu, wakeups))
     click.echo(f"stage {number}, {profile}: ready after {ready:.1f} s")
-    click.echo(f"{'role':<12}{'members':>8}{'PSS MiB':>10}{'idle CPU':>10}")
-    for role, found in shares.items():
-        click.echo(f"{role:<12}{len(found):>8}{_mib(found):>10.0f}{sum(cpu for _, cpu in found):>10.1%}")
-    every = [one for found in shares.values() for one in found]
-    click.echo(f"{'all':<12}{len(every):>8}{_mib(every):>10.0f}{sum(cpu for _, cpu in every):>10.1%}")
+    click.echo(f"{'role':<14}{'members':>8}{'PSS MiB':>10}{'idle CPU':>10}{'wake-ups/s':>12}")
+    sums = {"all": [one for found in shares.values() for one in found]}
+    if profile == "real":
+        sums["without Java"] = [one for role, found in shares.items() if role not in JAVA for one in found]
+    for role, found in (shares | sums).items():
+        mib, cpu, wakeups = map(sum, zip(*found, strict=True))
+        click.echo(f"{role:<14}{len(found):>8}{mib:>10.0f}{cpu:>10.1%}{wakeups:>12.0f}")
+    click.echo(f"{commands / seconds:.0f} Redis commands a second, including those of scripts")
 
 
 def _tree(pid: int) -> list[psutil.Process]:
@@ -61,11 +82,17 @@ def _pss(tree: list[psutil.Process]) -> float:
 
 
 def _spent(tree: list[psutil.Process]) -> float:
-    return sum(times.user + times.system for times in (process.cpu_times() for process in tree))
+    """From each process's own clock, because clock ticks miss short wake-ups."""
+    return sum(time.clock_gettime((~process.pid << 3) | 2) for process in tree)
 
 
-def _mib(found: list[tuple[float, float]]) -> float:
-    return sum(pss for pss, _ in found) / 1_048_576
+def _wakeups(tree: list[psutil.Process]) -> int:
+    count = 0
+    for status in (one for process in tree for one in Path(f"/proc/{process.pid}/task").glob("*/status")):
+        # A thread may just have ended.
+        with suppress(OSError):
+            count += int(status.read_text().partition("\nvoluntary_ctxt_switches:")[2].split()[0])
+    return count
 
 
 def _pass(seconds: float) -> None:

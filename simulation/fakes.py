@@ -96,7 +96,7 @@ class _Enclosures:
 
 class _Load:
     def __init__(self, _: int) -> None: ...
-    def measure(self) -> ResourceUsage:
+    def measure(self, **_: bool) -> ResourceUsage:
         return ResourceUsage(0.0, 0.0, 0.0)
 
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Self
 
 from common.process.announcer import ROLES, FeatureAnnouncer
+from common.process.events import ForwardingEvent
 from common.process.release import release
 from common.process.resources import Resources
 from common.process.service import Service, ServiceHost
@@ -22,7 +23,7 @@ class RegisteredProcess:
         `ready` is logged after the start, and `info` is registered with the process.
         """
         self._role, self._ready, self._info = role, ready, {"version": release(), **info}
-        self.lost = threading.Event()
+        self.lost: threading.Event = ForwardingEvent()
         """Set if a feature comes into use that this process lacks. Its next boot then refuses to start."""
         self._announcer: FeatureAnnouncer | None = None
         if role in ROLES:

@@ -12,6 +12,7 @@ from typing import Protocol, runtime_checkable
 
 from common.domain.errors import BadSetting, Unavailable
 from common.process import logs, memory
+from common.process.events import ForwardingEvent, forward
 from common.process.settings import Settings
 
 SWITCH_INTERVAL = 0.0005
@@ -23,14 +24,16 @@ GC_THRESHOLDS = (20_000, 20, 20)
 batch of tasks, but only rare objects need it: all others are deleted with their last reference.
 """
 LOST_CHECK_INTERVAL = 0.25
-"""How often, in seconds, to check whether the boot is lost."""
+"""How often, in seconds, to check whether the boot is lost, if its event can't be forwarded."""
+SIGNAL_CHECK_INTERVAL = 1.0
+"""How often, in seconds, the main thread wakes otherwise. Only it handles signals, also those that another received."""
 
 
 @dataclass(frozen=True, slots=True)
 class Signals:
     """The signals that a process received: `stop` for a clean shutdown, `hurry` to stop running tasks too."""
 
-    stop: threading.Event = field(default_factory=threading.Event)
+    stop: threading.Event = field(default_factory=ForwardingEvent)
     hurry: threading.Event = field(default_factory=threading.Event)
 
     def obey(self) -> None:
@@ -87,12 +90,16 @@ def run(boot: Callable[[], Lifecycle], signals: Signals) -> None:
     gc.freeze()
     memory.trim()
     gc.set_threshold(*GC_THRESHOLDS)
+    over = threading.Event()
+    forwarded = forward(signals.stop, over)
     while not signals.stop.is_set():
         current = boot()
         if not current.begin(signals.stop.wait):
             break
-        while not (signals.stop.wait(LOST_CHECK_INTERVAL) or current.lost.is_set()):
-            pass
+        every = SIGNAL_CHECK_INTERVAL if forwarded and forward(current.lost, over) else LOST_CHECK_INTERVAL
+        while not (signals.stop.is_set() or current.lost.is_set()):
+            over.wait(every)
+            over.clear()
         if isinstance(current, Drainable) and signals.stop.is_set():
             current.leave(signals.hurry.wait)
         current.end()

@@ -3,13 +3,17 @@
 import logging
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from common.clock import Clock
 from common.domain.errors import DtsError, Unavailable
 
 PAUSE_AFTER_ERROR = 0.5
 """Seconds before a failed step is repeated."""
+LONG_WAIT = 2.0
+"""How many seconds a step waits for work if it can be interrupted. Each wake-up costs processor time."""
+UNTIL_WOKEN = 60.0
+"""The rest of a service that has nothing to do until its `wakeup` is set, in seconds."""
 
 
 class Service(ABC):
@@ -21,6 +25,10 @@ class Service(ABC):
     """
 
     name = "service"
+    wakeup: threading.Event | None = None
+    """Setting it ends the rest after a step. If it is set during a step, the next one follows at once."""
+    interrupt: Callable[[], None] | None = None
+    """Ends a wait within `step`. A stopping host calls it from its own thread, until that step has returned."""
 
     @abstractmethod
     def step(self) -> float:
@@ -28,6 +36,11 @@ class Service(ABC):
 
     def close(self) -> None:  # noqa: B027 - most duties have nothing to finish
         """Finish started work. May block for as long as the service's settings allow."""
+
+
+def interrupt_of(source: object) -> Callable[[], None] | None:
+    """Return the function that ends a wait for this queue or inbox. Not all have one."""
+    return getattr(source, "interrupt", None)
 
 
 class ServiceHost:
@@ -52,7 +65,7 @@ class ServiceHost:
     def abandon(self) -> None:
         """Stop all threads without closing the services, as in a crash. Blocks until they have ended."""
         for runner in self._runners:
-            runner.stopping.set()
+            runner.end()
         for runner in self._runners:
             runner.join()
 
@@ -60,6 +73,7 @@ class ServiceHost:
 class _Runner:
     def __init__(self, service: Service, clock: Clock) -> None:
         self.stopping = threading.Event()
+        self._woken = service.wakeup or threading.Event()
         self._service = service
         self._clock = clock
         self._log = logging.getLogger(f"dts.{service.name}")
@@ -69,12 +83,21 @@ class _Runner:
     def start(self) -> None:
         self._thread.start()
 
+    def end(self) -> None:
+        self.stopping.set()
+        self._woken.set()
+        if self._service.interrupt:
+            self._service.interrupt()
+
     def join(self) -> None:
-        if self._thread.ident is not None:
-            self._thread.join()
+        while self._thread.is_alive():
+            self._thread.join(0.05 if self._service.interrupt else None)
+            if self._thread.is_alive():
+                # Its step may not have begun to wait at the last interruption.
+                self.end()
 
     def stop(self) -> None:
-        self.stopping.set()
+        self.end()
         self.join()
         try:
             self._service.close()
@@ -87,8 +110,8 @@ class _Runner:
             try:
                 rest = self._service.step()
                 self._log_recovery()
-                if rest > 0:
-                    self._clock.wait(self.stopping, rest)
+                if rest > 0 and self._clock.wait(self._woken, rest):
+                    self._woken.clear()
             except Exception as error:  # noqa: BLE001
                 # The outermost loop: the service continues after any error.
                 self._log_error(error)

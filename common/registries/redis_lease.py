@@ -21,14 +21,20 @@ from common.registries.presence import RegistryEntry
 from common.registries.watching import GroupView
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.redis.client import redis_errors
+from common.transports.redis.blocking import Interruption
+from common.transports.redis.client import ReplicatedClient, redis_errors
 
 LISTEN = 0.3
 """How long one step listens, in seconds. It is short, so that a shutdown is noticed soon."""
+LISTEN_LONG = 5.0
+"""The same if it can be interrupted."""
 
 
 class RedisLeaseRegistry(PollingRegistry):
     """The registry in a Redis server. It needs its own client `redis`, which must not be blocking, and closes it."""
+
+    # Four renewals in a session are enough for those whose tasks don't depend on it.
+    slower = 2.0
 
     def __init__(self, redis: Redis, keys: Keys, session: float, clock: Clock) -> None:
         super().__init__(session, clock)
@@ -44,7 +50,7 @@ class RedisLeaseRegistry(PollingRegistry):
 
     def _view(self, group: str, hint: Callable[[], None] | None) -> GroupView:
         keys = self._keys.registry(group)
-        hints = _Subscriber(self._redis, keys[-1], hint).listening(self._clock) if hint else None
+        hints = _Subscriber(self._redis, keys[-1], hint, self._clock) if hint else None
         return _View(self._scripts, keys, hints)
 
     def _candidacy(self, office: str, candidate: str, hint: Callable[[], None]) -> Candidacy:
@@ -91,7 +97,7 @@ class _Presence:
 
 
 class _View:
-    def __init__(self, scripts: Scripts, keys: list[str], hints: PeriodicThread | None) -> None:
+    def __init__(self, scripts: Scripts, keys: list[str], hints: "_Subscriber | None") -> None:
         self._scripts, self._keys, self._hints = scripts, keys, hints
         self._decoded: dict[str, Info] = {}
         """Cached by text, because the info of most members does not change."""
@@ -104,28 +110,35 @@ class _View:
 
     def close(self) -> None:
         if self._hints:
-            self._hints.end()
-            self._hints.join(LISTEN + 1)
+            self._hints.close()
 
 
 class _Subscriber:
     """Listens on a channel in its own thread. Missed messages do no harm, because members are also polled."""
 
-    def __init__(self, redis: Redis, channel: str, hint: Callable[[], None]) -> None:
+    def __init__(self, redis: Redis, channel: str, hint: Callable[[], None], clock: Clock) -> None:
         self._channel, self._hint = channel, hint
         self._listening = redis.pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
+        self._interrupt = Interruption()
+        self._seconds = LISTEN_LONG if isinstance(redis, ReplicatedClient) else LISTEN
+        self._loop = PeriodicThread(f"hints on {channel}", self._step, self._listening.close, clock)
+        self._loop.start()
 
-    def listening(self, clock: Clock) -> PeriodicThread:
-        loop = PeriodicThread(f"hints on {self._channel}", self._step, self._listening.close, clock)
-        loop.start()
-        return loop
+    def close(self) -> None:
+        self._loop.end()
+        # Repeated, because the step may not have begun to wait yet.
+        for _ in range(26):
+            self._interrupt()
+            if self._loop.join(0.05):
+                return
 
     def _step(self) -> float:
         with redis_errors():
             if not self._listening.subscribed:
                 self._listening.subscribe(self._channel)
-            if self._listening.get_message(timeout=LISTEN):
-                self._hint()
+            with self._interrupt.of(getattr(self._listening, "connection", None)):
+                if self._listening.get_message(timeout=self._seconds):
+                    self._hint()
         return 0
 
 

@@ -3,6 +3,7 @@
 from redis import Redis
 
 from common.store.keys import Keys
+from common.transports.redis.blocking import BlockingCommands
 from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 
 
@@ -13,9 +14,11 @@ class WakeupSignal:
     """
 
     def __init__(self, redis: Redis, keys: Keys, bell: str = "") -> None:
-        self._redis, self._bell = redis, bell or keys.bell
+        self._commands, self._bell = BlockingCommands(redis), bell or keys.bell
+        self.interrupt = self._commands.interrupt
+        """Ends a wait; None if this client can't."""
 
     def wait(self, timeout: float) -> bool:
         """Wait up to about `timeout` seconds, two at most. Returns whether it rang. Raises Unavailable."""
         with redis_errors():
-            return self._redis.brpop([self._bell], timeout=min(timeout, LONGEST_BLOCK)) is not None
+            return self._commands.pop(self._bell, min(timeout, LONGEST_BLOCK)) is not None

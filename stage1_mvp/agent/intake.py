@@ -14,7 +14,7 @@ from common.domain.versions import features_used
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome
 from common.process.resources import Resources
-from common.process.service import Service
+from common.process.service import LONG_WAIT, Service, interrupt_of
 from common.store.tasks import TaskStore
 from common.transports.redis.list import RedisListQueue
 
@@ -23,7 +23,7 @@ log = logging.getLogger("dts.intake")
 BATCH = 100
 """How many messages one step takes."""
 TAKE_WITHIN = 0.3
-"""How long one step waits for messages, in seconds. It is short, so that the process can stop soon."""
+"""How long one step waits for messages, in seconds, if it can't be interrupted."""
 LOOK_AGAIN = 0.5
 """Seconds between two attempts to submit tasks while the task queue is full."""
 
@@ -40,9 +40,10 @@ class Intake(Service):
         self._queue, self._store, self._agent, self._ids = queue, store, agent, ids
         self._waiting: Sequence[Message[Submission]] = []
         self._full = False
+        self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        messages = self._waiting or self._queue.take(BATCH, TAKE_WITHIN)
+        messages = self._waiting or self._queue.take(BATCH, LONG_WAIT if self.interrupt else TAKE_WITHIN)
         if not messages:
             # Invalid messages may have come. They are in the dead-letter list by now, so acknowledge them too.
             self._queue.ack()

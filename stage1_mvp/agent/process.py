@@ -24,6 +24,7 @@ from common.executors.lookup import TaskUsers, load_executors
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.tracing import traced
 from common.process.release import release
+from common.process.events import ForwardingEvent
 from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.service import Service, ServiceHost
@@ -60,7 +61,8 @@ class AgentProcess:
         self._backend = backend = backend or RedisBackend(resources)
         settings = resources.settings
         self.resources, self.signals, self.fence_link = resources, signals, fence_link
-        self.runs, self.lost = RunningTasks(), threading.Event()
+        self.runs = RunningTasks()
+        self.lost: threading.Event = ForwardingEvent()
         if users is None and (settings.users or settings.task_user):
             # Otherwise tasks would get more rights than the operator meant to give them.
             raise BadSetting("DTS_USERS and DTS_TASK_USER need an agent of stage 5. Start one, or unset both")

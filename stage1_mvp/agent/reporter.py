@@ -17,7 +17,7 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome, task_fields
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN, Service
 from common.store import BATCH
 from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
 from stage1_mvp.agent.safety.spool import Spool
@@ -123,7 +123,7 @@ class Spooler(Service):
 
     def __init__(self, runs: RunningTasks, spool: Spool, outbox: Outbox) -> None:
         self._runs, self._spool, self._outbox = runs, spool, outbox
-        self._turn = threading.Lock()
+        self._turn, self.wakeup = threading.Lock(), threading.Event()
 
     def write(self) -> None:
         """Write what has ended. Thread-safe."""
@@ -140,8 +140,10 @@ class Spooler(Service):
                 self._turn.release()
 
     def step(self) -> float:
+        # Before the write, which then empties the file.
+        quiet = self._runs.quiet(self.wakeup)
         self.write()
-        return TIDY_EVERY
+        return UNTIL_WOKEN if quiet else TIDY_EVERY
 
     def close(self) -> None:
         with self._turn:
@@ -185,7 +187,7 @@ class Reporter(Service):
     ) -> None:
         self._runs, self._report, self._outbox, self._spooler = runs, report, outbox, spooler
         self._clock, self._hurry = clock, hurry
-        self._turn = threading.Lock()
+        self._turn, self.wakeup = threading.Lock(), threading.Event()
         self._turn_since = 0.0
         self._own_turn = False
         """Whether the service itself has the turn or waits for it. Others then leave their results to it."""
@@ -243,7 +245,9 @@ class Reporter(Service):
         finally:
             self._own_turn = self.claim_follows = False
         self.deliver()
-        return LIVE_EVERY if busy else 0
+        if busy:
+            return LIVE_EVERY
+        return UNTIL_WOKEN if self._runs.quiet(self.wakeup) else 0
 
     def close(self) -> None:
         began = self._clock.monotonic()

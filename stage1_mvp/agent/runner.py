@@ -14,7 +14,7 @@ from common.domain.status import Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.running import Signals
-from common.process.service import Service
+from common.process.service import LONG_WAIT, Service, interrupt_of
 from common.process.settings import Settings
 from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
 
@@ -54,6 +54,7 @@ class TaskRunner(Service):
         self._inbox, self._runs, self._executors, self._able = inbox, runs, executors, able
         self._settings, self._signals = settings, signals
         self._threads = ThreadPool(self._run, self._no_thread)
+        self.interrupt = interrupt_of(inbox)
         runs.wait_begun = self._threads.wait_taken
 
     def step(self) -> float:
@@ -66,7 +67,8 @@ class TaskRunner(Service):
             return 0
         if not room:
             return 0
-        runs = self._runs.add(self._inbox.take(room, TAKE_WITHIN))
+        within = LONG_WAIT if self.interrupt and room == self._settings.slots else TAKE_WITHIN
+        runs = self._runs.add(self._inbox.take(room, within))
         if runs:
             failpoint("task-accepted")
         self._threads.run(runs)

@@ -17,6 +17,8 @@ from common.domain.task import Task
 
 log = logging.getLogger("dts.agent")
 
+QUIET_AFTER = 1.0
+"""For how many seconds after an attempt began services stay awake, so that not each of many has to wake them."""
 GATHER_WITHIN = 0.001
 """How long a busy agent waits for more free slots before it takes tasks, in seconds."""
 
@@ -107,13 +109,18 @@ class RunningTasks:
         """How many free slots a thread waits for; 0 if none waits."""
         self._ending: Reason | None = None
         self._not_reporting = False
+        self._added_at = 0.0
+        self._sleepers: list[threading.Event] = []
 
     def add(self, tasks: Iterable[Task]) -> list[RunningTask]:
         """Add attempts that start now. After `end_all` they are cancelled at once."""
         runs = [RunningTask(task, TaskOutput(task.spec.output_limit)) for task in tasks]
         with self._lock:
-            if not self._held:
+            if runs and not self._held:
+                self._added_at = runs[0].began
                 self._some_held.notify_all()
+                while self._sleepers:
+                    self._sleepers.pop().set()
             for run in runs:
                 if self._ending:
                     run.cancelled.set(self._ending)
@@ -151,6 +158,15 @@ class RunningTasks:
         """Wait up to `seconds` until there are attempts in `held`. Returns whether there are any."""
         with self._lock:
             return bool(self._some_held.wait_for(lambda: self._held, seconds))
+
+    def quiet(self, wakeup: threading.Event | None = None) -> bool:
+        """Return whether there have been no attempts for a while. If so, the next one sets `wakeup`."""
+        with self._lock:
+            if self._held or time.monotonic() < self._added_at + QUIET_AFTER:
+                return False
+            if wakeup and wakeup not in self._sleepers:
+                self._sleepers.append(wakeup)
+            return True
 
     def running(self) -> list[RunningTask]:
         """Return the attempts that have not ended."""

@@ -12,13 +12,13 @@ from common.domain.result import Reason
 from common.domain.status import Answer
 from common.executors.commands import marker_variables
 from common.executors.containment.orphans import kill_marked
-from common.process.service import Service
+from common.process.service import LONG_WAIT, Service
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 
 log = logging.getLogger("dts.scans")
 LISTEN = 1.0
-"""Seconds for which one step waits for the bell."""
+"""Seconds for which one step waits for the bell, if it can't be interrupted."""
 
 
 class RecoveryScan(Service):
@@ -122,7 +122,7 @@ class DependencyScan(Service):
         self._store, self._by, self._bell = store, by, bell
 
     def step(self) -> float:
-        if self._bell(LISTEN):
+        if self._bell(LONG_WAIT if self.interrupt else LISTEN):
             while self._store.promote(self._by) == BATCH:
                 pass
         return 0

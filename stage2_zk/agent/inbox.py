@@ -46,6 +46,8 @@ class AssignedAttempts:
         self._started: OrderedDict[Attempt, None] = OrderedDict()
         self._returned: OrderedDict[Attempt, None] = OrderedDict()
         self._taken_at = time.monotonic()
+        self.interrupt: Callable[[], None] | None = self._wake
+        """Ends the wait of `take`."""
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -73,7 +75,8 @@ class AssignedAttempts:
         Call `answered` or `unanswered` before you take more.
         """
         with self._changed:
-            self._changed.wait_for(lambda: self._waiting, timeout)
+            if not self._waiting and timeout > 0:
+                self._changed.wait(timeout)
             if self._waiting:
                 self._taken_at = time.monotonic()
             self._requested = [self._waiting.popitem(last=False)[0] for _ in range(min(limit, len(self._waiting)))]
@@ -119,6 +122,10 @@ class AssignedAttempts:
         with self._changed:
             return attempt in self._started
 
+    def _wake(self) -> None:
+        with self._changed:
+            self._changed.notify()
+
     def _own(self, tasks: Iterable[tuple[str, int]]) -> Iterator[Attempt]:
         return (Attempt(task_id, attempt, self.agent, self.boot) for task_id, attempt in tasks)
 
@@ -145,6 +152,7 @@ class AssignedInbox:
         decode: Callable[[dict[str, Any]], Task] = decode_task,
     ) -> None:
         self._assigned, self._start, self._report, self._decode = assigned, start, report, decode
+        self.interrupt = assigned.interrupt
 
     def take(self, limit: int, timeout: float) -> Sequence[Task]:
         requested = self._assigned.take(limit, timeout)
@@ -194,6 +202,8 @@ class QueuedAssignments(AssignedAttempts):
     ) -> None:
         super().__init__(agent, boot)
         self._queue, self._store, self._held, self._clock = queue, store, held, clock
+        # Waits stay short, so that the store is checked in time.
+        self.interrupt = None
         self._check_at = 0.0
 
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Attempt]:

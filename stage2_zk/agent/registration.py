@@ -7,7 +7,8 @@ from functools import cache
 from common.clock import Clock
 from common.contracts import Info, Registration, Registry, Report
 from common.domain.phrases import phrase
-from common.process.service import Service
+from common.process.events import forward
+from common.process.service import UNTIL_WOKEN, Service
 from common.store.reading import TaskReader
 from stage1_mvp.agent.readiness import Readiness
 from stage2_zk.scheduler.live_agents import GROUP
@@ -15,7 +16,7 @@ from stage2_zk.scheduler.live_agents import GROUP
 RETURN_EVERY = 0.1
 """How often a stopping agent returns tasks that it has not started, in seconds."""
 REST = 0.3
-"""How long one step waits, in seconds. It is short, so that the process can stop soon."""
+"""How long one step waits for `stop`, in seconds, if that can't wake the service."""
 REGISTER_WITHIN = 10.0
 """After how many seconds an agent that is not registered yet reports why."""
 
@@ -44,6 +45,8 @@ class AgentRegistration(Service):
         self._registration: Registration | None = None
         self._before = [listening] if listening else []
         self._was_registered = False
+        self.wakeup = threading.Event()
+        self._stop_wakes = forward(stop, self.wakeup)
 
     def follow(self, readiness: Readiness, clock: Clock) -> None:
         """Register only after the agent's first checks, and count as ready only after that."""
@@ -72,6 +75,8 @@ class AgentRegistration(Service):
                 return 0
             if self._registration is None:
                 self._registration = self._registry.register(GROUP, self._agent, self._info)
+            if self._stop_wakes:
+                return UNTIL_WOKEN
             self._stop.wait(REST)
             return 0
         # Return the tasks first, because leaving takes a while if the registry is away.

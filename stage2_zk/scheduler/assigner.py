@@ -13,9 +13,10 @@ from common.domain.status import Answer
 from common.domain.term import Term
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
-from common.process.service import Service
+from common.process.service import LONG_WAIT, Service
 from common.store.attempts import Deferral
 from common.store.tasks import TaskStore
+from stage2_zk.scheduler.idle import Activity
 from stage2_zk.scheduler.placement import Placement
 
 log = logging.getLogger("dts.assigner")
@@ -23,7 +24,7 @@ log = logging.getLogger("dts.assigner")
 LIMIT = 500
 """The most tasks to assign in one step. Each agent gets one message for them, which costs as much as fifty tasks."""
 LISTEN = 0.25
-"""How long one step waits for the bell, in seconds. It is short, so that the term can end soon."""
+"""How long one step waits for the bell, in seconds, unless it is quiet and the wait can be interrupted."""
 READ_ANYWAY = 0.5
 """Seconds between two reads of an empty queue without the bell, which somebody else may have heard."""
 FEW = 20
@@ -55,10 +56,11 @@ class Assigner(Service):
         bell: Callable[[float], bool],
         clock: Clock,
         assigned: Callable[[], None] = lambda: None,
+        activity: Activity | None = None,
     ) -> None:
-        """`assigned` is called whenever agents may have got tasks."""
+        """`assigned` is called whenever agents may have got tasks. `activity` is stirred when the bell rings."""
         self._store, self._dispatches, self._term = store, dispatches, term
-        self._assigned = assigned
+        self._assigned, self._activity = assigned, activity or Activity(store)
         self._choices, self._bell, self._clock = choices, bell, clock
         self._read_at = 0.0
         self._empty_until = 0.0
@@ -71,9 +73,18 @@ class Assigner(Service):
     def step(self) -> float:
         if self._unsent:
             self._publish()
-        if self._clock.monotonic() < self._empty_until and not self._bell(LISTEN):
+        listens = self._clock.monotonic() < self._empty_until
+        if listens and not self._bell(LONG_WAIT if self.interrupt and self._activity.quiet() else LISTEN):
             return 0
         self._empty_until = 0.0
+        try:
+            return self._assign()
+        finally:
+            # Only now, so that the first task after a quiet time doesn't wait for the scans that this wakes.
+            if listens or not self._empty_until:
+                self._activity.stir()
+
+    def _assign(self) -> float:
         self._choices.look()
         now, room = self._clock.monotonic(), self._choices.room
         while self._unmarked and now >= self._unmarked[0][0]:

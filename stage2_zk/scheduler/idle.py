@@ -1,6 +1,7 @@
 """Lets the scans of a leader rest while the store has no tasks for them, because each look costs a round trip."""
 
 import threading
+import time
 
 from common.domain.status import IN_PROGRESS, Status
 from common.process.service import Service
@@ -8,6 +9,10 @@ from common.store.reading import TaskReader
 
 POLL_INTERVAL = 0.2
 """Seconds between two checks of the store."""
+QUIET_INTERVAL = 2.0
+"""The same while it is quiet. New tasks ring the bell, so this only finds those whose ring was lost."""
+QUIET_AFTER = 3.0
+"""After how many seconds without tasks it is quiet."""
 
 
 class Activity:
@@ -21,7 +26,22 @@ class Activity:
         self._times = 0
         self.under_way = threading.Event()
         """Set while agents may have tasks."""
+        self.wakeups: list[threading.Event] = []
+        """Set when it is not quiet any more."""
+        self._quiet, self._stirred_at = False, time.monotonic()
         self.begin()
+
+    def quiet(self) -> bool:
+        """Return whether all tasks have ended a while ago, and the bell has not rung since."""
+        return self._quiet
+
+    def stir(self) -> None:
+        """Note that there may be tasks or new agents now."""
+        with self._lock:
+            was_quiet, self._quiet, self._stirred_at = self._quiet, False, time.monotonic()
+        if was_quiet:
+            for wakeup in self.wakeups:
+                wakeup.set()
 
     def begin(self) -> None:
         """Note that agents may have tasks now."""
@@ -31,8 +51,10 @@ class Activity:
 
     def look(self) -> bool:
         """Read the store. Returns whether any task has not ended. Raises Unavailable."""
-        before = self._times
+        before, began = self._times, time.monotonic()
         some = self._store.any_in([Status.PENDING, *IN_PROGRESS])
+        if some:
+            self.stir()
         if some and self._store.any_in([*IN_PROGRESS]):
             self.under_way.set()
             return True
@@ -40,6 +62,7 @@ class Activity:
             # Otherwise a task was assigned meanwhile, maybe after the store had answered.
             if self._times == before:
                 self.under_way.clear()
+                self._quiet = began > self._stirred_at + QUIET_AFTER
         return some
 
 
@@ -55,6 +78,24 @@ class SkipWhenIdle(Service):
 
     def close(self) -> None:
         self._scan.close()
+
+
+class SlowWhenQuiet(Service):
+    """Lets a service rest for at least `rest` seconds while it is quiet. The next task ends that rest."""
+
+    def __init__(self, service: Service, activity: Activity, rest: float) -> None:
+        self.name, self._service = service.name, service
+        self._activity, self._rest = activity, rest
+        self.wakeup = threading.Event()
+        activity.wakeups.append(self.wakeup)
+
+    def step(self) -> float:
+        rest = self._service.step()
+        return max(rest, self._rest) if self._activity.quiet() else rest
+
+    def close(self) -> None:
+        self._activity.wakeups = [one for one in self._activity.wakeups if one is not self.wakeup]
+        self._service.close()
 
 
 class WaitingTaskScans(Service):

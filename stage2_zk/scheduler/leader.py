@@ -8,7 +8,7 @@ from common.domain.term import Term
 from common.domain.versions import STORED_BY_AGENT
 from common.process.member import RegisteredProcess
 from common.process.resources import Resources
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN, Service
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
@@ -17,7 +17,7 @@ from common.strategies.lookup import check_strategy, load_strategies
 from stage1_mvp.agent.intake import Intake, pushed_tasks
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan
 from stage2_zk.scheduler.assigner import Assigner
-from stage2_zk.scheduler.idle import Activity, SkipWhenIdle, WaitingTaskScans
+from stage2_zk.scheduler.idle import QUIET_INTERVAL, Activity, SkipWhenIdle, SlowWhenQuiet, WaitingTaskScans
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import Narrow, Placement
 from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
@@ -75,7 +75,11 @@ class Leader:
 
     def resting(self, scan: Service, rest: float = 1.0) -> Service:
         """Return this scan of tasks that agents have. Without such tasks it rests `rest` seconds at a time."""
-        return SkipWhenIdle(scan, self.activity, rest)
+        return self.slowed(SkipWhenIdle(scan, self.activity, rest), UNTIL_WOKEN)
+
+    def slowed(self, service: Service, rest: float) -> Service:
+        """Return this service of a term. While all tasks have ended, it rests `rest` seconds at a time."""
+        return SlowWhenQuiet(service, self.activity, rest)
 
     def duties(
         self,
@@ -88,11 +92,27 @@ class Leader:
         resources, store, dispatches, settings = self.resources, self.store, self._dispatches, self.resources.settings
         # Another leader may have assigned tasks.
         self.activity.begin()
+        self.activity.stir()
         # Strategies may keep data about one term.
         strategies = load_strategies(settings.strategies)
         self._choices = choices = Placement(
             store, live.agents, strategies, settings.strategy, resources.clock, busy=busy, narrow=self._narrow
         )
+        judge = DependencyScan(store, term.leader, self._wait_for_needs)
+        due = WaitingTaskScans(self.activity, PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
+        schedules = ScheduleScan(store, term, resources.clock, self._schedules_bell.wait)
+        assigner = Assigner(
+            store,
+            dispatches,
+            term,
+            choices=choices,
+            bell=self._bell.wait,
+            clock=resources.clock,
+            assigned=self.activity.begin,
+            activity=self.activity,
+        )
+        judge.interrupt, schedules.interrupt = self._needs_bell.interrupt, self._schedules_bell.interrupt
+        assigner.interrupt = self._bell.interrupt
         return [
             RedisFailoverScan(self._leases, term),
             live,
@@ -100,22 +120,20 @@ class Leader:
             self.resting(StuckTaskScan(store, dispatches, term, spare=spare)),
             self.resting(OverdueTaskScan(store, term, grace=settings.grace)),
             CrashLoopScan(store, term, agents=live.agents, clock=resources.clock),
-            PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock),
-            DependencyScan(store, term.leader, self._needs_bell.wait),
-            WaitingTaskScans(self.activity, PromotionScan(store, term.leader), ExpiryScan(store, term.leader)),
-            ScheduleScan(store, term, resources.clock, self._schedules_bell.wait),
+            self.slowed(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock), UNTIL_WOKEN),
+            judge,
+            self.slowed(due, QUIET_INTERVAL),
+            schedules,
             PurgeScan(store, term.leader),
             Intake(pushed_tasks(resources, self._pushed, "leader"), store, term.leader, resources.ids),
-            Assigner(
-                store,
-                dispatches,
-                term,
-                choices=choices,
-                bell=self._bell.wait,
-                clock=resources.clock,
-                assigned=self.activity.begin,
-            ),
+            assigner,
         ]
+
+    def _wait_for_needs(self, seconds: float) -> bool:
+        """Wait for the bell of needs, which also rings for the first delayed task."""
+        if rung := self._needs_bell.wait(seconds):
+            self.activity.stir()
+        return rung
 
 
 def scheduler_process(

@@ -17,8 +17,6 @@ UNREADY = "unready"
 """The state of an agent that can't start tasks."""
 POLL_INTERVAL = 1.0
 """Seconds between two reads of the leases, if the registry reports no change before."""
-LISTEN = 0.2
-"""How long one step waits, in seconds. It is short, so that the term can end soon."""
 SWEEP_EVERY = 5.0
 """Seconds between two reads of the registry, in case its watch missed a change."""
 
@@ -37,11 +35,11 @@ class LiveAgents(Service):
     def __init__(self, registry: Registry, leases: Leases, clock: Clock, unneeded: Set[str] = frozenset()) -> None:
         """`unneeded` are fields of tasks that agents of this stage don't have to understand."""
         self._registry, self._leases, self._clock, self._unneeded = registry, leases, clock, unneeded
-        self._changed = threading.Event()
+        self.wakeup: threading.Event = threading.Event()
         self._registered: Mapping[str, Info] = {}
         self._agents: Sequence[Candidate] = ()
         self._watch: Closing | None = None
-        self._look_at = self._sweep_at = 0.0
+        self._sweep_at = 0.0
         self._unreadable: set[str] = set()
 
     def agents(self) -> Sequence[Candidate]:
@@ -51,17 +49,11 @@ class LiveAgents(Service):
     def step(self) -> float:
         if self._watch is None:
             self._watch = self._registry.watch(GROUP, self._note)
-        changed = self._clock.wait(self._changed, LISTEN)
-        if not changed and self._clock.monotonic() < self._look_at:
-            return 0
-        self._changed.clear()
         if self._clock.monotonic() >= self._sweep_at:
             self._registered = self._registry.members(GROUP)
             self._sweep_at = self._clock.monotonic() + SWEEP_EVERY
         self._refresh()
-        # Not earlier: after an error, the next step reads again at once.
-        self._look_at = self._clock.monotonic() + POLL_INTERVAL
-        return 0
+        return POLL_INTERVAL
 
     def close(self) -> None:
         if self._watch:
@@ -69,7 +61,7 @@ class LiveAgents(Service):
 
     def _note(self, members: Mapping[str, Info]) -> None:
         self._registered = members
-        self._changed.set()
+        self.wakeup.set()
 
     def _refresh(self) -> None:
         registered = [agent for name, info in self._registered.items() if (agent := self._read(name, info))]

@@ -28,7 +28,7 @@ from common.domain.messages import (
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
-from common.process.service import Service
+from common.process.service import LONG_WAIT, Service, interrupt_of
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
 
@@ -37,7 +37,7 @@ log = logging.getLogger("dts.listener")
 MESSAGES = 500
 """The most messages to take at once. Each can name many tasks."""
 LISTEN = 0.3
-"""How long one step waits for messages, in seconds. It is short, so that the process can stop soon."""
+"""How long one step waits for messages, in seconds, if it can't be interrupted."""
 REST = 0.001
 """Seconds between two steps that received messages. They leave processor time to start the tasks."""
 BOUND = 20_000
@@ -61,11 +61,12 @@ class OrderListener(Service):
     def __init__(self, inbox: Inlet[Order], assigned: AssignedAttempts, runs: RunningTasks, report: Report) -> None:
         self._inbox, self._assigned, self._runs, self._report = inbox, assigned, runs, report
         self.listening, self.draining = threading.Event(), threading.Event()
+        self.interrupt = interrupt_of(inbox)
 
     def step(self) -> float:
         self._inbox.open()
         self.listening.set()
-        messages = self._inbox.take(MESSAGES, LISTEN)
+        messages = self._inbox.take(MESSAGES, LONG_WAIT if self.interrupt else LISTEN)
         if not messages:
             return 0
         failpoint("work-received")

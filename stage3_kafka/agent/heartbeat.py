@@ -37,9 +37,9 @@ class LoadMeter:
         # The first call always returns 0.0.
         psutil.cpu_percent()
 
-    def measure(self) -> ResourceUsage:
-        """Return the load since the last call."""
-        now, used = time.monotonic(), self._processor_seconds()
+    def measure(self, *, tasks: bool = True) -> ResourceUsage:
+        """Return the load since the last call. Without `tasks`, it saves the search for their processes."""
+        now, used = time.monotonic(), self._processor_seconds() if tasks else self._used
         spent = sum(seconds - self._used.get(process, 0.0) for process, seconds in used.items())
         own = spent / max(0.01, now - self._at) / self._cores
         self._used, self._at = used, now
@@ -89,7 +89,7 @@ class AgentState:
         # Read what the agent holds before the number of the last report: whatever is missing from `held` has been
         # reported by then.
         waiting, held, running = self.assigned.waiting(), self.runs.keys(), self.runs.busy()
-        load = self.load.measure()
+        load = self.load.measure(tasks=not self.runs.quiet())
         return Heartbeat(
             agent=self.assigned.agent,
             boot=self.assigned.boot,

@@ -13,7 +13,7 @@ from common.domain.status import Answer
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome, task_fields
-from common.process.service import Service
+from common.process.service import LONG_WAIT, Service, interrupt_of
 from common.store.tasks import TaskStore
 from stage1_mvp.agent.reporter import stored
 
@@ -22,7 +22,7 @@ log = logging.getLogger("dts.manager")
 MESSAGES = 200
 """The most messages to take at once. Each can be about many tasks."""
 TAKE_WITHIN = 0.3
-"""How long one step waits for messages, in seconds. It is short, so that the process can stop soon."""
+"""How long one step waits for messages, in seconds, if it can't be interrupted or has some to acknowledge."""
 ACK_EVERY = 0.2
 """Seconds between two acknowledgements. Each costs as much as a message."""
 
@@ -44,9 +44,11 @@ class Manager(Service):
         self._unapplied: Sequence[Message[StatusUpdate]] = ()
         self._ack_at = 0.0
         self._unacknowledged = False
+        self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        self._unapplied = self._unapplied or self._queue.take(MESSAGES, TAKE_WITHIN)
+        within = LONG_WAIT if self.interrupt and not self._unacknowledged else TAKE_WITHIN
+        self._unapplied = self._unapplied or self._queue.take(MESSAGES, within)
         quiet = not self._unapplied
         if self._unapplied:
             failpoint("updates-received")
@@ -128,9 +130,11 @@ class LogWriter(Service):
     def __init__(self, queue: Queue[LogUpdate], store: TaskStore, manager: str) -> None:
         self._queue, self._store, self._by = queue, store, manager
         self._unwritten: Sequence[Message[LogUpdate]] = ()
+        self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        self._unwritten = self._unwritten or self._queue.take(MESSAGES // 10, TAKE_WITHIN)
+        within = LONG_WAIT if self.interrupt else TAKE_WITHIN
+        self._unwritten = self._unwritten or self._queue.take(MESSAGES // 10, within)
         if self._unwritten:
             self._store.log([message.body.chunk for message in self._unwritten], self._by)
             self._unwritten = ()

@@ -17,10 +17,10 @@ def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, p
     resources, store, clock = leader.resources, leader.store, leader.resources.clock
     return [
         *leader.duties(term, live, pulse.busy, pulse.may_have),
-        pulse,
+        leader.slowed(pulse, 1.0),
         QueueWarmer(orders, agents=live.agents),
         ReconciliationScan(store, orders, term, pulse, clock),
-        CommandSender(store, orders, pulse, clock, leader.activity.under_way),
+        leader.slowed(CommandSender(store, orders, pulse, clock, leader.activity.under_way), 2.0),
         SilentAgentScan(store, term, pulse, agents=live.agents, clock=clock),
         QueueJanitor(resources.bus, store, agents=live.agents, after=resources.settings.forget, clock=clock),
     ]

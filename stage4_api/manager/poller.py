@@ -6,12 +6,12 @@ from typing import Any
 
 from common.clock import Clock
 from common.domain.errors import DtsError
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN, Service
 
 FIRST = 1.0
 """How many seconds the first caller waits for a value."""
-DEMAND_CHECK_INTERVAL = 0.2
-"""How often, in seconds, to check whether somebody asks for the value."""
+DEMAND_CHECK_INTERVAL = UNTIL_WOKEN
+"""How long to rest while nobody asks for the value, in seconds. The next caller ends that rest."""
 REST = 0.5
 """Seconds between two reads."""
 
@@ -26,7 +26,8 @@ class Poller(Service):
         self.name = f"poller-{name}"
         self._source = name
         self._read, self._clock, self._every, self._first = read, clock, every, first
-        self._wanted = threading.Event()
+        self._wanted, self._resting = threading.Event(), False
+        self.wakeup: threading.Event = threading.Event()
         self._changed = threading.Condition()
         self._value: Any = None
         self._why: str | None = None
@@ -34,9 +35,11 @@ class Poller(Service):
         self._took = 0.0
 
     def step(self) -> float:
+        # First, so that a caller either sees this, or is seen here.
+        self._resting = True
         if not self._wanted.is_set():
-            # Returning, instead of waiting for the event, lets the service stop at once.
             return DEMAND_CHECK_INTERVAL
+        self._resting = False
         self._wanted.clear()
         begun = self._asked_at = self._clock.monotonic()
         try:
@@ -55,6 +58,8 @@ class Poller(Service):
         Blocks for a moment before the first value is there, and not at all afterwards.
         """
         self._wanted.set()
+        if self._resting:
+            self.wakeup.set()
         with self._changed:
             self._changed.wait_for(lambda: self._why is not None, self._first)
             if self._why is None:

@@ -38,6 +38,10 @@ class ManagerClient(RpcClient):
         dial = partial(RpcConnection, secret=settings.rpc_secret, service=TASK_MANAGER, patience=within, tls=tls)
         super().__init__(self._found, dial, within, clock, encrypted=tls is not None)
 
+    def sibling(self) -> RpcClient:
+        """Return a client with its own connections, which shares the watch on the registry. Close it first."""
+        return RpcClient(self._found, self._dial, self._within, self._clock, encrypted=self._encrypted)
+
     def close(self) -> None:
         self._found.close()
         super().close()

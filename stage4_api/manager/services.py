@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from common.contracts import Registration, Registry
 from common.process.plugins import plugin_modules
 from common.process.resources import Resources
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN, Service
 from common.rpc.providers import TASK_MANAGER, register_provider
 from common.rpc.server import Methods, RpcServer
 from common.store.tasks import TaskStore
@@ -45,7 +45,7 @@ class ProviderRegistration(Service):
     def step(self) -> float:
         if self._registration is None:
             self._registration = register_provider(self._registry, self._service, self._address, self._info)
-        return 1.0
+        return UNTIL_WOKEN
 
     def close(self) -> None:
         if self._registration:

@@ -5,6 +5,7 @@ import os
 import socket
 import threading
 from collections.abc import Sequence
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from prometheus_client import CollectorRegistry
@@ -13,8 +14,9 @@ from prometheus_client.exposition import choose_encoder
 from common.clock import Clock
 from common.contracts import Registration, Registry
 from common.domain.errors import BadSetting
+from common.process.linux import is_linux
 from common.process.resources import Resources
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN, Service
 from common.process.settings import Settings
 from common.rpc.providers import register_provider
 from stage5_ops.metrics.base import LogMetrics, create_registry
@@ -59,6 +61,8 @@ class MetricsEndpoint(Service):
         self._server = _listening(settings.metrics_listen, _CachedText(own, clock))
         host, port = self._server.server_address[:2]
         self.address = f"{host!s}:{port}"
+        if is_linux():
+            self.interrupt, self._server.timeout = self._stop_listening, UNTIL_WOKEN
 
     def step(self) -> float:
         if self._offer is None:
@@ -72,6 +76,11 @@ class MetricsEndpoint(Service):
         if self._offer:
             self._offer.close()
         self._server.server_close()
+
+    def _stop_listening(self) -> None:
+        """On Linux, this ends the wait for a connection."""
+        with suppress(OSError):
+            self._server.socket.shutdown(socket.SHUT_RDWR)
 
 
 class _CachedText:

@@ -1,16 +1,18 @@
 """The metrics of a task-manager: tasks, the message bus, its queue and its RPC calls."""
 
+import threading
 import time
 from collections import Counter as Count
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Metric
+from prometheus_client.registry import Collector
 
 from common.clock import Clock
 from common.contracts import Bus, Message, Queue, Traffic
 from common.domain.errors import DtsError
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN, Service, interrupt_of
 from common.rpc.server import Methods
 from common.store.tasks import TaskStore
 from common.store.unreachable import unreachable_agents
@@ -20,12 +22,16 @@ DEAD = (":dead", ".dlq")
 """The suffixes of dead-letter queues in Redis and in Kafka."""
 LOOK_EVERY = 2.0
 """Seconds between two reads of the store and the bus. Requests for metrics cause no further reads."""
+WANTED_FOR = 150.0
+"""For how many seconds after a request for metrics the reads go on."""
+FIRST_WITHIN = 1.0
+"""How many seconds the first request after that waits for new values."""
 
 T = TypeVar("T")
 
 
 class SystemCollector(Service):
-    """Reads the store and the bus regularly, and exports the values.
+    """Reads the store and the bus regularly while somebody requests metrics, and exports the values.
 
     All managers export the same values. So queries must use the maximum, not the sum.
     """
@@ -34,6 +40,11 @@ class SystemCollector(Service):
 
     def __init__(self, own: CollectorRegistry, store: TaskStore, bus: Bus, clock: Clock) -> None:
         self._store, self._bus, self._clock = store, bus, clock
+        self.wakeup: threading.Event = threading.Event()
+        self._lock, self._read = threading.Lock(), threading.Event()
+        self._wanted_until, self._read_at, self._resting = 0.0, 0.0, False
+        # Before the gauges, because a registry collects in this order.
+        own.register(_OnRequest(self._requested))
         self._tasks = Gauge("dts_tasks", "Tasks by status.", ["status"], registry=own)
         self._next = Gauge(
             "dts_next_waits_seconds", "How long the next task in the queue has been ready.", registry=own
@@ -75,7 +86,23 @@ class SystemCollector(Service):
             self._shut.labels(why).set(shut[why])
         self._read_bus()
         self._looked.set(self._clock.time())
-        return LOOK_EVERY
+        with self._lock:
+            self._read_at = self._clock.monotonic()
+            self._resting = self._read_at >= self._wanted_until
+            self._read.set()
+            return UNTIL_WOKEN if self._resting else LOOK_EVERY
+
+    def _requested(self) -> None:
+        with self._lock:
+            now, rested = self._clock.monotonic(), self._resting
+            self._wanted_until, self._resting = now + WANTED_FOR, False
+            if not rested:
+                return
+            outdated = now > self._read_at + LOOK_EVERY
+            self._read.clear()
+        self.wakeup.set()
+        if outdated:
+            self._clock.wait(self._read, FIRST_WITHIN)
 
     def _read_bus(self) -> None:
         pushed = self._store.keys.tasks_queue
@@ -92,11 +119,25 @@ class SystemCollector(Service):
         return self._dead if name.endswith(DEAD) else self._waiting
 
 
+class _OnRequest(Collector):
+    """Has no metrics, and calls a function whenever those of its registry are collected."""
+
+    def __init__(self, requested: Callable[[], None]) -> None:
+        self._requested = requested
+
+    def describe(self) -> Iterable[Metric]:
+        return ()
+
+    def collect(self) -> Iterable[Metric]:
+        self._requested()
+        return ()
+
+
 class MeteredQueue(Generic[T]):
     """A Queue that counts its messages, and exports when it was last read."""
 
     def __init__(self, queue: Queue[T], own: CollectorRegistry) -> None:
-        self._queue = queue
+        self._queue, self.interrupt = queue, interrupt_of(queue)
         self._taken = Counter("dts_manager_messages", "Messages from agents that this manager handled.", registry=own)
         self._at = Gauge(
             "dts_manager_take_timestamp_seconds", "When the manager last looked for messages.", registry=own

@@ -52,6 +52,11 @@ class NotificationStore:
         self._redis, self._notes, self._keys = store.redis, store.keys.notable, NotificationKeys(store.keys)
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
+    def any_work(self) -> bool:
+        """Return whether there are notes, or notifications that are not sent yet."""
+        with redis_errors():
+            return bool(self._redis.exists(self._notes, self._keys.notifications_due, self._keys.notifications_due_0_3))
+
     def notable(self, limit: int) -> list[str]:
         """Return the oldest notes on which nobody has decided, as JSON."""
         with redis_errors():

@@ -135,3 +135,49 @@ def test_an_abandoned_host_runs_no_more_steps_and_closes_nothing() -> None:
     assert "left" not in threads
     assert service.steps == steps
     assert not closed.is_set()
+
+
+class Sleeper(Service):
+    """Rests for an hour after each step."""
+
+    def __init__(self) -> None:
+        self.steps = 0
+        self.wakeup: threading.Event = threading.Event()
+
+    def step(self) -> float:
+        self.steps += 1
+        return 3600.0
+
+
+def test_a_wakeup_ends_one_rest() -> None:
+    service = Sleeper()
+    host = hosted(service)
+    until(lambda: service.steps == 1)
+    service.wakeup.set()
+    until(lambda: service.steps == 2)
+    host.stop()
+    assert service.steps == 2
+
+
+class Blocker(Service):
+    """Its step waits for ever, and misses the first interruption."""
+
+    def __init__(self) -> None:
+        self.waiting, self._interruptions = threading.Event(), threading.Semaphore(0)
+        self.interrupt = self._interruptions.release
+
+    def step(self) -> float:
+        self.waiting.set()
+        self._interruptions.acquire()
+        self._interruptions.acquire()
+        return 0
+
+
+@pytest.mark.parametrize("end", [ServiceHost.stop, ServiceHost.abandon])
+def test_a_step_that_waits_is_interrupted_until_it_returns(end: Callable[[ServiceHost], None]) -> None:
+    service = Blocker()
+    host = hosted(service)
+    until(service.waiting.is_set)
+    ending = threading.Thread(target=end, args=[host], daemon=True)
+    ending.start()
+    until(lambda: not ending.is_alive())

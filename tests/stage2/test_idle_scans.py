@@ -7,7 +7,7 @@ import pytest
 from common.domain.status import Status
 from common.process.service import Service
 from common.store.attempts import Assignment
-from stage2_zk.scheduler.idle import Activity, SkipWhenIdle
+from stage2_zk.scheduler.idle import Activity, SkipWhenIdle, SlowWhenQuiet
 from tests.stage2.conftest import EPOCH, LeaderHarness
 
 
@@ -54,3 +54,18 @@ def test_a_task_that_is_assigned_during_a_look_keeps_the_scans_running(
     activity.look()
 
     assert activity.under_way.is_set()
+
+
+def test_services_slow_down_while_it_is_quiet(harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch) -> None:
+    activity = Activity(harness.store)
+    slowed = SlowWhenQuiet(Scan(), activity, 60.0)
+    monkeypatch.setattr("stage2_zk.scheduler.idle.QUIET_AFTER", 3600.0)
+    activity.look()
+    assert slowed.step() == 0.5, "the last task may have ended just now"
+    monkeypatch.setattr("stage2_zk.scheduler.idle.QUIET_AFTER", 0.0)
+    activity.look()
+    assert (slowed.step(), slowed.wakeup.is_set()) == (60.0, False)
+
+    harness.submit()
+    activity.look()
+    assert (slowed.step(), slowed.wakeup.is_set()) == (0.5, True)

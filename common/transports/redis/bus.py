@@ -12,6 +12,7 @@ from common.contracts import Beats, Inlet, Message, Orders, Queue, Traffic
 from common.domain.errors import BadMessage
 from common.domain.ids import IdGenerator
 from common.domain.messages import Heartbeat, LogUpdate, Order, StatusUpdate, decode_order
+from common.process.service import interrupt_of
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
@@ -21,6 +22,8 @@ T = TypeVar("T")
 
 MANAGERS = "managers"
 """The consumer name for agents' reports. All task-managers share it."""
+STANDBY_EVERY = 0.3
+"""The most seconds between two tries to become the reader."""
 
 
 class RedisBus:
@@ -123,15 +126,17 @@ class ExclusiveReader(Queue[T]):
         self._queue, self._scripts, self._key = queue, scripts, key
         self._manager, self._session = manager, session
         self._renew_at = 0.0
+        self.interrupt = interrupt_of(queue)
 
     def put(self, bodies: Iterable[T]) -> None:
         self._queue.put(bodies)
 
     def take(self, limit: int, timeout: float) -> Sequence[Message[T]]:
         if not self._reads():
-            threading.Event().wait(min(timeout, self._session / 10))
+            threading.Event().wait(min(timeout, STANDBY_EVERY, self._session / 10))
             return []
-        return self._queue.take(limit, timeout)
+        # The lock has to be renewed in time.
+        return self._queue.take(limit, min(timeout, self._session / 5))
 
     def ack(self) -> None:
         self._queue.ack()

@@ -2,7 +2,8 @@
 
 import os
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 from hiredis import pack_command
@@ -61,11 +62,23 @@ class DirectExecutor:
         try:
             return list(connection.retry.call_with_retry(exchange, lambda _: connection.disconnect()))
         finally:
-            if self._keeps and not connection.should_reconnect():
-                self._idle.append(connection)
-            else:
-                # This closes the connection if the server has announced that it leaves.
-                self._pool.release(connection)
+            self._give_back(connection)
+
+    @contextmanager
+    def connection(self) -> Iterator[Any]:
+        """Lend a connection, for a command that is never repeated."""
+        connection = self._take()
+        try:
+            yield connection
+        finally:
+            self._give_back(connection)
+
+    def _give_back(self, connection: Any) -> None:
+        if self._keeps and not connection.should_reconnect():
+            self._idle.append(connection)
+        else:
+            # This closes the connection if the server has announced that it leaves.
+            self._pool.release(connection)
 
     def _take(self) -> Any:
         """Return a connection that is ready, and that no other thread uses."""

@@ -20,6 +20,7 @@ from common.domain.ids import IdGenerator
 from common.domain.messages import Order
 from common.store.keys import Keys
 from common.store.scripts import Scripts
+from common.transports.redis.blocking import BlockingCommands
 from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 
 T = TypeVar("T")
@@ -30,6 +31,8 @@ FEW = 8
 """The least number of messages to request."""
 CHECK_AFTER_EMPTY_ACKS = 8
 """If there is nothing to acknowledge so many times in a row, check whether the server has taken messages."""
+SHORT_WAIT = 0.5
+"""A wait of so many seconds ends before another reader can take over."""
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
@@ -50,7 +53,9 @@ class RedisListQueue(Generic[T]):
         encode: Callable[[T], str | bytes],
         decode: Callable[[bytes], T],
     ) -> None:
-        self._redis = redis
+        self._redis, self._blocking = redis, BlockingCommands(redis)
+        self.interrupt = self._blocking.interrupt
+        """Ends the wait of `take`; None if this client can't."""
         self._scripts = Scripts(redis, keys)
         self._name, self._consumer, self._ids = name, consumer, ids
         self._moving, self._held = keys.moving(name, consumer), keys.held(name, consumer)
@@ -144,8 +149,10 @@ class RedisListQueue(Generic[T]):
         if timeout <= 0:
             return False
         with redis_errors():
-            # The only blocking move that all supported servers have.
-            moved = self._redis.brpoplpush(self._name, self._moving, timeout=min(timeout, LONGEST_BLOCK))
+            moved = self._blocking.move(self._name, self._moving, min(timeout, LONGEST_BLOCK))
+            if moved is None and timeout > SHORT_WAIT:
+                # The last wait of a frozen or disconnected reader may have moved a message after this one took over.
+                return bool(self._redis.exists(self._moving))
         return moved is not None
 
     def _decoded(self, taken: list[tuple[str, str]]) -> list[Message[T]]:

@@ -22,7 +22,8 @@ from common.transports.redis.errors import redis_errors
 
 REPLICAS_OPTION = "replicas"
 MOST = 10
-FREQUENT = {"EVALSHA", "BRPOP"}
+FREQUENT = {"EVALSHA", "BRPOP", "EXISTS", "LRANGE"}
+"""Commands whose answers redis-py does not convert."""
 WRITES = {
     *("SET", "APPEND", "DEL", "UNLINK", "RENAME", "PERSIST", "HSET", "HSETNX", "HDEL", "HINCRBY"),
     *("LPUSH", "RPUSH", "LREM", "LTRIM", "SADD", "SREM", "ZADD", "ZREM", "XADD"),
@@ -44,7 +45,7 @@ class ReplicatedClient(Redis):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self._direct = DirectExecutor(self.connection_pool)
+        self.direct = DirectExecutor(self.connection_pool)
 
     def execute_command(
         self,
@@ -57,8 +58,9 @@ class ReplicatedClient(Redis):
 
         For `after` and `meanwhile`, see DirectExecutor.run. Other commands don't call `meanwhile`.
         """
-        if args[0] in FREQUENT and not options and not self.connection:
-            return self._direct.run(args, after, meanwhile)
+        # Reads name their keys for redis-py's cache, which is not used.
+        if args[0] in FREQUENT and (not options or options.keys() == {"keys"}) and not self.connection:
+            return self.direct.run(args, after, meanwhile)
         if after:
             super().execute_command(*after)  # type: ignore[no-untyped-call]
         if self.copies and len(args) > 1 and str(args[0]).upper() in WRITES:
@@ -68,11 +70,11 @@ class ReplicatedClient(Redis):
     @cached_property
     def in_cluster(self) -> bool:
         """Whether the server is a node of a Redis Cluster. The first use asks it."""
-        return "cluster_enabled:1" in str(self._direct.run(("INFO", "cluster")))
+        return "cluster_enabled:1" in str(self.direct.run(("INFO", "cluster")))
 
     def execute_all(self, commands: Sequence[Sequence[Any]]) -> list[Any]:
         """Run commands in one round trip, like a pipeline that converts no answers. See DirectExecutor.run_all."""
-        return self._direct.run_all(commands)
+        return self.direct.run_all(commands)
 
 
 def split_replicas_option(url: str) -> tuple[str, int]:

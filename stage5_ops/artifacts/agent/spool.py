@@ -35,6 +35,8 @@ class ArtifactSpool:
         self._sizes: dict[Path, int] = {}
         self.waiting: deque[Path] = deque()
         """The finished files. Only the uploader takes from it."""
+        self.added = threading.Event()
+        """Set when an attempt adds its file to `waiting`."""
 
     @contextmanager
     def writing(self) -> Iterator["SpoolWriter"]:
@@ -47,6 +49,7 @@ class ArtifactSpool:
             if writer.finished:
                 unfinished.rename(path)
                 self.waiting.append(path)
+                self.added.set()
         finally:
             os.close(writer.handle)
             if os.path.lexists(unfinished):

@@ -16,8 +16,6 @@ from stage5_ops.artifacts.protocol import LIST, PUT_PIECE, Own, PieceRequest, Pr
 
 log = logging.getLogger("dts.artifacts")
 
-IDLE = 0.1
-"""Seconds between two looks at an empty spool."""
 ADOPT_EVERY = 30.0
 """Seconds between two searches for files of earlier boots, which may still have been stopping at the last one."""
 
@@ -43,13 +41,14 @@ class Uploader(Service):
         self._spool, self._server, self._clock, self._drain, self._hurry = spool, server, clock, drain, hurry
         self._begun: dict[Path, _Upload] = {}
         self._next_adoption = float("-inf")
+        self.wakeup = spool.added
 
     def step(self) -> float:
         if self._clock.monotonic() >= self._next_adoption:
             self._next_adoption = self._clock.monotonic() + ADOPT_EVERY
             self._spool.adopt()
         if not self._spool.waiting:
-            return IDLE
+            return ADOPT_EVERY
         path, over = self._spool.waiting.popleft(), False
         try:
             over = self._send_next(path)

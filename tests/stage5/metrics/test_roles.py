@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import pytest
@@ -90,6 +91,24 @@ def test_the_survey_exports_the_tasks_and_the_wait_of_the_next_one(redis: Redis,
     assert own.get_sample_value("dts_tasks", {"status": "FAILED"}) == 0
     assert 60 <= (own.get_sample_value("dts_next_waits_seconds") or 0) < 90
     assert own.get_sample_value("dts_bus_waiting", {"destination": "queue:status"}) == 0
+
+
+def test_the_survey_rests_until_metrics_are_requested(
+    redis: Redis, own: CollectorRegistry, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage5_ops.metrics.manager.LOOK_EVERY", 0.001)
+    monkeypatch.setattr("stage5_ops.metrics.manager.FIRST_WITHIN", 60.0)
+    store, clock = TaskStore(redis, Keys()), SystemClock()
+    survey = SystemCollector(own, store, RedisBus(lambda **_: redis, store.keys, IdGenerator(clock), 10.0), clock)
+    assert survey.step() >= 60
+    redis.sadd(store.keys.drained, "agent-1")
+    outdated = clock.monotonic() + 0.002
+    until(lambda: clock.monotonic() > outdated)
+    with ThreadPoolExecutor(1) as pool:
+        request = pool.submit(own.get_sample_value, "dts_shut_agents", {"why": "drained"})
+        until(survey.wakeup.is_set)
+        assert survey.step() == 0.001
+        assert request.result() == 1, "the first request gets new values"
 
 
 def test_dead_letters_are_exported_as_long_as_they_exist(redis: Redis, own: CollectorRegistry) -> None:

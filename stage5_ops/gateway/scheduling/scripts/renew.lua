@@ -9,7 +9,8 @@ if lease[1] ~= boot or redis.call('ZSCORE', KEYS[12], boot) then
 end
 -- First, because renewing must work while Redis is full, and it refuses nothing after a script's first write.
 redis.call('PEXPIRE', KEYS[8], ttl)
-if lease[3] or ARGV[5] == '1' and ARGV[6] ~= (lease[4] or '') then
+local changed = lease[3] or ARGV[5] == '1' and ARGV[6] ~= (lease[4] or '')
+if changed then
   redis.call('HDEL', KEYS[8], 'silent', 'unready', 'unreadyId')
   if ARGV[6] ~= '' then
     redis.call('HSET', KEYS[8], 'unready', ARGV[6])
@@ -28,6 +29,11 @@ if listed.boot ~= boot or listed.lease ~= ttl then
   redis.call('HSET', KEYS[10], by, cjson.encode({ boot = boot, lease = ttl, info = about[1] or '',
     abilities = { fields = about[2] or '', users = about[3] or nil } }))
   redis.call('HDEL', KEYS[11], by)
+  changed = true
+end
+-- A leader without tasks looks at the agents less often.
+if changed and redis.call('LLEN', space .. 'bell:pending') == 0 then
+  redis.call('LPUSH', space .. 'bell:pending', 1)
 end
 if ARGV[7] ~= '' then
   redis.call('HSET', KEYS[11], by, ARGV[7])

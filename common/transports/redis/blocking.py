@@ -1,0 +1,74 @@
+"""Blocking commands that another thread can interrupt, so that they may wait long. Internal."""
+
+import socket
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from redis import Redis, exceptions
+
+from common.transports.redis.replication import ReplicatedClient
+
+
+class Interruption:
+    """Ends a thread's wait for an answer by shutting down its connection. That works while Redis is away, too."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._connection: Any = None
+        self._interrupted = False
+
+    def __call__(self) -> None:
+        """End the wait, if there is one now. Thread-safe."""
+        with self._lock, suppress(OSError):
+            # redis-py's `disconnect` would take the parser away from the thread that reads.
+            if isinstance(sock := getattr(self._connection, "_sock", None), socket.socket):
+                self._interrupted = True
+                # The method of a TLS socket would do the same with its session.
+                socket.socket.shutdown(sock, socket.SHUT_RDWR)
+
+    @contextmanager
+    def of(self, connection: Any) -> Iterator[None]:
+        """Allow interruptions of this connection. The block then ends without an error."""
+        with self._lock:
+            self._connection, self._interrupted = connection, False
+        try:
+            yield
+        except exceptions.ConnectionError:
+            if not self._interrupted:
+                raise
+        finally:
+            with self._lock:
+                self._connection = None
+
+
+class BlockingCommands:
+    """Runs the blocking commands of one thread, on a blocking client. They raise what redis-py raises.
+
+    An interrupted command returns None, like one whose time is over. Redis may still have carried it out.
+    """
+
+    def __init__(self, redis: Redis) -> None:
+        self._redis = redis
+        self.interrupt = Interruption() if isinstance(redis, ReplicatedClient) else None
+        """None for the clients of fakeredis and of the simulation, which have no sockets."""
+
+    def pop(self, key: str, seconds: float) -> Any:
+        """Wait for an element of a list, and remove it."""
+        if self.interrupt is None:
+            return self._redis.brpop([key], timeout=seconds)
+        return self._run(self.interrupt, "BRPOP", key, seconds)
+
+    def move(self, source: str, target: str, seconds: float) -> Any:
+        """Wait for an element of a list, and move it to another. All supported servers have this command."""
+        if self.interrupt is None:
+            return self._redis.brpoplpush(source, target, timeout=seconds)
+        return self._run(self.interrupt, "BRPOPLPUSH", source, target, seconds)
+
+    def _run(self, interruption: Interruption, *words: Any) -> Any:
+        redis: Any = self._redis
+        with redis.direct.connection() as connection, interruption.of(connection):
+            connection.send_command(*words)
+            return connection.read_response()
+        return None
