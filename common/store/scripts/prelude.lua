@@ -171,6 +171,10 @@ local function wait_in_turn(delayed, pending, bell, id, due, priority)
   local at = due and instant(due)
   if at and at > now then
     redis.call('ZADD', delayed, at, id)
+    -- A leader without tasks rarely looks for delayed ones.
+    if redis.call('ZCARD', delayed) == 1 and redis.call('LLEN', space .. 'bell:needs') == 0 then
+      redis.call('LPUSH', space .. 'bell:needs', '1')
+    end
   else
     ready(pending, bell, id, priority)
   end
