@@ -72,9 +72,7 @@ def compose_agent(
     managers = resources.opened(ManagerClient(settings, resources.registry, resources.clock))
     users, assigned = task_users(settings, always=False), AssignedAttempts(resources.member, resources.boot)
     agent_process = AgentProcess(resources, signals, fence_link, users=users)
-    transfers = ManagerServer(
-        resources.opened(ManagerClient(settings, resources.registry, resources.clock)), settings.agent
-    )
+    transfers = ManagerServer(resources.opened(managers.sibling()), settings.agent)
     uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
     support_secrets(agent_process, users)
     janitor = support_dependencies(agent_process, users)
@@ -104,7 +102,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
             0.4,
         )
         return [
-            *joined.scans(leader.store, term),
+            *(leader.slowed(scan, 1.0) for scan in joined.scans(leader.store, term)),
             *bus_services(leader, joined.orders, term, live, pulse),
             rebalance,
             seen.of_term(term, live.agents),

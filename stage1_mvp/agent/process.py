@@ -23,8 +23,8 @@ from common.executors.context import ExecutorContext, ReuseLimits
 from common.executors.lookup import TaskUsers, load_executors
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.tracing import traced
-from common.process.release import release
 from common.process.events import ForwardingEvent
+from common.process.release import release
 from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.service import Service, ServiceHost

@@ -67,8 +67,8 @@ class BlockingCommands:
         return self._run(self.interrupt, "BRPOPLPUSH", source, target, seconds)
 
     def _run(self, interruption: Interruption, *words: Any) -> Any:
+        """Returns None if `interruption` ends the block."""
         redis: Any = self._redis
         with redis.direct.connection() as connection, interruption.of(connection):
             connection.send_command(*words)
             return connection.read_response()
-        return None
