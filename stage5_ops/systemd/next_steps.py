@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
 from stage5_ops.systemd.scope import TASK_ACCOUNT
-from stage5_ops.systemd.systemctl import lingers
+from stage5_ops.systemd.systemctl import is_ready, lingers
 from stage5_ops.systemd.units import Unit
 
 
@@ -37,7 +37,7 @@ def _who(unit: Unit, user: str) -> str:
 
 
 def _state(unit: Unit, log: str) -> Iterator[str]:
-    if log and "ready: " not in log:
+    if log and not is_ready(unit.name, log):
         yield f"{unit.name} is running, but is not ready yet. Its log ends with:"
         yield from (f"  {line}" for line in log.splitlines()[-3:])
     elif unit.role == "server":

@@ -9,6 +9,8 @@ from stage5_ops.systemd.scope import Scope
 
 WATCH_SECONDS = 5.0
 """How long a service must keep running to count as started. Wrong settings and taken ports end it sooner."""
+READY_SECONDS = 60.0
+"""How much longer a service may take to log that it is ready, on a slow machine."""
 
 
 class Systemctl:
@@ -40,7 +42,8 @@ class Systemctl:
     def start(self, name: str, clock: Clock) -> str:
         """Enable and restart a service, and return its log since then; '' if the user can't read the journal.
 
-        If it ends at once, stop it and raise `BadSetting` with that log.
+        Waits until that log says that it is ready, or has a warning. If it ends meanwhile, stop it and raise
+        `BadSetting` with that log.
         """
         self.run("enable", name)
         self.run("stop", name)
@@ -50,7 +53,9 @@ class Systemctl:
         end, never = clock.monotonic() + WATCH_SECONDS, threading.Event()
         while "SubState=running" in first and self._state(name) == first:
             if clock.monotonic() >= end:
-                return self._log(name, since)
+                log = self._log(name, since)
+                if not log or is_ready(name, log) or "WARNING" in log or clock.monotonic() >= end + READY_SECONDS:
+                    return log
             clock.wait(never, 0.2)
         self.run("stop", name)
         raise BadSetting(
@@ -65,6 +70,11 @@ class Systemctl:
 
     def _state(self, name: str) -> str:
         return self.run("show", "--property=SubState,MainPID", name)
+
+
+def is_ready(name: str, log: str) -> bool:
+    """Return whether this log of a service says that it is ready. A server's parts say so before the server does."""
+    return ("ready: the console" if name == "dts-server" else "ready: ") in log
 
 
 def lingers(user: str) -> bool:

@@ -33,6 +33,8 @@ start)
     script="$script; exec $(sed -n 's/^ExecStart=//p' "$unit")"
     # Ids default to the name of the machine.
     ids="DTS_AGENT=$host DTS_SCHEDULER=$host DTS_MANAGER=$host DTS_API=$host"
+    mv ~/"$name.log" ~/"$name.earlier.log" 2>/dev/null
+    echo "Started $name" >~/"$name.log"
     setsid env -i HOME="$HOME" PATH="$PATH" $ids sh -c "$script" >>~/"$name.log" 2>&1 </dev/null &
     echo $! >~/"$name.pid" ;;
 esac
@@ -95,7 +97,7 @@ class Site:
         scripts = {
             "dts": f'exec {as_user} {shlex.quote(str(Path(sys.executable).with_name("dts")))} "$@"',
             "systemctl": SYSTEMCTL,
-            "journalctl": "tail ~/*.log",
+            "journalctl": 'cat ~/"$3.log"',
             "loginctl": "",
             "hostname": f"echo {name}${{1:+.internal}}",
             "ssh": f'cd {home.parent}/"${{1%.internal}}" && shift && HOME=$PWD exec sh -c "$*"',

@@ -210,6 +210,16 @@ def test_a_service_that_waits_for_its_servers_keeps_running_and_its_log_is_shown
     assert (done.exit_code, "not ready yet" in done.stderr, "wrong user or password" in done.stderr) == (0, True, True)
 
 
+def test_a_slow_server_is_waited_for_until_it_is_ready(home: Path) -> None:
+    lines = ("Started dts-server", "INFO dts.api ready: serves", "INFO dts.server ready: the console is at …")
+    (home / "log").write_text("\n".join(lines) + "\n")
+    # Each call shows one more line.
+    (home / "journalctl").write_text('#!/bin/sh\necho >>~/asked; head -n "$(wc -l <~/asked)" ~/log')
+    done = dts("install", "server", "--no-agent", "--now")
+    assert (done.exit_code, "dts-server is running. " in done.stderr) == (0, True)
+    assert (home / "asked").read_text() == "\n" * len(lines)
+
+
 def test_without_a_session_the_unit_is_written_and_the_error_says_how_to_get_one(home: Path, server_unit: Path) -> None:
     (home / "no-bus").touch()
     done = dts("install", "server", "--now")
