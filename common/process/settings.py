@@ -193,6 +193,13 @@ class Settings(BaseModel):
     preload: tuple[str, ...] = Field(
         (), description="Python modules that agents load before the first CALL task, comma-separated"
     )
+    reuse_calls: int = Field(10_000, ge=1, description="after how many calls a worker for `reuse` is replaced")
+    reuse_growth: ByteSize = Field(
+        ByteSize(256 * 2**20),
+        ge=1_048_576,
+        description="by how much a worker's memory may grow after each function's first call, before it is replaced",
+    )
+    reuse_idle: float = Field(60.0, gt=0, le=86_400, description="how long a worker waits for a call before it ends")
     uv: str = Field(
         "",
         description="stage 5: the uv for scripts with `dependencies`, or off; if unset, the one beside dts or in PATH",

@@ -83,7 +83,14 @@ class AgentProcess:
             python=settings.python or sys.executable,
             warm_scripts=settings.python_start == "warm",
             preload=settings.preload,
-            reuse=ReuseLimits(workers=2 * settings.slots, task_memory=settings.task_memory),
+            reuse=ReuseLimits(
+                # More than can be busy, so that two kinds of calls don't replace each other's workers.
+                workers=2 * settings.slots,
+                calls=settings.reuse_calls,
+                growth=settings.reuse_growth,
+                idle=settings.reuse_idle,
+                task_memory=settings.task_memory,
+            ),
             boot=resources.boot,
             enclosures=self.enclosures,
             needed=backend.needed,

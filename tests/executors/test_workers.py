@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from pydantic import ByteSize
 
 from common.domain.result import Reason
 from common.domain.status import Status
@@ -141,8 +142,9 @@ def test_a_worker_is_replaced_after_some_calls_and_runs_its_exit_handlers(worker
     assert (tmp_path / "ended").exists()
 
 
-def test_only_memory_that_grows_after_the_first_call_counts(workers: Workers) -> None:
-    workers.limit(growth=8 << 20)
+@pytest.mark.parametrize("limit", [{"growth": ByteSize(8 << 20)}, {"task_memory": ByteSize(80 << 20)}], ids=str)
+def test_only_memory_that_grows_after_the_first_call_counts(workers: Workers, limit: dict[str, int]) -> None:
+    workers.limit(**limit)
     first = workers.pid("model = b'x' * (20 << 20)")
     assert workers.pid("leak = b'x' * (20 << 20)") == first
     assert not alive(first)

@@ -112,8 +112,11 @@ class WorkerRunner:
             return None if used else failure(Reason.AGENT_ERROR, f"its worker can't run it: {answer.why[:200]}")
         if answer.state in (READY, SPENT) and worker.process.enclosure.alone():
             return self._answered(worker, call, answer)
-        _log_replaced(task, (answer.why or "the call left a process running") if answer.state else "it did not answer")
         result = self._end(worker, call.cancelled, call.output, time.monotonic() - began, **_limits_of(task))
+        if answer.state:
+            _log_replaced(task, answer.why or "the call left a process running")
+        else:
+            _log_replaced(task, f"it ended during its call ({result.reason or result.status})")
         answer = worker.process.answer()
         return explained(result, read_outcome(answer.report or "{}", answer.returned) if answer.state else {})
 

@@ -138,6 +138,7 @@ class WorkerStarter:
             "directory": self._recipe.directory,
             "preload": list(self._context.preload),
             "most": LARGEST_VALUE,
-            "growth": limits.growth,
-            "memory": min(filter(None, (task.spec.memory, limits.task_memory)), default=None),
+            # Sizes from the settings are of a subclass of int, which `marshal` refuses.
+            "growth": int(limits.growth),
+            "memory": min((int(one) for one in (task.spec.memory, limits.task_memory) if one), default=None),
         }

@@ -7,6 +7,7 @@ from common.process.settings import Settings
 
 SETTINGS = (
     *("home", "work_dir", "slots", "weight", "drain", "grace", "heartbeat", "users", "task_user"),
+    *("reuse_calls", "reuse_growth", "reuse_idle"),
     *("executors", "env_passthrough", "python", "python_start", "preload", "task_memory", "task_processes", "cgroups"),
     *("artifacts_spool", "uv", "uv_retention", "log_level", "log_format"),
 )
