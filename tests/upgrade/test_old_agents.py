@@ -1,4 +1,4 @@
-"""New servers with an agent of release 0.1.0, which would ignore fields that it does not know."""
+"""New servers with agents of earlier releases, which would ignore fields that they do not know."""
 
 from pathlib import Path
 
@@ -25,3 +25,15 @@ def test_a_task_with_a_directory_waits_for_an_agent_that_knows_the_field(
 
     system.start("agent-2")
     assert system.dts("logs", "here", "--follow").stdout == f"{tmp_path}\n"
+
+
+def test_a_call_with_reuse_waits_for_an_agent_of_0_5(system: Roles, source_of: SourceOf) -> None:
+    system.start("manager-1", "scheduler-1")
+    system.start("agent-1", source=source_of("0.4.0"))
+    submitted = system.dts("submit", "--task-id", "reused", "--reuse", "os:getenv", "--arg", "DTS_AGENT")
+    assert "the agents are too old for reuse; upgrade one" in submitted.stderr
+    assert system.dts("submit", "--wait", "--type", "CALL", "os:getpid").returncode == 0
+    until(lambda: "too old for reuse; upgrade it" in system.dts("get", "reused", "--explain").stdout, WITHIN)
+
+    system.start("agent-2")
+    until(lambda: '"returned": "agent-2"' in system.dts("get", "reused", "--json").stdout, WITHIN)
