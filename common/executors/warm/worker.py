@@ -29,7 +29,8 @@ from .program import set_variables
 from .running import NOT_REPORTED, find_function, outcome_of
 from .values import to_json
 from .worker_checks import LoadedCode, MemoryGrowth, PrivateDirectory, has_children, other_threads
-from .worker_state import Descriptors, Variables
+from .worker_logging import flush_records
+from .worker_state import Descriptors, ProcessSettings, Variables
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -73,10 +74,13 @@ class Worker:
         call = {"function": name, "args": args, "kwargs": kwargs, "most": self._settings["most"]}
         self._exit_code, outcome = outcome_of(call, self._load if first else self._find)
         self._end_if_unusable(outcome)
+        left = self._left_running()
+        if not left and flush_records():
+            self._threads = other_threads()
         flushed = self._descriptors.flush()
         returned = outcome.pop("returned", "")
         report = "" if returned else to_json({**outcome, "code": self._exit_code})
-        if why := self._left_running() or ("" if returned or outcome else "the function called sys.exit"):
+        if why := left or ("" if returned or outcome else "the function called sys.exit"):
             self._answer(ENDING, why, report=report, returned=returned)
             end_call(self._exit_code)
         self._descriptors.end()
@@ -114,6 +118,7 @@ class Worker:
 
     def _note_imports(self) -> None:
         self._threads, self._streams, self._modules = other_threads(), (sys.stdout, sys.stderr), len(sys.modules)
+        self._process = ProcessSettings()
 
     def _end_if_unusable(self, outcome: dict[str, Any]) -> None:
         if os.getpid() != self._pid:
@@ -135,9 +140,11 @@ class Worker:
         modules, self._modules = self._modules, len(sys.modules)
         if name := self._variables.read_by_import():
             return f"an import read {name}, which belongs to one call. Read it inside the function"
-        if self._variables.restore() and self._modules != modules:
-            # Such a module would not set its variables again.
-            return "the call both imported modules and changed variables"
+        if self._variables.restore() | self._process.restore() and self._modules != modules:
+            # Such a module would not set them again.
+            return "the call both imported modules and changed variables, signal handlers or the umask"
+        if not self._descriptors.has_input():
+            return "the call replaced or closed its standard input"
         if (sys.stdout, sys.stderr) != self._streams or not flushed:
             return "the call replaced or closed sys.stdout or sys.stderr"
         return "its memory has grown too much" if self._memory.too_much(expected=first) else ""

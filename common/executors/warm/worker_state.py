@@ -1,9 +1,10 @@
-"""What a worker sets up for each call: its variables, its output and its mark. Internal."""
+"""What a worker sets up for each call: its variables, its signal handlers, its output and its mark. Internal."""
 
 # ruff: noqa: TID252
 
 from __future__ import annotations
 
+import _signal  # type: ignore[import-not-found]  # `signal` makes enums of all values, which takes longer than a call
 import os
 import sys
 
@@ -14,6 +15,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
+
+_SIGNALS = range(1, 32)
 
 
 class Variables:
@@ -77,6 +80,29 @@ def _importing() -> bool:
     return frame is not None
 
 
+class ProcessSettings:
+    """The umask, the signal handlers and the blocked signals, as they are now."""
+
+    def __init__(self) -> None:
+        self._umask = os.umask(0o077)
+        os.umask(self._umask)
+        self._handlers, self._blocked = _handlers(), _signal.pthread_sigmask(_signal.SIG_BLOCK, ())
+
+    def restore(self) -> bool:
+        """Undo the changes of the function. Returns whether there were any."""
+        changed = os.umask(self._umask) != self._umask
+        if (handlers := _handlers()) != self._handlers:
+            changed = True
+            for number, before, now in zip(_SIGNALS, self._handlers, handlers):  # noqa: B905 - for Python 3.9
+                if before != now:
+                    _signal.signal(number, _signal.SIG_DFL if before is None else before)
+        return bool(_signal.pthread_sigmask(_signal.SIG_SETMASK, self._blocked) != self._blocked) or changed
+
+
+def _handlers() -> list[Any]:
+    return list(map(_signal.getsignal, _SIGNALS))
+
+
 class Descriptors:
     """The open files of the worker itself. Between two calls, output goes to /dev/null and there is no mark."""
 
@@ -93,6 +119,8 @@ class Descriptors:
         """Connect the output, and show the mark where /proc has the environment: there the agent looks for it."""
         os.dup2(self._output, 1)
         os.dup2(self._output, 2)
+        # A child of the last call may have changed this, as Node.js does.
+        os.set_blocking(self._output, True)
         if len(mark) <= self._room:
             os.pwrite(self._memory, mark, self._address)
 
@@ -107,6 +135,13 @@ class Descriptors:
         try:
             return [os.fstat(one).st_ino for one in self._own] == self._inodes
         except OSError:
+            return False
+
+    def has_input(self) -> bool:
+        """Return whether standard input is still open, and empty."""
+        try:
+            return os.fstat(0).st_ino == self._inodes[2] and not sys.stdin.closed
+        except (AttributeError, OSError):
             return False
 
     def flush(self) -> bool:
