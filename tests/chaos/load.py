@@ -28,6 +28,8 @@ CANCELLED, FAILING, LONG = 0.04, 0.08, 0.04
 """The shares of tasks that are cancelled, fail in their first attempt, or take some seconds."""
 WAITING, WAIT_TIMEOUT = 0.2, 45
 """The share of tasks with `onAgentLost: wait`, in stage 5, and their timeout in seconds."""
+REUSED = 0.2
+"""The share of tasks whose command is run by a call with `reuse`."""
 PRINT = 'echo "$TASK_ID $TASK_ATTEMPT"'
 
 
@@ -129,6 +131,9 @@ class Load:
             content = self._journal.task(rng.uniform(1, 4) if chance < CANCELLED + FAILING + LONG else seconds, PRINT)
         if self.waiting and rng.random() < self.waiting:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
+        if rng.random() < REUSED:
+            fields |= {"type": "CALL", "reuse": True, "args": [content], "kwargs": {"shell": True}}
+            content = "subprocess:check_call"
         task_id = self.submit(request, content, fields)
         self.printing_tasks.append(task_id)
         if cancelled:

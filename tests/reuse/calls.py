@@ -41,8 +41,12 @@ class Family:
 class Caller(QueueClient):
     """A user who submits such calls."""
 
+    last = ""
+    """The id of the last call."""
+
     def start(self, code: str, **fields: Any) -> str:
-        return self.push(**call_of(code, **fields))
+        self.last = self.push(**call_of(code, **fields))
+        return self.last
 
     def outcome(self, task_id: str) -> tuple[Result, str]:
         """Wait for the end, and return the result and the output."""

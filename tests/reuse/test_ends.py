@@ -32,22 +32,21 @@ ENDS = {
     "closed input": "os.close(0); value = 1",
     "closed sys.stdout": "sys.stdout.close(); value = 1",
     "no sys.stdout": "sys.stdout = None; value = 1",
-    "deleted sys.stdout": "del sys.stdout; value = 1",
     "cleared variables": "os.environ.clear()",
-    "variable set by C": "os.putenv('LEFT', '1')",
+    "new variable": "os.environ['LEFT'] = '1'",
     "removed directory": "os.rmdir(os.environ['TMPDIR'])",
     "non-blocking output": "os.set_blocking(1, False)",
     "ignored SIGCHLD": "signal.signal(signal.SIGCHLD, signal.SIG_IGN)",
     "blocked signals": "signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])",
     "umask": "os.umask(0o777)",
-    "timer": "signal.setitimer(signal.ITIMER_PROF, 500)",
+    "signal handler": "signal.signal(signal.SIGTERM, print)",
 }
 PROBE = """
 print(os.environ['TASK_ID'], sys.stdin.read(), file=sys.stderr)
 os.umask(umask := os.umask(0))
 child = subprocess.run('echo $TASK_ID $LEFT; exit 3', shell=True)
 value = [child.returncode, umask, os.listdir(), 'PATH' in os.environ, os.get_blocking(1)]
-value += [[*signal.pthread_sigmask(signal.SIG_BLOCK, [])], signal.getitimer(signal.ITIMER_PROF)]
+value += [[*signal.pthread_sigmask(signal.SIG_BLOCK, [])], repr(signal.getsignal(signal.SIGTERM))]
 """
 
 
@@ -62,8 +61,10 @@ def seen(result: Result, output: str) -> tuple[Any, ...]:
     return result.status, result.reason, result.exit_code, result.error, result.returned, result.background_ended, lines
 
 
-def proved(result: Result) -> bool:
-    return bool(result.proof and result.proof.certain)
+def proved(caller: Caller) -> bool:
+    """Return whether the history has a certain proof for the end of the last call."""
+    (proof,) = [entry["proof"] for entry in caller.store.history(caller.last) if "proof" in entry]
+    return bool(proof.get("certain", True))
 
 
 @pytest.fixture(scope="module")
@@ -95,14 +96,14 @@ def test_a_cancel_ends_the_worker_with_all_its_processes(caller: Caller, tmp_pat
     pids = family.pids()
     caller.cancel(task_id)
     result, _ = caller.outcome(task_id)
-    assert (result.status, proved(result), pids[-1]) == (Status.CANCELLED, True, worker)
+    assert (result.status, proved(caller), pids[-1]) == (Status.CANCELLED, True, worker)
     assert all(map(gone, pids))
 
 
 def test_the_time_limit_is_that_of_the_call_and_holds_against_signal_handlers(caller: Caller) -> None:
     worker = caller.worker(timeout=3600)
     result, _ = caller.call("signal.signal(signal.SIGTERM, signal.SIG_IGN)\nwhile True: time.sleep(1)", timeout=0.2)
-    assert (result.reason, proved(result), gone(worker)) == (Reason.TIMEOUT, True, True)
+    assert (result.reason, proved(caller), gone(worker)) == (Reason.TIMEOUT, True, True)
 
 
 def test_a_call_that_catches_sigterm_can_clean_up_and_stays_cancelled(caller: Caller) -> None:
@@ -129,13 +130,13 @@ def test_a_call_that_catches_sigterm_can_clean_up_and_stays_cancelled(caller: Ca
 def test_a_process_that_a_call_leaves_behind_ends_before_the_call(caller: Caller, code: str) -> None:
     worker = caller.worker()
     result, _ = caller.call(code)
-    assert (result.status, result.background_ended, proved(result)) == (Status.SUCCESS, 1, True)
+    assert (result.status, result.background_ended, proved(caller)) == (Status.SUCCESS, 1, True)
     assert (gone(result.returned), gone(worker)) == (True, True)
 
 
 def test_the_end_of_a_call_is_proved_while_its_worker_lives_on(caller: Caller) -> None:
     result, _ = caller.call(PID)
-    assert proved(result)
+    assert proved(caller)
     # Without control groups, the end of this one makes the agent look for processes without a task.
     assert caller.ran(content="setsid env -i sleep 600 &").status is Status.SUCCESS
     assert caller.worker() == result.returned

@@ -75,7 +75,9 @@ def test_a_secret_is_masked_in_each_call_and_no_other_call_gets_its_worker(clien
     worker = first.returned[0]
     assert (second.output, second.returned) == ("***", [worker, "***"])
     assert VALUE not in ended(client, "raise ValueError(sys.kept)", secrets={"KEY": "db"}).error
-    assert VALUE.encode() not in b"".join(Path(f"/proc/{worker}/{name}").read_bytes() for name in ("environ", "cmdline"))
+    assert VALUE.encode() not in b"".join(
+        Path(f"/proc/{worker}/{name}").read_bytes() for name in ("environ", "cmdline")
+    )
     assert ended(client, look).output == "None None\n"
     # It would not be masked there.
     assert value(client, look, env={"KEY": VALUE}) != worker
@@ -136,5 +138,9 @@ def test_in_an_outage_only_the_worker_of_a_call_that_waits_lives_on(site: Site, 
     until(lambda: all(map(gone, pids)), within=60)
     site.start()
     go.touch()
-    assert (client.result_of(waits, 60), client.task(waits).attempt, client.log(waits)) == (spared, 1, "before\nafter\n")
+    assert (client.result_of(waits, 60), client.task(waits).attempt, client.log(waits)) == (
+        spared,
+        1,
+        "before\nafter\n",
+    )
     assert client.wait(requeued, 60).attempt == 2

@@ -133,6 +133,60 @@ GUARDS = (
         (("if late and not self._survives():", "if False:"),),
         ("tests/stage1/test_fence.py",),
     ),
+    Guard(
+        "reuse: a call ends only when its worker is the last process",
+        "common/executors/reuse/runner.py",
+        ((" and worker.process.enclosure.alone()", ""),),
+        ("tests/reuse/test_ends.py::test_a_process_that_a_call_leaves_behind_ends_before_the_call",),
+    ),
+    Guard(
+        "reuse: a call ends only after its threads",
+        "common/executors/warm/worker.py",
+        (("other_threads() <= self._threads", "True"),),
+        ("tests/reuse/test_output.py",),
+    ),
+    Guard(
+        "reuse: calls with other secrets have other workers",
+        "common/executors/reuse/starter.py",
+        (("*spec.secrets.items(),", ""),),
+        ("tests/reuse/test_server.py::test_a_secret_is_masked_in_each_call_and_no_other_call_gets_its_worker",),
+    ),
+    Guard(
+        "reuse: calls with other limits have other workers",
+        "common/executors/reuse/starter.py",
+        (("        spec.memory,\n", ""),),
+        ("tests/reuse/test_server.py::test_limits_hold_for_each_call_and_for_no_other",),
+    ),
+    Guard(
+        "reuse: buffers are written before a call ends",
+        "common/executors/warm/worker_state.py",
+        (("self._flush_c(None)", "pass"),),
+        ("tests/reuse/test_output.py",),
+    ),
+    Guard(
+        "reuse: log records are written before a call ends",
+        "common/executors/warm/worker.py",
+        (("not left and flush_records()", "False"),),
+        ("tests/reuse/test_output.py",),
+    ),
+    Guard(
+        "reuse: changed code gets a new worker",
+        "common/executors/warm/worker.py",
+        (("self._code.changed() or ", ""),),
+        ("tests/reuse/test_output.py",),
+    ),
+    Guard(
+        "reuse: a module can't keep the id of a task",
+        "common/executors/warm/worker.py",
+        (("self._variables.read_by_import()", "''"),),
+        ("tests/reuse/test_output.py",),
+    ),
+    Guard(
+        "reuse: signal handlers and the umask are reset",
+        "common/executors/warm/worker.py",
+        ((" | self._process.restore()", ""),),
+        ("tests/reuse/test_ends.py",),
+    ),
 )
 
 
