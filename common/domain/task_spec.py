@@ -200,7 +200,8 @@ class TaskSpec(BaseModel):
     def _check_type(self) -> None:
         for name, type_ in (("reuse", CALL), ("dependencies", "PYTHON")):
             if getattr(self, name) and self.type != type_:
-                raise ValueError(f"{name}: only {type_} tasks take it, and this task's type is {self.type}")
+                why = phrase("field.other-type", "only {} tasks take it, and this task's type is {}", type_, self.type)
+                raise ValueError(in_field(name, why))
 
     def _check_header(self) -> None:
         # Loaded late, because few tasks need its libraries.

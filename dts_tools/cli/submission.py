@@ -34,7 +34,7 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
 
     Raises click.UsageError if options can't be combined.
     """
-    type_ = options["type"] or ("PYTHON" if options["dependencies"] else None)
+    type_ = options["type"] or ("PYTHON" if options["dependencies"] else CALL if options["reuse"] else None)
     values = _command_fields(tuple(options["content"]), options["file"], type_, argv=options["argv"])
     values |= {name: options[name] for name in _SAME_NAME if options[name] is not None}
     values |= {name: list(options[name]) for name in ("args", "needs") if options[name]}
@@ -42,6 +42,8 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
     values |= _arguments(options["json_args"], options["kwargs"], given="args" in values)
     if values.get("type") == CALL:
         values.setdefault("name", str(values["content"])[:LONGEST_NAME])
+    if options["reuse"]:
+        values["reuse"] = True
     if options["limits"]:
         values["limits"] = {key: int(most) if most.isdecimal() else most for key, most in options["limits"]}
     if notify := notify_from(options["notify"], options["notify_on"], options["notify_header"]):

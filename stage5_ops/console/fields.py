@@ -111,6 +111,15 @@ def _command(text: str) -> str | list[str]:
     return with_unix_lines(text)
 
 
+def _reuse(text: str) -> bool | str:
+    """Other texts are left for the model to refuse."""
+    return {"own": False, "worker": True}.get(text, text)
+
+
+def _as_reuse(value: bool) -> str:
+    return "worker" if value else "own"
+
+
 def _as_pairs(value: Mapping[str, Any]) -> str:
     return ", ".join(f"{name}:{one}" for name, one in value.items())
 
@@ -180,6 +189,7 @@ _LISTED = (
     Field("limits", "limits", _counts, _as_pairs, hint="database:2"),
     Field("cwd", "environment", hint="/srv/app"),
     Field("user", "environment", hint="postgres"),
+    Field("reuse", "environment", _reuse, _as_reuse, choices=("own", "worker")),
     Field("dependencies", "environment", choices=("installed", "inline")),
     Field("args", "environment", _json, _as_json, hint='["--all", "a b"]'),
     Field("kwargs", "environment", _json, _as_json, hint='{"currency": "EUR"}'),
@@ -268,4 +278,6 @@ def _changed(task: Mapping[str, Any]) -> dict[str, Any]:
 def _display_value(field: Field, value: Any, words: Catalogue) -> str:
     if field.seconds:
         return format_duration(value, words)
+    if field.name == "reuse":
+        return words.get("choice.worker", "worker")
     return format_bytes(value) if field.name in ("memory", "outputLimit") else field.write(value)

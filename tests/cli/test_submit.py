@@ -68,6 +68,12 @@ def test_a_call_has_json_arguments(dts: Dts) -> None:
     assert "--args: not JSON" in refused.stderr
 
 
+def test_reuse_is_for_calls_only(dts: Dts) -> None:
+    assert "reuse: only CALL tasks take it" in dts("submit", "--reuse", "--type", "shell", "true").stderr
+    dts("submit", "--reuse", "shop:charge")
+    assert (only_task(dts).spec.type, only_task(dts).spec.reuse) == ("CALL", True)
+
+
 def test_a_start_time_needs_a_time_zone(dts: Dts) -> None:
     dts("submit", "run", "--start-at", "2099-11-07T03:00+01:00", "--start-by", "2099-11-07T04:00Z")
     assert only_task(dts).expires_at == only_task(dts).spec.start_by == "2099-11-07T04:00:00.000Z"

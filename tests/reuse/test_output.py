@@ -6,9 +6,20 @@ from typing import Any
 
 import pytest
 
+from common.domain.schedules.runs import SCHEDULED_AT
 from common.domain.status import Status
+from common.domain.workflows.expansion import SHARD
 from tests.reuse.calls import PID, Caller, call_of
 
+SLOW_LISTENER = """
+import atexit, queue
+records, slow = queue.SimpleQueue(), logging.StreamHandler()
+slow.addFilter(lambda _: time.sleep(0.02) or True)
+logging.root.addHandler(logging.handlers.QueueHandler(records))
+listener = logging.handlers.QueueListener(records, slow)
+listener.start()
+atexit.register(listener.stop)
+"""
 WRITERS = {
     "print": ("", "print(ID, end='')"),
     "descriptor": ("", "os.write(2, ID.encode())"),
@@ -18,8 +29,7 @@ WRITERS = {
         "c.printf(b'%s', c.getenv(b'TASK_ID'))",
     ),
     "buffer of C": (
-        "import ctypes; c = ctypes.CDLL(None); c.fdopen.restype = ctypes.c_void_p\n"
-        "file = ctypes.c_void_p(c.fdopen(1, b'w'))",
+        "from ctypes import *; c = CDLL(None); c.fdopen.restype = c_void_p; file = c_void_p(c.fdopen(1, b'w'))",
         "c.fputs(ID.encode(), file)",
     ),
     "buffered sys.stdout": ("sys.stdout = open(1, 'w', closefd=False)", "print(ID, end='')"),
@@ -28,12 +38,7 @@ WRITERS = {
         "logging.root.addHandler(logging.handlers.MemoryHandler(100, target=logging.StreamHandler()))",
         "logging.warning(ID)",
     ),
-    "QueueHandler": (
-        "import atexit, queue; records = queue.Queue(); logging.root.addHandler(logging.handlers.QueueHandler(records))\n"
-        "slow = logging.StreamHandler(); slow.addFilter(lambda _: time.sleep(0.02) or True)\n"
-        "listener = logging.handlers.QueueListener(records, slow); listener.start(); atexit.register(listener.stop)",
-        "logging.warning(ID)",
-    ),
+    "QueueHandler": (SLOW_LISTENER, "logging.warning(ID)"),
 }
 
 
@@ -83,6 +88,13 @@ def test_calls_with_another_env_or_cwd_share_no_memory(caller: Caller, tmp_path:
     assert [caller.value(count, **fields) for _ in range(2)] == [1, 2]
     assert caller.value(count, **fields | {"env": {"A": "2"}}) == 1
     assert caller.value(count, **fields | {"cwd": "/"}) == 1
+
+
+@pytest.mark.parametrize("name", [SCHEDULED_AT, SHARD])
+def test_the_runs_of_a_schedule_and_the_shards_of_a_task_share_a_worker(caller: Caller, name: str) -> None:
+    code, worker = f"value = [os.getpid(), os.getenv({name!r})]", caller.worker()
+    seen = [caller.value(code, env=env) for env in ({name: "1"}, {name: "2"}, {})]
+    assert seen == [[worker, "1"], [worker, "2"], [worker, None]]
 
 
 def test_a_cwd_that_is_a_link_is_followed_for_each_call(caller: Caller, tmp_path: Path) -> None:

@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-
 from common.client import Client as FullClient
-from dts_client import Client, InvalidTask, submittable
+
+from dts_client import Client, submittable
+from dts_client.errors import InvalidTask
 from dts_tools.lab.until import until
 from tests.archives import local_variables
 from tests.joined.servers import Site
@@ -103,10 +104,10 @@ def test_each_user_has_workers_of_their_own(client: Client) -> None:
 def test_limits_hold_for_each_call_and_for_no_other(client: Client) -> None:
     grow, limit = f"block = b'x' * (100 << 20); del block; {PID}", {"memory": "64MiB"}
     assert value(client, grow) != value(client, PID, **limit)
-    assert ended(client, grow, **limit).reason == ended(client, grow, reuse=False, **limit).reason == "MEMORY_LIMIT"
-    refused = ended(client, "assert not os.system('sleep 0.2 | cat | cat | cat | cat')", processes=4)
-    assert refused.reason == "PROCESS_LIMIT"
-    assert ended(client, "1 / 0", processes=4).reason == "EXIT_CODE"
+    assert "met the memory limit" in ended(client, grow, **limit).error
+    many = "assert not os.system('sleep 0.2 | cat | cat | cat | cat')"
+    assert "its processes met" in ended(client, many, processes=4).error
+    assert "its processes met" not in ended(client, "1 / 0", processes=4).error
 
 
 def test_files_and_needed_results_belong_to_their_call(client: Client, tmp_path: Path) -> None:

@@ -21,11 +21,11 @@ from common.executors.warm.interpreter import InterpreterSpec, program_for
 from common.executors.warm.program import ROOM
 from common.executors.warm.requests import needs_new_python
 
-ARTIFACTS = "TASK_ARTIFACTS"
-"""Stage 5 adds this variable to `env`, with another directory for each attempt."""
+_ADDED_TO_ENV = ("TASK_ARTIFACTS", "TASK_SCHEDULED_AT", "TASK_SHARD")
+"""The variables that dts itself adds to `env`, with another value for each attempt, run or shard."""
 WORKER = "TASK_WORKER"
 """The variable that identifies a worker and its descendants."""
-_OF_A_CALL = ("TASK_ID", "TASK_ATTEMPT", "TASK_NAME", "TRACEPARENT", "TRACESTATE", NEEDS, ARTIFACTS)
+_OF_A_CALL = ("TASK_ID", "TASK_ATTEMPT", "TASK_NAME", "TRACEPARENT", "TRACESTATE", NEEDS, *_ADDED_TO_ENV)
 
 
 @dataclass(slots=True, eq=False)
@@ -43,7 +43,8 @@ def sharing_key(spec: TaskSpec) -> Hashable:
     if spec.secret_files:
         # Each attempt has its own files.
         env = {**env, **{name: blake2b(Path(path).read_bytes()).digest() for name, path in secret_files(spec).items()}}
-    shared = [pair for pair in env.items() if pair[0] != ARTIFACTS]
+    secret = spec.secrets.keys() | spec.secret_files.keys()
+    shared = [pair for pair in env.items() if pair[0] not in _ADDED_TO_ENV or pair[0] in secret]
     return (
         spec.cwd,
         spec.user,
@@ -71,7 +72,7 @@ def call_variables(task: Task, needs: str | None) -> dict[bytes, bytes | None]:
         parent,
         state,
         needs or env.get(NEEDS),
-        env.get(ARTIFACTS),
+        *map(env.get, _ADDED_TO_ENV),
     )
     return {name: None if value is None else as_bytes(value) for name, value in zip(_NAMES, values, strict=True)}
 

@@ -78,6 +78,7 @@ if TYPE_CHECKING:
     callback=only_once,
     help='Its keyword arguments, like \'{"currency": "EUR"}\'.',
 )
+@click.option("--reuse", is_flag=True, help="Call the function in a long-lived worker process; see `dts docs reuse`.")
 @click.option("--argv", is_flag=True, help="Run CONTENT and all further arguments as a list, without a shell.")
 @click.option("--output-limit", metavar="BYTES", help="Keep this much of its output.  [default: 8 MiB]")
 @click.option("--output-encoding", metavar="NAME", help="The encoding of its output, like gbk.  [default: UTF-8]")
@@ -130,7 +131,7 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
     A script is run by the interpreter in its first line (#!). Without such a line, Python runs .py files and sh the
     others.
 
-    With --type CALL, CONTENT names a Python function that the agents can import, as MODULE:FUNCTION.
+    With --type CALL or --reuse, CONTENT names a Python function that the agents can import, as MODULE:FUNCTION.
 
     A DURATION is a number of seconds, or has units, like 90s, 5m, 1h30m or 2d.
 
