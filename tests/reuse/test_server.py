@@ -57,7 +57,7 @@ def test_every_way_to_submit_reaches_the_same_worker(site: Site, client: Client)
             lambda: client.submit(**call).task_id,
             lambda: full.submit(**call).task_id,
             lambda: submittable(reuse=True, client=client)(os.getpid).submit().task_id,
-            lambda: site.dts("submit", "--reuse", "os:getpid").stdout.strip(),
+            lambda: site.dts("submit", "--reuse", "os:getpid").stdout.split()[0],
             lambda: json.loads(site.dts("run", "pid", "--json").stdout)["taskId"],
         ):
             client.wait(ids[-1], 60)
@@ -104,7 +104,7 @@ def test_each_user_has_workers_of_their_own(client: Client) -> None:
 def test_limits_hold_for_each_call_and_for_no_other(client: Client) -> None:
     grow, limit = f"block = b'x' * (100 << 20); del block; {PID}", {"memory": "64MiB"}
     assert value(client, grow) != value(client, PID, **limit)
-    assert "met the memory limit" in ended(client, grow, **limit).error
+    assert "met its memory limit" in ended(client, grow, **limit).error
     many = "assert not os.system('sleep 0.2 | cat | cat | cat | cat')"
     assert "its processes met" in ended(client, many, processes=4).error
     assert "its processes met" not in ended(client, "1 / 0", processes=4).error
