@@ -5,7 +5,7 @@ from html import escape
 from itertools import groupby
 
 from dts_tools.bench.charts import bars, distribution
-from dts_tools.bench.measurements import QUIET, RATE, BenchmarkReport, Measurement, number
+from dts_tools.bench.measurements import IN_MEMORY, QUIET, RATE, BenchmarkReport, Measurement, number
 
 STYLE = """
 :root { color-scheme: light dark; --ink: #1b1f24; --dim: #59636e; --paper: #ffffff; --rule: #d1d9e0;
@@ -38,7 +38,7 @@ def render_html(sheet: BenchmarkReport) -> str:
             """<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">""",
             f"<style>{STYLE}</style></head><body>",
             *_head(sheet),
-            _table(sheet.figures),
+            *(f"<h2>{escape(title)}</h2>{_table(figures)}" for title, figures in sheet.groups.items()),
             *_sections(sheet.figures),
             "</body></html>\n",
         ]
@@ -47,15 +47,19 @@ def render_html(sheet: BenchmarkReport) -> str:
 
 def format_ratio(figure: Measurement) -> str:
     """Format the ratio: a percentage of the floor for rates, a factor for times."""
-    return f"{figure.ratio:.0%}" if figure.unit == RATE else f"{figure.ratio:.2g} ×"
+    if figure.unit == RATE:
+        return f"{figure.ratio:.0%}" if figure.ratio >= 0.01 else f"{figure.ratio:.1%}"
+    return f"{figure.ratio:.2g} ×" if figure.ratio < 10 else f"{figure.ratio:.0f} ×"
 
 
 def _head(sheet: BenchmarkReport) -> Iterator[str]:
     yield "<h1>dts bench</h1>"
     yield (
-        "<p>Each figure is compared with its floor, the same work without an agent, measured in the same run. "
+        "<p>Each figure is compared with its floor, the same work without dts or its agent, measured in the same run. "
         f"It is the median of {sheet.rounds} rounds, shown with the lowest and the highest.</p>"
     )
+    if sheet.in_memory:
+        yield f'<p class="mark">{escape(IN_MEMORY)}</p>'
     if sheet.noisy:
         noisy = ", ".join(sheet.noisy)
         yield (

@@ -4,6 +4,7 @@ import contextlib
 import os
 import platform
 import subprocess
+import tempfile
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -26,8 +27,15 @@ def description(profile: str) -> dict[str, str]:
         "system": f"{platform.system()} {platform.release()}",
         "processor": _processor(),
         "cores": str(len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()),
+        "fileSystem": file_system(Path(tempfile.gettempdir())),
         "measuredAt": datetime.now(UTC).isoformat(timespec="seconds"),
     }
+
+
+def file_system(folder: Path) -> str:
+    """Return the type of the file system that has this folder, like "ext4"; '' if it is unknown."""
+    types, real = {Path(one.mountpoint): one.fstype for one in psutil.disk_partitions(all=True)}, folder.resolve()
+    return next((types[place] for place in (real, *real.parents) if place in types), "")
 
 
 @dataclass(slots=True)

@@ -6,9 +6,16 @@ from dataclasses import dataclass, field
 from statistics import median
 from typing import Any
 
-RATE, TIME = "tasks/s", "ms"
+RATE, TIME, LOAD = "tasks/s", "ms", "% of a core"
+SERVER, ENGINE = "server", "engine"
+GROUPS = {
+    SERVER: "dts server with its defaults, through the API",
+    ENGINE: "The engine: no archive, and nothing is synced to disk",
+}
+"""The groups of figures, with their headings."""
 QUIET = 0.35
 """How many cores other programs may use. Results are marked if they used more."""
+IN_MEMORY = "The server's data was in memory (tmpfs), where a sync costs nothing. Set TMPDIR to a folder on a disk."
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +65,7 @@ class Measurement:
     others: float
     """How many cores other programs used meanwhile, in the worst round."""
     samples: tuple[float, ...] = ()
+    group: str = ENGINE
 
     @property
     def ratio(self) -> float:
@@ -72,6 +80,7 @@ class Measurement:
         """Return the figure as a JSON object."""
         return {
             "id": self.id,
+            "group": self.group,
             "section": self.section,
             "title": self.title,
             "unit": self.unit,
@@ -95,6 +104,17 @@ class BenchmarkReport:
     def noisy(self) -> list[str]:
         """The ids of figures that were measured while other programs kept the machine busy."""
         return [figure.id for figure in self.figures if not figure.quiet]
+
+    @property
+    def in_memory(self) -> bool:
+        """Whether a server was measured without a disk."""
+        return self.machine.get("fileSystem") == "tmpfs" and any(one.group == SERVER for one in self.figures)
+
+    @property
+    def groups(self) -> dict[str, list[Measurement]]:
+        """The figures under the heading of each group that has any."""
+        found = {title: [one for one in self.figures if one.group == group] for group, title in GROUPS.items()}
+        return {title: figures for title, figures in found.items() if figures}
 
     def record(self) -> dict[str, Any]:
         """Return the sheet as a JSON object."""

@@ -3,15 +3,18 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from dts_tools.bench import server_speed
 from dts_tools.bench.cancellation import measure_cancellation
 from dts_tools.bench.latency import latency
 from dts_tools.bench.machine import description, measuring_background_load
-from dts_tools.bench.measurements import RATE, TIME, BenchmarkReport, Measurement, Reading, Series
+from dts_tools.bench.measurements import ENGINE, LOAD, RATE, SERVER, TIME, BenchmarkReport, Measurement, Reading, Series
 from dts_tools.bench.system import Progress, Target
 from dts_tools.bench.throughput import bulk, drain, python, spawn, stream
 
 BARE_STORE = "the store's scripts, called in a loop"
 BARE_WAY = "the same or, with Kafka, two messages"
+BARE_COMMAND = "sh -c true between two writes that are synced to disk"
+BARE_PYTHON = "posix_spawn of python in a loop per core"
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,9 +34,55 @@ class Section:
     tasks: int
     quick: int
     figures: Mapping[str, MeasurementSpec]
+    group: str = ENGINE
+    counts_tasks: bool = True
+    """If not, its size is a number of runs or seconds, and --tasks can only lower it."""
 
 
 SECTIONS: Mapping[str, Section] = {
+    "result": Section(
+        server_speed.result,
+        60,
+        20,
+        {
+            "result.p50": MeasurementSpec("submit `true` and get its result: half within", TIME, BARE_COMMAND),
+            "result.p95": MeasurementSpec("submit `true` and get its result: 95 % within", TIME, BARE_COMMAND),
+        },
+        SERVER,
+    ),
+    "commands": Section(
+        server_speed.commands,
+        1_000,
+        200,
+        {"commands": MeasurementSpec("commands: /bin/true", RATE, "posix_spawn in a loop per core")},
+        SERVER,
+    ),
+    "functions": Section(
+        server_speed.functions,
+        500,
+        100,
+        {
+            "functions": MeasurementSpec("Python functions, each in its own process", RATE, BARE_PYTHON),
+            "functions.reuse": MeasurementSpec("Python functions with `reuse`", RATE, "a line to a process and back"),
+        },
+        SERVER,
+    ),
+    "cli": Section(
+        server_speed.cli,
+        10,
+        3,
+        {"cli.submit": MeasurementSpec("the command `dts submit true`", TIME, "an empty Python")},
+        SERVER,
+        counts_tasks=False,
+    ),
+    "idle": Section(
+        server_speed.idle,
+        10,
+        2,
+        {"idle": MeasurementSpec("processor time without tasks", LOAD, "the part that the store uses")},
+        SERVER,
+        counts_tasks=False,
+    ),
     "drain": Section(drain, 10_000, 1_000, {"drain": MeasurementSpec("no-op tasks that waited", RATE, BARE_STORE)}),
     "stream": Section(
         stream,
@@ -65,10 +114,8 @@ SECTIONS: Mapping[str, Section] = {
         500,
         100,
         {
-            "python.script": MeasurementSpec("empty Python scripts", RATE, "posix_spawn of python in a loop per core"),
-            "python.call": MeasurementSpec(
-                "calls of a Python function", RATE, "posix_spawn of python in a loop per core"
-            ),
+            "python.script": MeasurementSpec("empty Python scripts", RATE, BARE_PYTHON),
+            "python.call": MeasurementSpec("calls of a Python function", RATE, BARE_PYTHON),
         },
     ),
     "kill": Section(
@@ -95,7 +142,9 @@ class BenchmarkPlan:
     """How many tasks for each section; None is the section's default."""
 
     def size(self, section: str) -> int:
-        return self.tasks or (SECTIONS[section].quick if self.quick else SECTIONS[section].tasks)
+        usual = SECTIONS[section].quick if self.quick else SECTIONS[section].tasks
+        asked = self.tasks or usual
+        return asked if SECTIONS[section].counts_tasks else min(asked, usual)
 
 
 PlanProgress = Callable[[str, int, int, int], None]
@@ -139,4 +188,5 @@ def _measurements(
                 floor=Series(tuple(reading.floor for reading in mine)),
                 others=others[section],
                 samples=tuple(sample for reading in mine for sample in reading.samples),
+                group=SECTIONS[section].group,
             )

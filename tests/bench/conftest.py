@@ -30,7 +30,7 @@ def bench_run(binary_of: Callable[[str], Path], tmp_path_factory: pytest.TempPat
     binary_of("embedded")
     folder, report = tmp_path_factory.mktemp("homes"), tmp_path_factory.mktemp("report") / "bench.html"
     # Use the first stage, because it starts fastest. All stages are measured in the same way.
-    words = ["bench", "--stage", "1", "--quick", "--tasks", "4", "--json", "--report", str(report)]
+    words = ["bench", "server", "engine", "--stage", "1", "--quick", "--tasks", "2", "--json", "--report", str(report)]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(tempfile, "tempdir", str(folder))
         # The fixture sets all variables itself, whatever the environment has.

@@ -11,6 +11,7 @@ from click.testing import CliRunner, Result
 from dts_tools.bench import machine, plan
 from dts_tools.bench.measurements import BenchmarkReport, Measurement
 from dts_tools.bench.plan import BenchmarkPlan, PlanProgress
+from dts_tools.cli.commands.bench import GROUPS
 from dts_tools.cli.root import root
 from dts_tools.lab.servers import redis as servers
 from dts_tools.lab.until import WaitTimeout
@@ -59,6 +60,27 @@ def test_options_override_the_defaults(run: Run, plans: list[BenchmarkPlan]) -> 
     assert list(carried_out.sections) == ["drain", "kill"], "in their own order, whatever the order they are named in"
     assert (carried_out.rounds, carried_out.size("drain"), carried_out.place.profile) == (5, 7, "real")
     assert carried_out.place.stage.number == 1
+
+
+@pytest.mark.parametrize(
+    ("words", "sections"),
+    [
+        (["server"], GROUPS["server"]),
+        (["kill", "server", "idle"], (*GROUPS["server"], "kill")),
+        (["--stage", "1"], GROUPS["engine"]),
+        (["--profile", "embedded"], GROUPS["engine"]),
+    ],
+)
+def test_groups_and_the_options_of_the_engine_choose_sections(
+    run: Run, plans: list[BenchmarkPlan], words: list[str], sections: tuple[str, ...]
+) -> None:
+    run(*words)
+    assert tuple(plans[0].sections) == sections
+
+
+def test_many_tasks_do_not_become_seconds_of_idling_or_runs_of_a_command(run: Run, plans: list[BenchmarkPlan]) -> None:
+    run("--tasks", "50000")
+    assert [plans[0].size(name) for name in ("commands", "cli", "idle")] == [50_000, 10, 10]
 
 
 @pytest.mark.usefixtures("plans")

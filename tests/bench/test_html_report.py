@@ -64,6 +64,13 @@ def test_disturbed_figures_are_named(figure: Callable[..., Measurement]) -> None
     )
 
 
+def test_a_server_without_a_disk_is_marked(figure: Callable[..., Measurement]) -> None:
+    def marked(file_system: str, group: str) -> bool:
+        return "Set TMPDIR" in render_html(BenchmarkReport({"fileSystem": file_system}, 1, [figure(group=group)]))
+
+    assert [marked("tmpfs", "server"), marked("ext4", "server"), marked("tmpfs", "engine")] == [True, False, False]
+
+
 def test_charts_can_show_zero_and_single_times(figure: Callable[..., Measurement]) -> None:
     nothing = figure(dts=Series((0.0,)), floor=Series((0.0,)), samples=(0.0,))
     drawn = Elements(render_html(BenchmarkReport({}, 1, [nothing]))).found

@@ -1,6 +1,7 @@
 """A whole run of `dts bench`: it measures all figures, writes the report, and leaves no processes or files."""
 
 import re
+from itertools import groupby
 
 import pytest
 
@@ -20,7 +21,7 @@ def test_every_figure_of_every_section_is_measured_with_its_floor(bench_run: Ben
             assert len(series["runs"]) == bench_run.record["rounds"] == 1
             assert series["low"] == series["median"] == series["high"] == series["runs"][0] > 0
         assert figure["ratio"] == figure["dts"]["median"] / figure["floor"]["median"]
-        assert figure["unit"] in {"tasks/s", "ms"}
+        assert figure["unit"] in {"tasks/s", "ms", "% of a core"}
         assert figure["floor"]["title"]
 
 
@@ -38,7 +39,14 @@ def test_the_measured_systems_leave_nothing_behind(bench_run: BenchRun) -> None:
 
 
 def test_the_command_offers_exactly_the_existing_sections() -> None:
-    assert tuple(SECTIONS) == bench.SECTIONS
+    offered = [(group, name) for group, names in bench.GROUPS.items() for name in names]
+    assert [(section.group, name) for name, section in SECTIONS.items()] == offered
+
+
+def test_the_figures_of_the_server_come_first(bench_run: BenchRun) -> None:
+    groups = [figure["group"] for figure in bench_run.record["figures"]]
+    assert [group for group, _ in groupby(groups)] == ["server", "engine"]
+    assert bench_run.page.index("dts server with its defaults") < bench_run.page.index("The engine")
 
 
 def test_the_report_of_a_run_shows_every_figure_with_a_chart(bench_run: BenchRun) -> None:
