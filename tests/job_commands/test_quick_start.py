@@ -26,11 +26,11 @@ finally:
 """
 
 
-def run(url: str, home: Path, line: str, **settings: str) -> tuple[int, str, set[str]]:
+def run(url: str, home: Path, line: str, program: str = PROGRAM, **settings: str) -> tuple[int, str, set[str]]:
     """Run `dts` in a new process. Returns its exit code, its messages, and the heavy modules that it has loaded."""
     others = {name: value for name, value in os.environ.items() if not name.startswith("DTS_")}
     env = others | {"DTS_API_URL": url, "DTS_HOME": str(home)} | settings
-    command = [sys.executable, "-c", PROGRAM, *line.split()]
+    command = [sys.executable, "-c", program, *line.split()]
     done = subprocess.run(command, capture_output=True, text=True, check=False, env=env, stdin=subprocess.DEVNULL)
     messages, _, loaded = done.stderr.rpartition("\nloaded:")
     return done.returncode, messages, HEAVY.intersection(loaded.split())
@@ -57,6 +57,14 @@ def test_a_command_that_only_asks_the_api_loads_no_heavy_library(
     # `dts env` also prints the address of the store.
     code, messages, heavy = run(backend.url, tmp_path, line, DTS_REDIS_URL="redis://127.0.0.1:1")
     assert (code, heavy) == (ExitCode.OK, set()), messages
+
+
+def test_submit_wraps_its_note_on_a_terminal_without_rich(backend: ApiBackend, tmp_path: Path) -> None:
+    program = f"import sys\nsys.stderr.isatty = lambda: True\n{PROGRAM}"
+    settings = {"COLUMNS": "40", "TERM": "xterm", "NO_COLOR": ""}
+    _, messages, heavy = run(backend.url, tmp_path, "submit true --task-id t1", program, **settings)
+    assert messages == "`dts logs -f t1` follows it, `dts get\nt1` shows it.\n"
+    assert not heavy
 
 
 def test_other_settings_are_still_checked(backend: ApiBackend, tmp_path: Path) -> None:

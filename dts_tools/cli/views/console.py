@@ -8,8 +8,9 @@ because that takes time.
 import json
 import os
 import sys
+import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import IO, TYPE_CHECKING, Any
 
@@ -76,8 +77,12 @@ def print_note(*parts: Cell | str) -> None:
     """Print one line on stderr; the parts are joined by spaces."""
     if not colour_wanted(sys.stderr):
         click.echo(" ".join(_plain(part) for part in parts), err=True)
-        return
-    terminal(sys.stderr).print(_joined(parts))
+    elif all(isinstance(part, str) and part.isascii() for part in parts):
+        # Without styles and wide characters, `dts submit` need not load rich for its one note.
+        text = " ".join(map(_plain, parts))
+        click.echo(textwrap.fill(text, _columns(sys.stderr), break_on_hyphens=False), err=True)
+    else:
+        terminal(sys.stderr).print(_joined(parts))
 
 
 @contextmanager
@@ -125,6 +130,14 @@ def terminal(stream: IO[str] | None = None) -> "Console":
     return Console(
         file=stream or sys.stdout, force_terminal=True, markup=False, highlight=False, emoji=False, legacy_windows=False
     )
+
+
+def _columns(stream: IO[str]) -> int:
+    with suppress(KeyError, ValueError):
+        return max(int(os.environ["COLUMNS"]), 1)
+    with suppress(OSError, ValueError):
+        return os.get_terminal_size(stream.fileno()).columns or 80
+    return 80
 
 
 def _escape(char: str) -> str:
