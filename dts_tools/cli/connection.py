@@ -85,7 +85,7 @@ def open_connection(ctx: click.Context, redis_url: str | None) -> Iterator[Conne
 
 @contextmanager
 def open_tasks(ctx: click.Context, redis_url: str | None) -> Iterator[TaskConnection]:
-    """Like `open_connection`, for commands that need only a TaskClient. With an API they start twice as fast."""
+    """Like `open_connection`, for commands that need only a TaskClient. With an API it loads no models."""
     if isinstance(ctx.obj, TaskConnection):
         http = ctx.obj.api or getattr(ctx.obj.tasks, "http", None)
         yield _api_tasks(http, ctx.obj.clock) if http else ctx.obj

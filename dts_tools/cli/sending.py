@@ -1,13 +1,15 @@
 """Sends the task of `dts submit` to the API or to the store. Internal."""
 
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, cast
 
-from common.domain.errors import DtsError, InvalidTask
+import click
+
+from common.domain.errors import DtsError, InvalidTask, Unavailable
 from dts_client.status import Answer, Submitted
-from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.connection import TaskConnection, open_tasks
 from dts_tools.cli.errors import Unreachable
 from dts_tools.cli.resubmission import submit_with_retries
 from dts_tools.cli.submission import validated
@@ -20,6 +22,18 @@ BY = "cli"
 """The name of the CLI in a task's history."""
 Fields = Mapping[str, Any]
 Ids = Mapping[str, str | None]
+
+
+@contextmanager
+def open_for(fields: Fields, ctx: click.Context, redis_url: str | None) -> Iterator[TaskConnection]:
+    """Like `open_tasks`. If there is no server and the task is invalid, too, raises InvalidTask."""
+    with ExitStack() as opened:
+        try:
+            place = opened.enter_context(open_tasks(ctx, redis_url))
+        except Unavailable:
+            validated(fields)
+            raise
+        yield place
 
 
 def send(place: TaskConnection, fields: Fields, own_id: str) -> tuple[Submitted, str]:

@@ -160,18 +160,19 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
       2 the task is invalid · 4 refused: another task has the id, or the queue is full · 5 no server
       6 it succeeded, but some of its output was not kept
     """
+    from common.clock import SystemClock
     from common.domain.ids import IdGenerator
     from common.domain.status import Answer
-    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.resubmission import note_repeat, reporting_stored
-    from dts_tools.cli.sending import send
+    from dts_tools.cli.sending import open_for, send
     from dts_tools.cli.submission import fields_of
 
     if options["follow"] and options["as_json"]:
         raise click.UsageError("--follow and --json can't be combined: use --wait with --json.")
-    with open_tasks(ctx, options["redis_url"]) as place:
-        own_id = IdGenerator(place.clock).new()
-        submitted, warning = send(place, fields_of(options, own_id), own_id)
+    own_id = IdGenerator(SystemClock()).new()
+    fields = fields_of(options, own_id)
+    with open_for(fields, ctx, options["redis_url"]) as place:
+        submitted, warning = send(place, fields, own_id)
         _refuse(submitted, as_json=options["as_json"])
         with reporting_stored(f"Task {submitted.task_id}", f"dts get {submitted.task_id}"):
             waits, follow, as_json = options["wait"] or options["follow"], options["follow"], options["as_json"]
