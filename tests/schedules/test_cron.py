@@ -1,6 +1,7 @@
 """Cron expressions: their times, and errors that say what to write instead."""
 
-from itertools import islice
+from heapq import merge
+from itertools import groupby, islice
 
 import pytest
 
@@ -94,6 +95,15 @@ def test_numbered_days_in_the_syntax_of_quartz_get_a_warning() -> None:
     assert not any(
         dialect_warning(text) for text in ("0 9 * * 2", "0 9 ? * MON", "0 9 * * FRI#3", "0 9 1 * ?", "@daily")
     )
+
+
+@pytest.mark.parametrize("zone", ["Europe/Berlin", "America/Santiago", "Australia/Lord_Howe", "Pacific/Apia"])
+@pytest.mark.parametrize("time", ["30 2", "*/30 2", "30 23", "0 0"])
+def test_skipping_days_without_runs_loses_none_at_a_change_of_the_clock(zone: str, time: str) -> None:
+    start = parse_time("2011-01-01T00:00:00Z")
+    weekly = [Cron(f"{time} * * {day}", Zone(zone)).times(start) for day in range(7)]
+    together = (at for at, _ in groupby(merge(*weekly)))
+    assert list(islice(together, 400)) == list(islice(Cron(f"{time} * * *", Zone(zone)).times(start), 400))
 
 
 def test_an_interval_counts_from_1970() -> None:

@@ -5,9 +5,11 @@ time. If the minute or the hour begins with `*`, the expression follows real tim
 and times in a repeated hour run twice.
 """
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
+from calendar import monthrange
 from collections.abc import Iterator
 from datetime import UTC, date, datetime
+from functools import cached_property, lru_cache
 from zoneinfo import ZoneInfo
 
 from cronsim import CronSim, CronSimError
@@ -62,10 +64,12 @@ class Cron:
         hours, minutes = (sorted(values) for values in (self._days.hours, self._days.minutes))
         self._seconds = [3600 * hour + MINUTE * minute for hour in hours for minute in minutes]
         self._real = any(field.startswith("*") for field in fields.split()[:2])
+        _, _, of_month, _, of_week = fields.split()
+        self._day_fields = f"0 0 {of_month} * {of_week}"
         if next(self._walls(0, HORIZON), None) is None:
             raise never
 
-    @property
+    @cached_property
     def words(self) -> str:
         """The expression in English."""
         return str(self._days.explain())
@@ -87,15 +91,32 @@ class Cron:
                     last = time
                     yield time
             shown, at = max(shown, end + offset), end
+            # Skip the time without runs. If the clock changes near either end, take the offset that skips less.
+            wall = next(self._walls(at + min(offset, self._zone.offset(at + DAY)), at + HORIZON), at)
+            near = (wall - max(self._zone.offset(wall - DAY), self._zone.offset(wall + DAY))) // MINUTE * MINUTE
+            if near > at:
+                at, shown = near, near + self._zone.offset(near)
 
     def _walls(self, first: int, end: int) -> Iterator[int]:
         """Yield the local times of runs from `first` until before `end`, in seconds since 1970 in local time."""
-        for day in range(first // DAY, (end - 1) // DAY + 1):
-            if self._matches(date.fromordinal(FIRST_DAY + day)):
-                for second in self._seconds[bisect_left(self._seconds, first - day * DAY) :]:
-                    if day * DAY + second >= end:
-                        return
-                    yield day * DAY + second
+        for day in self._run_days(first // DAY, (end - 1) // DAY):
+            for second in self._seconds[bisect_left(self._seconds, first - day * DAY) :]:
+                if day * DAY + second >= end:
+                    return
+                yield day * DAY + second
 
-    def _matches(self, day: date) -> bool:
-        return day.month in self._days.months and self._days.match_day(day)
+    def _run_days(self, first: int, last: int) -> Iterator[int]:
+        """Yield the days with runs from `first` to `last`, in days since 1970."""
+        start, stop = (date.fromordinal(min(FIRST_DAY + day, date.max.toordinal())) for day in (first, last))
+        for count in range(12 * start.year + start.month - 1, 12 * stop.year + stop.month):
+            if (month := count % 12 + 1) in self._days.months:
+                days = _days_in_month(self._day_fields, count // 12, month)
+                yield from days[bisect_left(days, first) : bisect_right(days, last)]
+
+
+@lru_cache(4096)
+def _days_in_month(fields: str, year: int, month: int) -> tuple[int, ...]:
+    """Return the days that match, in days since 1970. Cached, because trying each day made long lists slow."""
+    matches = CronSim(fields, datetime(2000, 1, 1, tzinfo=UTC)).match_day
+    days = (date(year, month, day + 1) for day in range(monthrange(year, month)[1]))
+    return tuple(day.toordinal() - FIRST_DAY for day in days if matches(day))

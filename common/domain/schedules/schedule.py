@@ -318,7 +318,7 @@ def load_zone(name: str) -> Zone:
     return Zone(zone_name(name))
 
 
-@lru_cache(512)
+@lru_cache(2048)
 def _cron(text: str, timezone: str) -> Cron:
     """Cached, because parsing expressions takes most of the time for reading a schedule, and many are the same."""
     return Cron(text, load_zone(timezone))
