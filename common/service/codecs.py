@@ -95,6 +95,7 @@ CHANGED = Codec(
 TUPLE = Codec(read=tuple)
 QUERY = Codec(_query, _query_of)
 SCHEDULE = Codec(_schedule, Schedule.of)
+SCHEDULES = many(Codec(lambda pair: [pair[0], _schedule(pair[1])], lambda pair: (pair[0], Schedule.of(pair[1]))))
 WORKFLOW = Codec(Workflow.document, Workflow.of)
 AUDIT_QUERY = Codec(asdict, lambda payload: AuditQuery(**payload))
 AUDIT_ENTRY = Codec(asdict, lambda payload: AuditEntry(**payload))

@@ -1,21 +1,25 @@
 """Schedules as JSON documents, the same from the command line, the REST API and RPC."""
 
 import json
-import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime
+from functools import lru_cache
 from itertools import islice
 from typing import Any
 
 from common.domain.errors import InvalidSchedule
 from common.domain.notify_headers import hide_headers
 from common.domain.schedules.schedule import Schedule, Timetable
-from common.domain.schedules.timing import format_time
+from common.domain.schedules.summary import command_of as command_of  # noqa: PLC0414  released here
+from common.domain.schedules.timing import Timing, format_time
+from common.domain.status import Answer
 from common.store.results import RunState
-from common.store.scheduling import OUTCOMES, StoredSchedule
+from common.store.scheduling import OUTCOMES, ScheduleWrite, StoredSchedule
 
 SHOWN = 5
 """How many next times a document has."""
+LONGEST_CACHED = 2000
+"""The longest definition that is cached, in characters."""
 _TIMES = ("createdAt", "updatedAt", "updatedBy")
 _OF_JOBS = {"job", "params"}
 """Fields that a document has only if it names a job, because older versions refuse them."""
@@ -23,25 +27,28 @@ _OF_JOBS = {"job", "params"}
 
 def next_times(timetable: Timetable, after: int, count: int = SHOWN) -> list[dict[str, str]]:
     """Return the next times after `after`, in UTC and in the schedule's time zone."""
-    zone = timetable.timing.zone.info
+    return _next_times(timetable.timing, after, count)
+
+
+def _next_times(timing: Timing, after: int, count: int = SHOWN) -> list[dict[str, str]]:
+    zone = timing.zone.info
     return [
         {"utc": format_time(time), "local": datetime.fromtimestamp(time, zone).isoformat()}
-        for time in islice(timetable.timing.times(after), count)
+        for time in islice(timing.times(after), count)
     ]
 
 
 def schedule_document(kept: StoredSchedule, now: float) -> dict[str, Any]:
     """Convert a schedule to a document. If its definition is invalid, `problem` says why."""
     fields = kept.fields
-    schedule, problem = _read(kept)
-    definition = dict.fromkeys(_NAMES)
-    if schedule:
-        # The task as it was written, so that the document can be applied again.
-        definition = hide_headers(
-            schedule.model_dump(mode="json", by_alias=True, exclude=_OF_JOBS) | _created(schedule)
-        )
-    following = next_times(schedule, max(int(now), kept.due.state.last)) if schedule and fields.get("next") else []
-    waiting = [turn.run_of(fields.get("scheduleId", "")) for turn in kept.due.state.waiting]
+    spec, state = fields.get("spec", ""), kept.due.state
+    try:
+        text, timing = (_read_cached if len(spec) <= LONGEST_CACHED else _read)(spec)
+        definition, problem = json.loads(text), ""
+    except InvalidSchedule as error:
+        definition, timing, problem = dict.fromkeys(_NAMES), None, f"it can't be read back: {error}"
+    following = _next_times(timing, max(int(now), state.last)) if timing and fields.get("next") else []
+    waiting = [turn.run_of(fields.get("scheduleId", "")) for turn in state.waiting]
     return {
         "scheduleId": fields.get("scheduleId", ""),
         **definition,
@@ -50,13 +57,24 @@ def schedule_document(kept: StoredSchedule, now: float) -> dict[str, Any]:
         **({"source": fields["source"]} if fields.get("source") else {}),
         **({"ownedByJob": True} if kept.owned_by_job else {}),
         **{name: fields.get(name, "") for name in _TIMES},
-        "words": schedule.timing.words if schedule else "",
+        "words": timing.words if timing else "",
         "next": following,
         **{name: int(fields.get(name) or 0) for name in OUTCOMES},
         "running": kept.runs,
         "waiting": waiting,
         "trouble": problem or fields.get("trouble") or None,
     }
+
+
+def written_document(write: ScheduleWrite, before: StoredSchedule | None, answer: Answer, now: float) -> dict[str, Any]:
+    """Return what storing a schedule has done, with its next times."""
+    word, last, runs = "changed" if before else "created", write.decision.last, write.decision.next is not None
+    if answer is Answer.SAME:
+        word = "unchanged"
+        if before:
+            last, runs = before.due.state.last, bool(before.fields.get("next"))
+    following = next_times(write.schedule, max(int(now), last)) if runs else []
+    return {"scheduleId": write.schedule_id, "answer": word, "paused": write.schedule.paused, "next": following}
 
 
 def run_document(entry: dict[str, Any], state: RunState) -> dict[str, Any]:
@@ -67,20 +85,6 @@ def run_document(entry: dict[str, Any], state: RunState) -> dict[str, Any]:
         "reason": state.reason or entry.get("reason"),
         "exitCode": state.exit_code,
     }
-
-
-def command_of(schedule: Mapping[str, Any]) -> str:
-    """Return what a schedule runs: its command, its job with the parameters, or the names of its workflow's tasks."""
-    if workflow := schedule.get("workflow"):
-        return ", ".join(workflow.get("tasks") or ())
-    task = schedule.get("task") or schedule
-    if task.get("job"):
-        values = {
-            name: one if isinstance(one, str) else json.dumps(one) for name, one in task.get("params", {}).items()
-        }
-        return " ".join(["job", task["job"], *(f"{name}={shlex.quote(text)}" for name, text in values.items())])
-    content = task.get("content") or ""
-    return content if isinstance(content, str) else shlex.join(content)
 
 
 def _created(schedule: Schedule) -> dict[str, Any]:
@@ -102,8 +106,13 @@ def outcomes(history: Sequence[dict[str, Any]], limit: int) -> list[dict[str, An
 _NAMES = [info.alias or name for name, info in Schedule.model_fields.items() if name not in _OF_JOBS]
 
 
-def _read(stored: StoredSchedule) -> tuple[Schedule | None, str]:
-    try:
-        return stored.schedule, ""
-    except InvalidSchedule as error:
-        return None, f"it can't be read back: {error}"
+def _read(spec: str) -> tuple[str, Timing]:
+    """Return a stored definition as documents show it, and its times. As JSON, so that callers share no objects."""
+    schedule = Schedule.parse(spec)
+    # The task as it was written, so that the document can be applied again.
+    fields = schedule.model_dump(mode="json", by_alias=True, exclude=_OF_JOBS) | _created(schedule)
+    return json.dumps(hide_headers(fields)), schedule.timing
+
+
+# Validating definitions takes most of the time of a list, and they rarely change.
+_read_cached = lru_cache(4096)(_read)

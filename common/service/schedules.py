@@ -4,7 +4,7 @@ import json
 from collections.abc import Sequence
 from contextlib import suppress
 
-from common.domain.errors import InvalidSchedule
+from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.notify_headers import restore_headers
 from common.domain.responses import ChangeResult
 from common.domain.schedules.decision import backfill_runs, initial_decision, manual_run
@@ -16,15 +16,16 @@ from common.domain.task import Task
 from common.domain.versions import features_used
 from common.domain.workflows.workflow import Workflow
 from common.process.tokens import Role
-from common.service.codecs import ANSWER, CHANGED, SCHEDULE, TUPLE
+from common.service.audit import Audited, is_new
+from common.service.codecs import ANSWER, CHANGED, SCHEDULE, SCHEDULES, TUPLE, many
 from common.service.documents import task_document
 from common.service.job_references import job_references, run_for
 from common.service.operations import Document, Operations, changes, reads
-from common.service.schedule_documents import command_of, outcomes, run_document, schedule_document
+from common.service.schedule_documents import command_of, outcomes, run_document, schedule_document, written_document
 from common.service.secrets import require_receivers, require_secrets
 from common.service.workflows import notify_fields
 from common.store.results import LastResult, last_known_state, run_id_of
-from common.store.scheduling import ScheduleChange, ScheduleChangeResult, StoredSchedule
+from common.store.scheduling import ScheduleChange, ScheduleChangeResult, ScheduleWrite, StoredSchedule
 from common.store.tasks import TaskStore
 
 __all__ = ["Document", "StoreSchedules"]
@@ -36,6 +37,16 @@ RUNS_SHOWN = 20
 TRIES = 5
 """How often to try a change again if another caller changed the schedule meanwhile."""
 _OF_A_FAILURE = ("taskId", "name", "reason", "exitCode", "updatedAt")
+_PUT_MANY = Audited(
+    "schedule.put",
+    lambda _, result: [one["scheduleId"] for one in result["schedules"] if one["answer"] != "unchanged"],
+    lambda schedules: [schedule_id for schedule_id, _ in schedules],
+)
+_DELETE_MANY = Audited(
+    "schedule.delete",
+    lambda ids, answers: [one for one, answer in zip(ids, answers, strict=True) if is_new(answer)],
+    list,
+)
 
 
 def check_schedule(store: TaskStore, _schedule_id: str, schedule: Schedule, *_: object) -> None:
@@ -78,9 +89,7 @@ class StoreSchedules(Operations):
             job_references(self._store).accept_schedule(schedule_id, schedule)
         for _ in range(TRIES):
             (record,) = self._store.schedules([schedule_id])
-            wanted = _with_stored_headers(schedule, record)
-            if record and "paused" not in schedule.model_fields_set:
-                wanted = wanted.model_copy(update={"paused": record.paused})
+            wanted = _merged(schedule, record)
             seen = revision or (record.fields.get("revision", "") if record else "")
             answer = self._put(schedule_id, wanted, by, seen)
             if answer is Answer.FENCED:
@@ -88,6 +97,35 @@ class StoreSchedules(Operations):
             if answer.done or revision:
                 return ChangeResult(answer, self.schedule(schedule_id), created=answer is Answer.OK and record is None)
         return ChangeResult(Answer.CONFLICT, self.schedule(schedule_id))
+
+    @changes(_PUT_MANY, Role.OPERATOR, "POST /api/v1/schedules:batch", forms={"schedules": SCHEDULES})
+    def put_schedules(self, schedules: Sequence[tuple[str, Schedule]], by: str) -> Document:
+        """Like `put_schedule` for each pair of id and schedule, in order. Stops at the first that can't be stored.
+
+        Returns the stored `schedules`, each with its `answer`, and the `problem` of the next one or None.
+        """
+        records, now = self._store.schedules([schedule_id for schedule_id, _ in schedules]), self._store.now()
+        writes, problem = list[ScheduleWrite](), None
+        for (schedule_id, schedule), record in zip(schedules, records, strict=True):
+            try:
+                check_schedule(self._store, schedule_id, schedule)
+                if schedule.jobs:
+                    job_references(self._store).accept_schedule(schedule_id, schedule)
+                wanted = _merged(schedule, record)
+            except Rejected as error:
+                problem = f"{schedule_id}: {error}"
+                break
+            seen = record.fields.get("revision", "") if record else ""
+            writes.append(ScheduleWrite(schedule_id, wanted, initial_decision(wanted, schedule_id, now), seen))
+        stored = []
+        for write, record, answer in zip(writes, records, self._store.put_schedules(writes, by), strict=False):
+            if answer.done:
+                stored.append(written_document(write, record, answer, now))
+            elif answer is Answer.FENCED:
+                problem = str(_owned(write.schedule_id, "changed", "Change"))
+            else:
+                problem = f"{write.schedule_id} was changed by somebody else meanwhile; send it again"
+        return {"schedules": stored, "problem": problem}
 
     @reads(Role.VIEWER, f"GET {PATH}", first="id")
     def schedule(self, schedule_id: str) -> Document | None:
@@ -158,6 +196,11 @@ class StoreSchedules(Operations):
         if answer is Answer.FENCED:
             raise _owned(schedule_id, "deleted", "Pause it, or remove")
         return answer
+
+    @changes(_DELETE_MANY, Role.OPERATOR, "POST /api/v1/schedules:delete", first="ids", result=many(ANSWER))
+    def delete_schedules(self, schedule_ids: Sequence[str], by: str) -> list[Answer]:
+        """Delete schedules. Returns for each OK, NOT_FOUND, or FENCED if it belongs to a job."""
+        return self._store.delete_schedules(schedule_ids, by)
 
     @changes("schedule.pause", Role.OPERATOR, f"POST {PATH}/pause", first="id", result=CHANGED)
     def pause_schedule(self, schedule_id: str, by: str, until: str | None = None) -> ChangeResult:
@@ -270,6 +313,14 @@ def _owned(schedule_id: str, done: str, instead: str) -> InvalidSchedule:
         f"the schedule {schedule_id!r} belongs to the job {schedule_id!r}, and was not {done}. "
         f"{instead} the field `schedule` of that job"
     )
+
+
+def _merged(schedule: Schedule, record: StoredSchedule | None) -> Schedule:
+    """Return the schedule with what it keeps of the stored one: hidden headers, and `paused` unless it sets that."""
+    wanted = _with_stored_headers(schedule, record)
+    if record and "paused" not in schedule.model_fields_set:
+        return wanted.model_copy(update={"paused": record.paused})
+    return wanted
 
 
 def _with_stored_headers(schedule: Schedule, record: StoredSchedule | None) -> Schedule:

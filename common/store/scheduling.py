@@ -57,6 +57,17 @@ class StoredSchedule:
 
 
 @dataclass(frozen=True, slots=True)
+class ScheduleWrite:
+    """A schedule to store; `put_schedule` explains the fields."""
+
+    schedule_id: str
+    schedule: Schedule
+    decision: Decision
+    revision: str = ""
+    source: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class DueSchedule:
     """A schedule that the leader has to check."""
 
@@ -119,6 +130,17 @@ class ScheduleOperations(ResultReader):
         args = self.schedule_args(schedule_id, schedule, decision, revision, source)
         answer, now = self._scripts.call("schedule", by, self.schedule_keys(schedule_id), args)
         return Answer(answer), now
+
+    def put_schedules(self, writes: Sequence[ScheduleWrite], by: str) -> list[Answer]:
+        """Like `put_schedule` for each, in one script, so a durable Redis syncs its disk once.
+
+        The answers end with that of the first schedule that was not stored.
+        """
+        keys, args = list[str](), list[str]()
+        for one in writes:
+            keys += self.schedule_keys(one.schedule_id)
+            args += self.schedule_args(one.schedule_id, one.schedule, one.decision, one.revision, one.source)
+        return [Answer(answer) for answer in self._scripts.call("schedule_many", by, keys, args)] if writes else []
 
     def schedule_keys(self, schedule_id: str) -> list[str]:
         """Return the keys that writing a schedule takes (scripts/write_schedule.lua)."""

@@ -1,18 +1,19 @@
 """The query parameters and bodies of requests and responses about schedules."""
 
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.fields import Instant
 from common.domain.names import TaskId
-from common.domain.schedules.schedule import ScheduleId, Timetable
+from common.domain.schedules.schedule import Schedule, ScheduleId, Timetable
 from common.domain.status import Status
 from common.domain.workflows.workflow import WorkflowId
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 
 LARGEST_PAGE = 1000
+LARGEST_BATCH = 200
 
 
 class ScheduleRevision(BaseModel):
@@ -40,6 +41,20 @@ class SchedulePreview(Timetable):
     notify: Any = None
     after: Instant | None = Field(None, description="show times after this one; by default after now")
     count: int = Field(5, ge=1, le=100, description="how many times to show")
+
+
+class ScheduleBatch(ApiModel):
+    """Schedules by their ids."""
+
+    schedules: dict[ScheduleId, Schedule] = Field(
+        min_length=1, max_length=LARGEST_BATCH, json_schema_extra={"additionalProperties": False}
+    )
+
+
+class ScheduleIds(ApiModel):
+    """Selects schedules by their ids."""
+
+    schedule_ids: list[ScheduleId] = Field(min_length=1, max_length=LARGEST_BATCH)
 
 
 class Pause(ApiModel):
@@ -119,10 +134,32 @@ class SchedulePage(ApiModel):
     next_cursor: str | None
 
 
+class ScheduleWritten(ApiModel):
+    """What was done with one schedule of a batch."""
+
+    schedule_id: ScheduleId
+    answer: Literal["created", "changed", "unchanged"]
+    paused: bool | str
+    next: list[NextTime]
+
+
+class SchedulesWritten(ApiModel):
+    """The schedules that are stored. Unless `problem` is null, the next one was refused and the rest was not tried."""
+
+    schedules: list[ScheduleWritten]
+    problem: str | None
+
+
 class ScheduleDeleted(ApiModel):
     """A deleted schedule. Its tasks stay."""
 
     schedule_id: ScheduleId
+
+
+class SchedulesDeleted(ApiModel):
+    """What was done with each schedule."""
+
+    answers: list[Literal["OK", "NOT_FOUND", "FENCED"]]
 
 
 class RunStarted(ApiModel):

@@ -1,5 +1,6 @@
 """Routes for schedules."""
 
+from common.domain.errors import Rejected
 from common.domain.responses import ChangeResult
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import parse_time
@@ -27,6 +28,25 @@ def put_schedule(context: Context, request: Request) -> Reply:
     )
     document = _document(changed, schedule_id)
     return Reply(document, 201 if changed.created else 200, {"Location": f"/api/v1/schedules/{schedule_id}"})
+
+
+def put_schedules(context: Context, request: Request) -> Reply:
+    """Create or replace up to 200 schedules, in order, each like a PUT. It stops at the first that can't be stored, and
+    `problem` says why. Repeating it is safe.
+    """
+    schedules = list(request.body.schedules.items())
+    try:
+        return Reply(retry_once(lambda: context.service.put_schedules(schedules, request.by)))
+    except Rejected as error:
+        # Task-managers before 0.5.0 lack the operation.
+        return Reply({"schedules": [], "problem": f"{error}. Send each schedule with its own PUT"})
+
+
+def delete_schedules(context: Context, request: Request) -> Reply:
+    """Delete up to 200 schedules. The answer for each is OK, NOT_FOUND, or FENCED if it belongs to a job and stays."""
+    ids = request.body.schedule_ids
+    answers = retry_once(lambda: context.service.delete_schedules(ids, request.by))
+    return Reply({"answers": answers})
 
 
 def preview_schedule(context: Context, request: Request) -> Reply:
@@ -115,6 +135,20 @@ ROUTES = [
             ),
         },
         problems=(INVALID_SCHEDULE, SCHEDULE_CHANGED, NOT_FOUND),
+    ),
+    route_for(
+        StoreService.put_schedules,
+        put_schedules,
+        body=json_body(models.ScheduleBatch, LARGEST),
+        answers={200: ResponseSpec("The schedules that are stored.", models.SchedulesWritten)},
+        problems=(INVALID_BODY, INVALID_SCHEDULE),
+    ),
+    route_for(
+        StoreService.delete_schedules,
+        delete_schedules,
+        body=json_body(models.ScheduleIds),
+        answers={200: ResponseSpec("The answer for each id, in order.", models.SchedulesDeleted)},
+        problems=(INVALID_BODY,),
     ),
     get_schedule,
     delete_schedule,

@@ -18,6 +18,7 @@ from common.domain.status import Answer
 from common.service.operations import Document
 from common.service.schedules import check_schedule
 from common.service.secrets import require_receivers
+from common.store.scheduling import ScheduleWrite
 from common.store.tasks import TaskStore
 from stage5_ops.jobs import model
 from stage5_ops.jobs.errors import NeedsAdmin
@@ -214,12 +215,19 @@ class Schedules(Kind):
             check_schedule(caller.store, step["id"], Schedule.of(step["definition"]))
 
     def write(self, caller: Caller, step: Step) -> Answer:
-        store, schedule_id = caller.store, step["id"]
         if step["definition"] is None:
-            return store.delete_schedules([schedule_id], caller.by, step["revision"])[0]
-        wanted = Schedule.of(step["definition"])
-        times = initial_decision(wanted, schedule_id, store.now())
-        return store.put_schedule(schedule_id, wanted, times, caller.by, step["revision"], source=step["source"])[0]
+            return caller.store.delete_schedules([step["id"]], caller.by, step["revision"])[0]
+        return put_schedules(caller, [step])[0]
+
+
+def put_schedules(caller: Caller, steps: Sequence[Step]) -> list[Answer]:
+    """Store the schedules of these steps in one script. The answers end with the first that was not stored."""
+    now, writes = caller.store.now(), []
+    for step in steps:
+        wanted = Schedule.of(step["definition"] or {})
+        times = initial_decision(wanted, step["id"], now)
+        writes.append(ScheduleWrite(step["id"], wanted, times, step["revision"], step["source"]))
+    return caller.store.put_schedules(writes, caller.by)
 
 
 KINDS: Mapping[str, Kind] = {kind.name: kind for kind in (Jobs(), Schedules())}

@@ -4,6 +4,7 @@ import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from itertools import takewhile
 
 from common.domain.audit import AuditEntry
 from common.domain.errors import Rejected
@@ -15,7 +16,7 @@ from common.service.operations import Document, Operations, changes, reads
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
 from stage5_ops.apply.keys import lock_key
-from stage5_ops.apply.kinds import KINDS, Caller, Step, reference_problems
+from stage5_ops.apply.kinds import KINDS, Caller, Step, put_schedules, reference_problems
 
 LOCK_SECONDS = 15
 """How long the lock outlasts a task-api that was killed."""
@@ -79,15 +80,18 @@ class StoreApply(Operations):
             return {"done": 0, "problem": "this apply stalled for so long that its lock expired"}
         end, done, problems = time.monotonic() + WORK_SECONDS, 0, list[str]()
         entries = [] if progress[0] else [audit_entry("apply", [steps[0]["source"].partition("//")[0]], by)]
-        carry_out = partial(self._carry_out, caller=Caller(self._store, by, admin))
+        caller = Caller(self._store, by, admin)
         group: list[Step] = []
         try:
             with ThreadPoolExecutor(AT_ONCE, "apply") as threads:
                 while steps[done:] and not problems and (not done or time.monotonic() < end):
-                    group = [step for step in steps[done : done + AT_ONCE] if step["rank"] == steps[done]["rank"]]
-                    results = list(threads.map(carry_out, group))
+                    if group := list(takewhile(_puts_schedule, steps[done:])):
+                        results = list(map(_problem_of, group, put_schedules(caller, group)))
+                    else:
+                        group = [step for step in steps[done : done + AT_ONCE] if step["rank"] == steps[done]["rank"]]
+                        results = list(threads.map(partial(self._carry_out, caller=caller), group))
                     problems = list(filter(None, results))
-                    made, group = [step for step, problem in zip(group, results, strict=True) if not problem], []
+                    made, group = [step for step, problem in zip(group, results, strict=False) if not problem], []
                     entries += [_entry(step, by) for step in made]
                     done += len(made)
                     failpoint("apply-step-done")
@@ -110,13 +114,21 @@ class StoreApply(Operations):
             answer = kind.write(caller, step)
         except Rejected as error:
             return f"{kind.name} {step['id']}: {error}"
-        gone = step["definition"] is None and answer is Answer.NOT_FOUND
-        return "" if answer.done or gone else f"{kind.name} {step['id']} was changed by somebody else meanwhile"
+        return _problem_of(step, answer)
 
     def _lock(self, verb: str, apply_id: str, *fields: str | int) -> bool:
         keys = self._store.keys
         scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
         return bool(scripts.call("lock", "", [lock_key(keys)], [verb, apply_id, LOCK_SECONDS * 1000, *fields]))
+
+
+def _puts_schedule(step: Step) -> bool:
+    return step["kind"] == "schedule" and step["definition"] is not None
+
+
+def _problem_of(step: Step, answer: Answer) -> str:
+    gone = step["definition"] is None and answer is Answer.NOT_FOUND
+    return "" if answer.done or gone else f"{step['kind']} {step['id']} was changed by somebody else meanwhile"
 
 
 def _entry(step: Step, by: str) -> AuditEntry:

@@ -7,8 +7,10 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from common.domain.errors import Unavailable
+from common.domain.errors import Unanswered
+from common.service.client.schedules import ApiSchedules
 from common.store.leases import Leases
+from dts_tools.cli.commands import schedule_storing
 from dts_tools.cli.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 
@@ -111,19 +113,49 @@ def test_two_files_that_disagree_about_a_schedule_are_refused(dts: Dts, tmp_path
 def test_if_the_server_fails_halfway_the_command_says_what_is_stored(
     dts: Dts, monkeypatch: pytest.MonkeyPatch, command: str, text: str
 ) -> None:
-    put = dts.place.store.put_schedule
+    put = dts.place.store.put_schedules
 
-    def failing(schedule_id: str, *more: Any) -> Any:
-        if schedule_id == "b":
-            raise Unavailable("Redis can't be reached")
-        return put(schedule_id, *more)
+    def failing(writes: Any, by: str) -> Any:
+        if writes[0].schedule_id == "b":
+            raise Unanswered("Redis did not answer")
+        return put(writes, by)
 
     with monkeypatch.context() as outage:
-        outage.setattr(dts.place.store, "put_schedule", failing)
+        outage.setattr(schedule_storing, "BATCH", 1)
+        outage.setattr(dts.place.store, "put_schedules", failing)
         half = dts("schedule", command, "-", stdin=text)
     assert (half.exit_code, answers(half)) == (ExitCode.UNREACHABLE, {"a": "created"})
-    assert "Only 1 of 2 schedules are done; it stopped at b." in half.stderr
+    assert "Only 1 of 2 schedules are done; it stopped at b. Sent without an answer, so perhaps done: b." in half.stderr
     assert answers(dts("schedule", command, "-", stdin=text)) == {"a": "unchanged", "b": "created"}
+
+
+def test_a_long_crontab_is_stored_in_order_and_without_progress_in_a_pipe(dts: Dts) -> None:
+    names = [f"job{number}" for number in range(schedule_storing.BATCH + 1)]
+    done = imported(dts, "".join(f"0 0 1 1 * /opt/{name}\n" for name in names))
+    assert list(answers(done).items()) == [(name, "created") for name in names]
+    assert "are done" not in done.stderr
+    assert set(stored(dts)) == set(names)
+
+
+def test_a_refused_schedule_stops_its_batch_and_those_before_it_are_reported(dts: Dts) -> None:
+    hidden = "{url: 'https://example.com/hook', headers: {Key: '***'}}"
+    text = f"{TWO}  c: {{every: 1h, task: {{content: x}}, notify: {hidden}}}\n  d: {{every: 1h, task: {{content: x}}}}"
+    half = dts("schedule", "apply", "-", stdin=text)
+    assert (half.exit_code, answers(half)) == (ExitCode.USAGE, {"a": "created", "b": "created"})
+    assert "it stopped at c. Not tried: d." in half.stderr
+    assert list(stored(dts)) == ["a", "b"]
+
+
+@pytest.mark.parametrize("dts", ["api"], indirect=True)
+def test_a_server_without_batches_gets_one_request_for_each_schedule(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
+    def unknown(client: Any, *_: object) -> Any:
+        return client.http.ask("POST", "/api/v1/schedules:unknown", {})
+
+    monkeypatch.setattr(ApiSchedules, "put_schedules", unknown)
+    monkeypatch.setattr(ApiSchedules, "delete_schedules", unknown)
+    assert list(answers(imported(dts, CRONTAB, "--source", "db1")).values()) == 3 * ["created"]
+    imported(dts, "0 3 * * * /opt/report\n", "--source", "db1", "--prune")
+    assert list(stored(dts)) == ["report"]
 
 
 def test_add_refuses_an_invalid_id_and_an_expression_with_seconds(dts: Dts) -> None:

@@ -43,6 +43,7 @@ def run(url: str, home: Path, line: str, program: str = PROGRAM, **settings: str
         "submit true --task-id done --wait",
         "get done --history --explain",
         "list --json",
+        "schedule list",
         "logs -f done",
         "cancel waits",
         "run report -p day=today -p top=3 --json",

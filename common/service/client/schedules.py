@@ -3,7 +3,7 @@
 # The overrides have the arguments and results of the service.
 # mypy: disable-error-code="override"
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
@@ -31,11 +31,15 @@ class ApiSchedules(Schedules):
 
     def put_schedule(self, schedule_id: str, schedule: "Schedule", by: str = "", revision: str = "") -> ChangeResult:
         """Create or replace a schedule. The API records the name of the token instead of `by`."""
-        check_calls(schedule.workflow.tasks.values() if schedule.workflow else [schedule.task])
-        document = schedule.document()
-        if "paused" in schedule.model_fields_set:
-            document["paused"] = schedule.paused
-        return _change(self._put_schedule, schedule_id, document, revision)
+        return _change(self._put_schedule, schedule_id, _body(schedule), revision)
+
+    def put_schedules(self, schedules: Sequence[tuple[str, "Schedule"]], by: str = "") -> Document:
+        """Store up to 200 schedules in order. Returns the stored `schedules`, and the `problem` of the next or None.
+
+        Servers before 0.5.0 refuse it.
+        """
+        bodies = {schedule_id: _body(schedule) for schedule_id, schedule in schedules}
+        return self._http.ask("POST", f"{PATH}:batch", {"schedules": bodies})
 
     def apply_schedule(self, schedule_id: str, **fields: Any) -> Document:
         """Validate a schedule, then create or change it. Returns it with its next times."""
@@ -50,6 +54,11 @@ class ApiSchedules(Schedules):
     def delete_schedule(self, schedule_id: str, by: str = "") -> Answer:
         """Delete a schedule. The tasks that it created stay. OK or NOT_FOUND."""
         return _change(super().delete_schedule, schedule_id).answer
+
+    def delete_schedules(self, schedule_ids: Sequence[str], by: str = "") -> list[Answer]:
+        """Delete up to 200 schedules. For each OK, NOT_FOUND or FENCED. Servers before 0.5.0 refuse it."""
+        answers = self._http.ask("POST", f"{PATH}:delete", {"scheduleIds": list(schedule_ids)})["answers"]
+        return list(map(Answer, answers))
 
     def pause_schedule(self, schedule_id: str, by: str = "", until: Time | timedelta | None = None) -> ChangeResult:
         """Start no runs until `resume_schedule`, or until a time."""
@@ -66,6 +75,11 @@ class ApiSchedules(Schedules):
     def backfill_schedule(self, schedule_id: str, first: Time, last: Time, by: str = "") -> ChangeResult:
         """Create the missing runs between two times. OK comes with their `taskIds`."""
         return _change(self._backfill_schedule, schedule_id, first, last)
+
+
+def _body(schedule: "Schedule") -> Document:
+    check_calls(schedule.workflow.tasks.values() if schedule.workflow else [schedule.task])
+    return schedule.document() | ({"paused": schedule.paused} if "paused" in schedule.model_fields_set else {})
 
 
 def _change(request: Callable[..., Document | None], *args: object) -> ChangeResult:

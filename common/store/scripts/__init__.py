@@ -22,6 +22,7 @@ SHARED = {
     "submit": ["create_task"],
     "fire": ["create_task", "create_workflow", "run_state"],
     "schedule": ["write_schedule"],
+    "schedule_many": ["write_schedule"],
     "due": ["run_state"],
     "workflow": ["create_task", "create_workflow"],
     "promote": ["resolve_dependencies"],

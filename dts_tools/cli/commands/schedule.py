@@ -3,19 +3,20 @@
 import json
 import time
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
 from dts_tools.cli.commands.schedule_add import add
 from dts_tools.cli.commands.schedule_files import apply
 from dts_tools.cli.commands.schedule_import import import_crontab
-from dts_tools.cli.commands.schedule_storing import all_schedules, warn_of_days
+from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, warn_of_days
 from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.options import json_option, tasks_option
 
 if TYPE_CHECKING:
     from common.domain.responses import ChangeResult
+    from common.service.tasks import Tasks
 
 BY = "cli"
 MOST = 1000
@@ -112,12 +113,14 @@ def list_schedules(ctx: click.Context, as_json: bool, redis_url: str | None) -> 
     \b
     Exit codes: 0 listed, even if there is none · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_client.resources import read_all
+    from dts_client.schedules import PATH
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.views.console import on_terminal, print_json, print_note
     from dts_tools.cli.views.schedule import print_schedules
 
-    with open_connection(ctx, redis_url) as place:
-        found = all_schedules(place.tasks)
+    with open_tasks(ctx, redis_url) as place:
+        found = list(read_all(place.api, PATH, PAGE)) if place.api else all_schedules(cast("Tasks", place.tasks))
     if as_json:
         print_json({"schedules": found})
     elif found or not on_terminal():

@@ -13,6 +13,7 @@ from dts_tools.cli.commands.schedule_storing import (
     changed_fields,
     join_names,
     put,
+    put_all,
     reporting,
     show,
     stored_or_none,
@@ -60,9 +61,8 @@ def apply(ctx: click.Context, files: Sequence[Any], dry_run: bool, as_json: bool
         return
     with open_connection(ctx, redis_url) as place:
         _refuse_managed(wanted, all_schedules(place.tasks))
-        with reporting(list(wanted), as_json=as_json) as done:
-            for schedule_id, schedule in wanted.items():
-                done.append(put(place.tasks, schedule_id, schedule))
+        with reporting(list(wanted), as_json=as_json) as report:
+            put_all(place.tasks, list(wanted.items()), report)
 
 
 def _refuse_managed(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]]) -> None:

@@ -8,12 +8,12 @@ import click
 
 from dts_tools.cli.commands.schedule_passwords import note_passwords, printable, with_secrets
 from dts_tools.cli.commands.schedule_storing import (
-    BY,
     all_schedules,
     changed_fields,
+    delete_all,
     join_names,
     label_option,
-    put,
+    put_all,
     reporting,
     stored_or_none,
     warn_of_days,
@@ -215,24 +215,19 @@ def _apply(tasks: "Tasks", plan: "ImportPlan", stored: dict[str, dict[str, Any]]
     deleted = plan.leftovers if plan.prune else []
     if steps:
         warn_of_machines(tasks, steps[0].schedule)
-    with reporting([*deleted, *(step.schedule_id for step in steps)], as_json=as_json) as done:
-        # Delete first, so that a job with a new id never runs twice.
-        for schedule_id in deleted:
-            tasks.delete_schedule(schedule_id, BY)
-            done.append((schedule_id, "deleted", {}))
-        for step in steps:
-            if step.action in ("create", "change"):
-                done.append(put(tasks, step.schedule_id, step.schedule))
-                continue
-            done.append(
-                (step.schedule_id, "unchanged" if step.action == "keep" else _DIFFERS, stored[step.schedule_id])
+    for step in steps:
+        if step.action == "differs":
+            fields = ", ".join(changed_fields(step.schedule, stored[step.schedule_id]))
+            print_note(
+                f"line {step.line} is left out: {step.schedule_id} exists and differs in {fields}. "
+                "To change it, use --replace; if it is another job, use --prefix"
             )
-            if step.action == "differs":
-                fields = ", ".join(changed_fields(step.schedule, stored[step.schedule_id]))
-                print_note(
-                    f"line {step.line} is left out: {step.schedule_id} exists and differs in {fields}. "
-                    "To change it, use --replace; if it is another job, use --prefix"
-                )
+    kept = {"keep": "unchanged", "differs": _DIFFERS}
+    with reporting([*deleted, *(step.schedule_id for step in steps)], as_json=as_json) as report:
+        report.add((one.schedule_id, kept[one.action], stored[one.schedule_id]) for one in steps if one.action in kept)
+        # Delete first, so that a job with a new id never runs twice.
+        delete_all(tasks, deleted, report)
+        put_all(tasks, [(one.schedule_id, one.schedule) for one in steps if one.action not in kept], report)
 
 
 def _note_leftovers(plan: "ImportPlan", options: "ImportOptions") -> None:

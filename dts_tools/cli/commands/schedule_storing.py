@@ -1,7 +1,8 @@
 """What `dts schedule add`, `apply` and `import` share: storing schedules, and reporting on it. Internal."""
 
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
 
 BY = "cli"
 PAGE = 1000
+BATCH = 200
+"""How many schedules one request stores or deletes."""
 Done = tuple[str, str, dict[str, Any]]
 """The id, what was done, and the schedule as it is now."""
 
@@ -79,26 +82,93 @@ def put(schedules: "Tasks", schedule_id: str, schedule: "Schedule") -> Done:
     return schedule_id, "created" if before is None else "unchanged" if same else "changed", now
 
 
+@dataclass
+class Report:
+    """What a command has done with its schedules so far."""
+
+    on_progress: Callable[[int], None]
+    done: dict[str, Done] = field(default_factory=dict)
+    sent: Sequence[str] = ()
+    """The ids in a request that has no answer yet."""
+
+    def add(self, results: Iterable[Done]) -> None:
+        """Record results, and show the progress."""
+        self.done |= {result[0]: result for result in results}
+        self.sent = ()
+        self.on_progress(len(self.done))
+
+
+def put_all(tasks: "Tasks", wanted: Sequence[tuple[str, "Schedule"]], report: Report) -> None:
+    """Create or change schedules in order, many with each request. Raises the error of the first that is refused."""
+    from common.domain.errors import InvalidTask
+    from dts_client.http import Refused
+
+    for start in range(0, len(wanted), BATCH):
+        batch = wanted[start : start + BATCH]
+        report.sent = [schedule_id for schedule_id, _ in batch]
+        try:
+            stored = tasks.put_schedules(batch, BY)["schedules"]
+        except (Refused, InvalidTask):
+            # The server is older than 0.5.0, or the request is too large for it.
+            stored = []
+        report.add((one["scheduleId"], one["answer"], one) for one in stored)
+        # `put` tries again after a conflict, and otherwise raises the error of the schedule that stopped the batch.
+        for schedule_id, schedule in batch[len(stored) :]:
+            report.add([put(tasks, schedule_id, schedule)])
+
+
+def delete_all(tasks: "Tasks", schedule_ids: Sequence[str], report: Report) -> None:
+    """Delete schedules, many with each request. Raises InvalidSchedule if one belongs to a job."""
+    from common.domain.errors import InvalidTask
+    from common.domain.status import Answer
+    from dts_client.http import Refused
+
+    for start in range(0, len(schedule_ids), BATCH):
+        batch = report.sent = schedule_ids[start : start + BATCH]
+        try:
+            answers = tasks.delete_schedules(batch, BY)
+            gone = [one for one, answer in zip(batch, answers, strict=True) if answer is not Answer.FENCED]
+        except (Refused, InvalidTask):
+            # The server is older than 0.5.0.
+            gone = []
+        report.add((one, "deleted", {}) for one in gone)
+        for schedule_id in batch:
+            if schedule_id not in gone:
+                tasks.delete_schedule(schedule_id, BY)
+                report.add([(schedule_id, "deleted", {})])
+
+
 @contextmanager
-def reporting(schedule_ids: Sequence[str], *, as_json: bool) -> Iterator[list[Done]]:
-    """Yield a list for the results of these schedules, in order, and print it at the end.
+def reporting(schedule_ids: Sequence[str], *, as_json: bool) -> Iterator[Report]:
+    """Yield a report for these schedules, show its progress on a terminal, and print it at the end.
 
-    Each schedule is stored by its own request. If one fails or is interrupted, this says which are done and which not.
+    If a request fails or is interrupted, this says which schedules are done and which not.
     """
-    from dts_tools.cli.views.console import print_note
+    from common.domain.errors import Unanswered
+    from dts_tools.cli.views.console import print_note, waiting
 
-    done: list[Done] = []
+    total = len(schedule_ids)
+    line: AbstractContextManager[Callable[..., None]]
+    line = nullcontext(lambda *_: None) if as_json else waiting(f"0 of {total} schedules are done")
+    report = Report(lambda count: update(f"{count} of {total} schedules are done"))
+    unsure: Sequence[str] = ()
     try:
-        yield done
+        with line as update:
+            yield report
+    except (KeyboardInterrupt, Unanswered):
+        unsure = report.sent
+        raise
     finally:
-        rest = schedule_ids[len(done) :]
-        if done or not rest:
-            show(done, as_json=as_json)
+        rest = [one for one in schedule_ids if one not in report.done]
+        if report.done or not rest:
+            show((report.done[one] for one in schedule_ids if one in report.done), as_json=as_json)
         if rest:
-            untried = f" Not tried: {join_names(rest[1:])}." if rest[1:] else ""
+            untried = [one for one in rest[1:] if one not in unsure]
             print_note(
-                f"Only {len(done)} of {len(schedule_ids)} schedules are done; it stopped at {rest[0]}.{untried} "
-                "To do the rest, repeat the command."
+                f"Only {len(report.done)} of {total} schedules are done; it stopped at {rest[0]}.",
+                *([f"Sent without an answer, so perhaps done: {join_names(unsure, 5)}."] if unsure else []),
+                *([f"Not tried: {join_names(untried, 5)}."] if untried else []),
+                "To do the rest, repeat the command.",
             )
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from common.service.schedule_documents import command_of
+from common.domain.schedules.summary import command_of
 from dts_tools.cli.views.console import Cell, on_terminal, print_table, status_cell
 
 COUNTS = ("fired", "skipped", "missed")

@@ -30,6 +30,33 @@ def test_a_schedule_is_created_changed_and_deleted(api: ApiClient) -> None:
     assert api("DELETE", PATH).code == "NOT_FOUND"
 
 
+def test_a_batch_does_what_a_put_does_with_each_and_audits_the_changes(api: ApiClient) -> None:
+    for name in ("same", "other"):
+        api("PUT", f"/api/v1/schedules/{name}", NIGHTLY | {"paused": True})
+    wanted = {"same": NIGHTLY, "other": NIGHTLY | {"timezone": "UTC"}, "nightly": NIGHTLY}
+    done = api("POST", "/api/v1/schedules:batch", {"schedules": wanted}).json
+    assert [one["answer"] for one in done["schedules"]] == ["unchanged", "changed", "created"]
+    assert [one["paused"] for one in done["schedules"]] == [True, True, False]
+    for one in done["schedules"]:
+        assert one["next"] == api("GET", f"/api/v1/schedules/{one['scheduleId']}").json["next"]
+    newest = api("GET", "/api/v1/audit").json["entries"][0]
+    assert (newest["verb"], newest["ids"], done["problem"]) == ("schedule.put", ["other", "nightly"], None)
+
+
+@pytest.mark.parametrize("wrong", [{"a b": NIGHTLY}, {"b": NIGHTLY | {"cron": "60 * * * *"}}, {"b": None}])
+def test_a_batch_with_an_invalid_schedule_stores_nothing(api: ApiClient, wrong: dict[str, Any]) -> None:
+    assert api("POST", "/api/v1/schedules:batch", {"schedules": {"nightly": NIGHTLY} | wrong}).code == "INVALID_BODY"
+    assert api("GET", PATH).code == "NOT_FOUND"
+
+
+def test_several_schedules_are_deleted_and_audited_together(api: ApiClient) -> None:
+    api("PUT", PATH, NIGHTLY)
+    done = api("POST", "/api/v1/schedules:delete", {"scheduleIds": ["none", "nightly"]})
+    assert done.json == {"answers": ["NOT_FOUND", "OK"]}
+    newest = api("GET", "/api/v1/audit").json["entries"][0]
+    assert (newest["verb"], newest["ids"], api("GET", PATH).code) == ("schedule.delete", ["nightly"], "NOT_FOUND")
+
+
 def test_lists_have_pages(api: ApiClient) -> None:
     for name in ("a", "b", "c"):
         api("PUT", f"/api/v1/schedules/{name}", NIGHTLY)
