@@ -78,19 +78,21 @@ class Builder:
         uv = [self._runnable_uv(steps), "--no-progress", "--color=never"]
         variables = {**self._variables, "TMPDIR": str(tmp)}
 
-        def run(problem: str, *arguments: str) -> None:
+        def run(problem: str, advice: str, *arguments: str) -> None:
             result = steps.run([*uv, *arguments], variables, output)
             if result.reason is not None:
-                error = f"{problem} ({result.error}); the output has its messages"
+                error = f"{problem} ({result.error}); the output has its messages. {advice}"
                 raise BuildFailed(replace(failure(Reason.SPAWN_ERROR, error), proof=result.proof))
 
         problem = f"uv could not create an environment with Python {python}"
-        run(problem, "venv", "--quiet", "--no-project", f"--python={python}", str(venv))
+        advice = "If that Python is missing, install it on the agent, or set UV_PYTHON_DOWNLOADS=automatic there"
+        run(problem, advice, "venv", "--quiet", "--no-project", f"--python={python}", str(venv))
         if header.dependencies:
             options = [f"--python={venv}/bin/python", f"--requirement={tmp / _REQUIREMENTS}"]
             options += [f"--exclude-newer={header.exclude_newer}"] if header.exclude_newer else []
+            problem, advice = "uv could not install the script's dependencies", "See `dts docs dependencies`"
             # Symbolic links would break when the cache is removed. uv copies files if it can't link them.
-            run("uv could not install the script's dependencies", "pip", "install", "--link-mode=hardlink", *options)
+            run(problem, advice, "pip", "install", "--link-mode=hardlink", *options)
 
     def _runnable_uv(self, steps: BuildSteps) -> str:
         """Return uv, or a copy if the user can't reach it, as below /root. The copy goes with the boot's directory."""

@@ -71,7 +71,7 @@ def test_a_script_of_a_job_gets_its_needs_and_secrets_but_its_build_does_not(
 ) -> None:
     agent = site.join("jobs", env=settings(packages, work))
     (package := SourcePackage(packages, "native")).finish()
-    assert site.request("PUT", "/api/v1/secrets/db", {"value": "very-secret"}).status < 300
+    assert site.request("PUT", "/api/v1/secrets/db", {"value": "very-secret", "jobs": ["report"]}).status < 300
     make = "import native, os; print(len(os.environ['DB'])); open(os.environ['TASK_ARTIFACTS'] + '/a', 'w').write('A')"
     use = "import os, tally; os.system('cd $TASK_NEEDS/make; cat output artifacts/a')"
     inline = {"type": "PYTHON", "dependencies": "inline"}
