@@ -205,3 +205,12 @@ def test_an_attempt_that_is_not_the_agents_own_is_stopped(leader: JoinedLeader) 
         leader.step()
         seen.append((stray_attempts(leader.store.leases(["db1"])["db1"]), leader.rung()))
     assert seen == [([], []), ([("stray", 1)], ["db1"]), ([], [])]
+
+
+def test_a_new_agent_wakes_a_quiet_leader_and_a_renewal_does_not(leader: JoinedLeader, redis: Redis) -> None:
+    bell = leader.store.keys.bell
+    assert redis.lpop(bell), "db1 has joined"
+    leader.renew("db1")
+    assert not redis.lpop(bell)
+    assert leader.presence.renew("db1", "b", LEASE, "its disk is full")
+    assert redis.lpop(bell)
