@@ -90,6 +90,15 @@ def test_only_elastic_columns_are_cut_on_a_narrow_terminal(monkeypatch: pytest.M
     assert "n…" in row
 
 
+def test_a_long_table_is_cut_coloured_and_escaped_like_a_short_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "50")
+    rows = console.LONG_TABLE * [("0" * 26, console.status_cell("FAILED"), "\x07" + "任务" * 50)]
+    shown = on_a_terminal(lambda: console.print_table(("id", "status", "name"), rows, elastic=["name"]))
+    heading, *lines = shown.splitlines()
+    assert "STATUS" in heading
+    assert lines == len(rows) * [f"{'0' * 26}  \x1b[1;31mFAILED\x1b[0m  \\x07任务任务 …"]
+
+
 def test_a_document_is_one_json_value_without_raw_control_characters(capsys: pytest.CaptureFixture[str]) -> None:
     console.print_json({"name": HOSTILE, "zh": "任务"})
     text = capsys.readouterr().out

@@ -12,6 +12,7 @@ import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from itertools import zip_longest
 from typing import IO, TYPE_CHECKING, Any
 
 import click
@@ -32,6 +33,8 @@ STATUS_STYLES: Mapping[str, str] = {
     "CANCELLED": "magenta",
 }
 """The colour of each status, as a rich style."""
+LONG_TABLE = 100
+"""From how many rows on a table is laid out without rich, which takes over a millisecond for each."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +111,8 @@ def print_table(columns: Sequence[str], rows: Iterable[Sequence[Cell | str]], *,
     In a pipe, print tab-separated rows without headings, for `cut`, `awk` and `while read`.
     """
     if on_terminal():
-        _draw_table(columns, rows, elastic)
+        rows = list(rows)
+        (_draw_table if len(rows) < LONG_TABLE else _draw_long_table)(columns, rows, elastic)
         return
     for row in rows:
         click.echo("\t".join(_plain(cell) for cell in row))
@@ -183,6 +187,29 @@ def _draw_table(columns: Sequence[str], rows: Iterable[Sequence[Cell | str]], el
             text.no_wrap, text.overflow = True, "ellipsis"
         grid.add_row(*texts)
     terminal().print(grid)
+
+
+def _draw_long_table(columns: Sequence[str], rows: Iterable[Sequence[Cell | str]], elastic: Sequence[str]) -> None:
+    from rich.cells import cell_len, set_cell_size
+    from rich.segment import Segment, Segments
+    from rich.style import Style
+
+    console = terminal()
+    cells = [[Cell(column.upper(), "bold") for column in columns]]
+    cells += [[cell if isinstance(cell, Cell) else Cell(cell) for cell in row] for row in rows]
+    texts = [[one_line(cell.text) for cell in row] for row in cells]
+    widths = [min(console.width, max(map(cell_len, column))) for column in zip_longest(*texts, fillvalue="")]
+    for _ in range(sum(widths) + 2 * (len(widths) - 1) - console.width):
+        # Elastic columns are cut first, and the widest of them.
+        widest = max(range(len(widths)), key=lambda at: (columns[at] in elastic and widths[at] > 1, widths[at]))
+        widths[widest] = max(1, widths[widest] - 1)
+    segments = []
+    for row, line in zip(cells, texts, strict=True):
+        for cell, text, width in zip(row, line, widths, strict=False):
+            shown = set_cell_size(text, width) if cell_len(text) <= width else set_cell_size(text, width - 1) + "…"
+            segments += [Segment(shown, Style.parse(cell.style) if cell.style else None), Segment("  ")]
+        segments[-1] = Segment.line()
+    console.print(Segments(segments), crop=False)
 
 
 def _draw_details(pairs: Iterable[tuple[str, Cell | str]]) -> None:
