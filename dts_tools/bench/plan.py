@@ -45,8 +45,8 @@ SECTIONS: Mapping[str, Section] = {
         60,
         20,
         {
-            "result.p50": MeasurementSpec("submit `true` and get its result: half within", TIME, BARE_COMMAND),
-            "result.p95": MeasurementSpec("submit `true` and get its result: 95 % within", TIME, BARE_COMMAND),
+            "result.p50": MeasurementSpec("submit to result: half within", TIME, BARE_COMMAND),
+            "result.p95": MeasurementSpec("submit to result: 95 % within", TIME, BARE_COMMAND),
         },
         SERVER,
     ),
@@ -63,7 +63,7 @@ SECTIONS: Mapping[str, Section] = {
         100,
         {
             "functions": MeasurementSpec("Python functions, each in its own process", RATE, BARE_PYTHON),
-            "functions.reuse": MeasurementSpec("Python functions with `reuse`", RATE, "a line to a process and back"),
+            "functions.reuse": MeasurementSpec("Python functions with reuse", RATE, "a line to a process and back"),
         },
         SERVER,
     ),
@@ -71,7 +71,7 @@ SECTIONS: Mapping[str, Section] = {
         server_speed.cli,
         10,
         3,
-        {"cli.submit": MeasurementSpec("the command `dts submit true`", TIME, "an empty Python")},
+        {"cli.submit": MeasurementSpec("the command: dts submit true", TIME, "an empty Python")},
         SERVER,
         counts_tasks=False,
     ),

@@ -26,8 +26,8 @@ PAUSE = 0.05
 """Seconds between two single tasks, so that each finds the server at rest."""
 MORE_WITH_REUSE = 4
 """So many times more calls are made with `reuse`, which would otherwise end too soon to be measured."""
-REST = 2.0
-"""Seconds between the server's first task and the measurement of its idle load."""
+REST = 4.0
+"""Seconds from the last task to the measurement of idle load. The scheduler slows its scans after three."""
 ECHO = "import os\nwhile line := os.read(0, 100): os.write(1, line)"
 
 
