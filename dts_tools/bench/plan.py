@@ -52,15 +52,15 @@ SECTIONS: Mapping[str, Section] = {
     ),
     "commands": Section(
         server_speed.commands,
-        1_000,
+        600,
         200,
         {"commands": MeasurementSpec("commands: /bin/true", RATE, "posix_spawn in a loop per core")},
         SERVER,
     ),
     "functions": Section(
         server_speed.functions,
-        500,
-        100,
+        600,
+        200,
         {
             "functions": MeasurementSpec("Python functions, each in its own process", RATE, BARE_PYTHON),
             "functions.reuse": MeasurementSpec("Python functions with reuse", RATE, "a line to a process and back"),
@@ -77,7 +77,7 @@ SECTIONS: Mapping[str, Section] = {
     ),
     "idle": Section(
         server_speed.idle,
-        10,
+        6,
         2,
         {"idle": MeasurementSpec("processor time without tasks", LOAD, "the part that the store uses")},
         SERVER,

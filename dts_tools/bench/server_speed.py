@@ -24,8 +24,6 @@ COMMAND = {"content": "true"}
 CALL = {"type": "CALL", "content": "os:getpid"}
 PAUSE = 0.05
 """Seconds between two single tasks, so that each finds the server at rest."""
-MORE_WITH_REUSE = 4
-"""So many times more calls are made with `reuse`, which would otherwise end too soon to be measured."""
 REST = 4.0
 """Seconds from the last task to the measurement of idle load. The scheduler slows its scans after three."""
 ECHO = "import os\nwhile line := os.read(0, 100): os.write(1, line)"
@@ -52,12 +50,11 @@ def commands(_: Target, count: int, progress: Progress) -> list[Reading]:
 
 def functions(_: Target, count: int, progress: Progress) -> list[Reading]:
     """Measure calls of a Python function like `commands`: each in a process of its own, and with `reuse`."""
-    more = MORE_WITH_REUSE * count
-    apart = _rate(CALL, count, lambda done, _: progress(done, count + more))
-    reused = _rate(CALL | {"reuse": True}, more, lambda done, _: progress(count + done, count + more))
+    apart = _rate(CALL, count, lambda done, _: progress(done, 2 * count))
+    reused = _rate(CALL | {"reuse": True}, count, lambda done, _: progress(count + done, 2 * count))
     return [
         Reading("functions", apart, spawn_rate([sys.executable, "-c", "pass"], min(count, WARM_UP))),
-        Reading("functions.reuse", reused, _pipe_rate(more)),
+        Reading("functions.reuse", reused, _pipe_rate(count)),
     ]
 
 

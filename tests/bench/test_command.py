@@ -80,7 +80,7 @@ def test_groups_and_the_options_of_the_engine_choose_sections(
 
 def test_many_tasks_do_not_become_seconds_of_idling_or_runs_of_a_command(run: Run, plans: list[BenchmarkPlan]) -> None:
     run("--tasks", "50000")
-    assert [plans[0].size(name) for name in ("commands", "cli", "idle")] == [50_000, 10, 10]
+    assert [plans[0].size(name) for name in ("commands", "cli", "idle")] == [50_000, 10, 6]
 
 
 @pytest.mark.usefixtures("plans")
