@@ -24,7 +24,7 @@ COMMAND = {"content": "true"}
 CALL = {"type": "CALL", "content": "os:getpid"}
 PAUSE = 0.05
 """Seconds between two single tasks, so that each finds the server at rest."""
-REST = 4.0
+REST = 5.0
 """Seconds from the last task to the measurement of idle load. The scheduler slows its scans after three."""
 ECHO = "import os\nwhile line := os.read(0, 100): os.write(1, line)"
 
