@@ -105,9 +105,9 @@ def test_limits_hold_for_each_call_and_for_no_other(client: Client) -> None:
     grow, limit = f"block = b'x' * (100 << 20); del block; {PID}", {"memory": "64MiB"}
     assert value(client, grow) != value(client, PID, **limit)
     assert "met its memory limit" in ended(client, grow, **limit).error
-    many = "assert not os.system('sleep 0.2 | cat | cat | cat | cat')"
-    assert "its processes met" in ended(client, many, processes=4).error
-    assert "its processes met" not in ended(client, "1 / 0", processes=4).error
+    many = "sys.exit(os.system('sleep 0.2 | cat | cat | cat | cat') != 0)"
+    assert "met its limit of 4 processes" in ended(client, many, processes=4).error
+    assert ended(client, "sys.exit(1)", processes=4).error == "exit code 1"
 
 
 def test_files_and_needed_results_belong_to_their_call(client: Client, tmp_path: Path) -> None:
