@@ -83,7 +83,7 @@ def test_all_texts_are_used_and_all_used_texts_exist() -> None:
 
 def test_templates_contain_no_text_of_their_own() -> None:
     """Except names that are the same in all languages."""
-    same = {"dts", "task-api", "Grafana", "args", "again", "–", "→", "·"}
+    same = {"dts", "task-api", "uv", "Grafana", "args", "again", "–", "→", "·"}
     for page in PACKAGE.parent.glob("*/templates/*.html"):
         text = re.sub(
             r"{[{%#].*?[}%#]}|<(?:code|pre|svg).*?</(?:code|pre|svg)>|<[^>]*>", " ", page.read_text(), flags=re.DOTALL
