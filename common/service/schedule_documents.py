@@ -11,7 +11,7 @@ from common.domain.errors import InvalidSchedule
 from common.domain.notify_headers import hide_headers
 from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.schedules.summary import command_of as command_of  # noqa: PLC0414  released here
-from common.domain.schedules.timing import Timing, format_time
+from common.domain.schedules.timing import Timing, format_time, parse_time
 from common.domain.status import Answer
 from common.store.results import RunState
 from common.store.scheduling import OUTCOMES, ScheduleWrite, StoredSchedule
@@ -43,11 +43,11 @@ def schedule_document(kept: StoredSchedule, now: float) -> dict[str, Any]:
     fields = kept.fields
     spec, state = fields.get("spec", ""), kept.due.state
     try:
-        text, timing = (_read_cached if len(spec) <= LONGEST_CACHED else _read)(spec)
-        definition, problem = json.loads(text), ""
+        read = _cached_definition(spec) if len(spec) <= LONGEST_CACHED else _Definition(spec)
+        definition, problem = json.loads(read.text), ""
     except InvalidSchedule as error:
-        definition, timing, problem = dict.fromkeys(_NAMES), None, f"it can't be read back: {error}"
-    following = _next_times(timing, max(int(now), state.last)) if timing and fields.get("next") else []
+        definition, read, problem = dict.fromkeys(_NAMES), None, f"it can't be read back: {error}"
+    following = read.next_times(max(int(now), state.last)) if read and fields.get("next") else []
     waiting = [turn.run_of(fields.get("scheduleId", "")) for turn in state.waiting]
     return {
         "scheduleId": fields.get("scheduleId", ""),
@@ -57,7 +57,7 @@ def schedule_document(kept: StoredSchedule, now: float) -> dict[str, Any]:
         **({"source": fields["source"]} if fields.get("source") else {}),
         **({"ownedByJob": True} if kept.owned_by_job else {}),
         **{name: fields.get(name, "") for name in _TIMES},
-        "words": timing.words if timing else "",
+        "words": read.timing.words if read else "",
         "next": following,
         **{name: int(fields.get(name) or 0) for name in OUTCOMES},
         "running": kept.runs,
@@ -106,13 +106,24 @@ def outcomes(history: Sequence[dict[str, Any]], limit: int) -> list[dict[str, An
 _NAMES = [info.alias or name for name, info in Schedule.model_fields.items() if name not in _OF_JOBS]
 
 
-def _read(spec: str) -> tuple[str, Timing]:
-    """Return a stored definition as documents show it, and its times. As JSON, so that callers share no objects."""
-    schedule = Schedule.parse(spec)
-    # The task as it was written, so that the document can be applied again.
-    fields = schedule.model_dump(mode="json", by_alias=True, exclude=_OF_JOBS) | _created(schedule)
-    return json.dumps(hide_headers(fields)), schedule.timing
+class _Definition:
+    """A stored definition as documents show it. Raises InvalidSchedule. Thread-safe; callers get copies."""
+
+    def __init__(self, spec: str) -> None:
+        schedule = Schedule.parse(spec)
+        # The task as it was written, so that the document can be applied again.
+        fields = schedule.model_dump(mode="json", by_alias=True, exclude=_OF_JOBS) | _created(schedule)
+        self.text, self.timing = json.dumps(hide_headers(fields)), schedule.timing
+        self._next: tuple[range, list[dict[str, str]]] = range(0), []
+
+    def next_times(self, after: int) -> list[dict[str, str]]:
+        """Return the next times. They are computed again when the first has passed."""
+        valid, times = self._next
+        if after not in valid:
+            times = _next_times(self.timing, after)
+            self._next = range(after, parse_time(times[0]["utc"]) if times else after), times
+        return [dict(one) for one in times]
 
 
-# Validating definitions takes most of the time of a list, and they rarely change.
-_read_cached = lru_cache(4096)(_read)
+# Validating definitions and computing their times takes most of the time of a list, and both rarely change.
+_cached_definition = lru_cache(4096)(_Definition)
