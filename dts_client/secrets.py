@@ -2,13 +2,13 @@
 
 import threading
 from collections.abc import Mapping, Sequence
-from ipaddress import ip_address
 
 from urllib3.util import parse_url
 
 from dts_client.errors import BadSetting, Rejected
 from dts_client.http import Document, Http, Misdirected, Refused
 from dts_client.resources import item_path
+from dts_client.tls import is_loopback
 
 PATH, KEY_PATH = "/api/v1/secrets", "/api/v1/secret-key"
 ASK_EVERY, MOST_WAITS = 0.5, 8
@@ -85,15 +85,8 @@ class Secrets:
 def check_confidential(http: Http) -> None:
     """Raise BadSetting unless all addresses of the API use TLS or loopback. Internal."""
     for url in (parse_url(one.strip()) for one in http.urls.split(",") if one.strip()):
-        if url.scheme != "https" and not _is_loopback(url.host or ""):
+        if url.scheme != "https" and not is_loopback((url.host or "").strip("[]")):
             raise BadSetting(
                 f"the value was not sent, because the connection to {url.host} has no TLS. "
                 "Use the API's https:// address, or 127.0.0.1 on its machine"
             )
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ip_address(host.strip("[]")).is_loopback
-    except ValueError:
-        return host == "localhost"

@@ -1,6 +1,7 @@
 """Which servers a client trusts, and what to do if it doesn't trust one. Internal."""
 
 import ssl
+from ipaddress import ip_address
 from pathlib import Path
 
 from dts_client.errors import BadSetting, Untrusted
@@ -9,6 +10,14 @@ PEM = "-----BEGIN CERTIFICATE-----"
 NOT_YET_VALID, EXPIRED, WRONG_HOST, WRONG_ADDRESS = 9, 10, 62, 64
 UNKNOWN_ISSUER = (2, 7, 18, 19, 20, 21)
 """Like the line above, these are OpenSSL's codes X509_V_ERR_…."""
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether a host is `localhost` or a loopback address, so that its connections need no TLS."""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
 
 
 def certificates_in(ca: str, setting: str = "DTS_API_CA") -> str:

@@ -1,7 +1,6 @@
 """Checks who may use the API: tokens, roles, rate limits and, without tokens, only this machine."""
 
 import codecs
-import ipaddress
 import re
 import threading
 from collections.abc import Callable, Sequence
@@ -15,6 +14,7 @@ from common.domain.errors import BadSetting, Unavailable
 from common.domain.text import trimmed
 from common.process.settings import Settings
 from common.process.tokens import Role, Token, Tokens
+from dts_client.tls import is_loopback
 from stage4_api.api.problems import (
     FORBIDDEN,
     FOREIGN_CALLER,
@@ -199,12 +199,7 @@ class RateLimiter:
 
 def is_local(host: str) -> bool:
     """Return whether a host name always means this machine."""
-    if host == "localhost" or host.endswith(".localhost"):
-        return True
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return False
+    return is_loopback(host) or host.endswith(".localhost")
 
 
 def _host_of(text: str) -> str:

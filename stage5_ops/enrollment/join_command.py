@@ -1,9 +1,10 @@
 """The command that joins a machine: which address it names, and why that may not work. Internal."""
 
-import ipaddress
 import re
 import shlex
 from urllib.parse import urlsplit
+
+from dts_client.tls import is_loopback
 
 
 def choose_url(used: str, announced: str) -> str:
@@ -25,7 +26,7 @@ def url_problem(url: str) -> str:
         return "invalid"
     if parts.scheme not in ("http", "https") or not host or port == 0 or re.search(r"[@?#\\\s]", url):
         return "invalid"
-    if _is_loopback(host):
+    if is_loopback(host) or host.endswith(".localhost"):
         return "loopback"
     return "plain" if parts.scheme == "http" else ""
 
@@ -33,10 +34,3 @@ def url_problem(url: str) -> str:
 def join_command(url: str, token: str, reuse: str | None) -> str:
     """Return the command, quoted for a shell."""
     return shlex.join(["dts", "agent", "join", url, token, *(["--id", reuse] if reuse else [])])
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost" or host.endswith(".localhost")

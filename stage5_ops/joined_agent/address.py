@@ -13,7 +13,7 @@ from urllib.parse import SplitResult, quote, unquote, urlsplit
 
 from common.domain.errors import BadSetting
 from dts_client.errors import Untrusted
-from dts_client.tls import trusting
+from dts_client.tls import is_loopback, trusting
 from stage5_ops.joined_agent.http import CONNECT_WITHIN, Route, connect
 
 
@@ -36,7 +36,7 @@ class ServerAddress:
         if "@" in parts.netloc or parts.query or parts.fragment:
             raise BadSetting("the server's URL can't have a user, a password, ? or #")
         secure, prefix = parts.scheme == "https", quote(parts.path.rstrip("/"), safe="/%:@!$&'()*+,;=")
-        if not secure and not _is_loopback(parts.hostname):
+        if not secure and not is_loopback(parts.hostname):
             raise BadSetting(
                 f"plain HTTP would show tasks and secrets to the network between here and {parts.hostname}; use https://"
             )
@@ -89,7 +89,7 @@ class ServerAddress:
     def _proxy(self, environ: Mapping[str, str]) -> SplitResult | None:
         given = (environ.get("https_proxy") or environ.get("HTTPS_PROXY") or "").strip()
         exceptions = (environ.get("no_proxy") or environ.get("NO_PROXY") or "").lower().replace(",", " ").split()
-        if not given or _is_loopback(self.host) or any(map(self._matches, exceptions)):
+        if not given or is_loopback(self.host) or any(map(self._matches, exceptions)):
             return None
         proxy = _split(given if "://" in given else f"http://{given}")
         if not proxy or proxy.scheme != "http" or not proxy.hostname:
@@ -112,10 +112,3 @@ def _split(url: str) -> SplitResult | None:
         return parts if parts.port != 0 and url.isprintable() and " " not in url else None
     except ValueError:
         return None
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"

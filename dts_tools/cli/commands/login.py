@@ -1,6 +1,5 @@
 """`dts login` and `dts logout`: save a server's address, token and CA for this user."""
 
-import ipaddress
 import os
 import re
 import sys
@@ -117,6 +116,8 @@ def logout(as_json: bool) -> None:
 
 def _checked_url(url: str, *, allow_http: bool, with_ca: bool) -> str:
     """Return the address. Errors don't repeat it, because it may be a token in the wrong place."""
+    from dts_client.tls import is_loopback
+
     try:
         parts = urlsplit(url)
         valid = parts.scheme in ("http", "https") and parts.port != 0 and not re.search(r"[@?#\\\s]", url)
@@ -126,18 +127,12 @@ def _checked_url(url: str, *, allow_http: bool, with_ca: bool) -> str:
         raise click.UsageError("URL is not an address like https://dts.example:8443 or http://127.0.0.1:8080.")
     if parts.scheme == "http" and with_ca:
         raise click.UsageError("--ca and --fingerprint need an address that begins with https://.")
-    if parts.scheme == "http" and not (allow_http or _is_loopback(parts.hostname)):
+    if parts.scheme == "http" and not (allow_http or is_loopback(parts.hostname)):
         raise click.UsageError(
             f"Plain HTTP would send the token unencrypted to {parts.hostname}. "
             "Use https://, or add --allow-http if you trust the network."
         )
     return parts.geturl().rstrip("/")
-
-
-def _is_loopback(host: str) -> bool:
-    with suppress(ValueError):
-        return ipaddress.ip_address(host).is_loopback
-    return host == "localhost"
 
 
 def _trusted_ca(url: str, ca: str | None, fingerprint: str | None) -> str:
