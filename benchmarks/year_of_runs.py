@@ -65,7 +65,7 @@ RARE = "fatal: checksum mismatch in segment"
 
 @dataclass(slots=True)
 class Batch:
-    """What is stored in one transaction."""
+    """The data of one transaction."""
 
     tasks: list[ArchivedTask] = field(default_factory=list)
     workflows: list[ArchivedWorkflow] = field(default_factory=list)

@@ -91,7 +91,7 @@ BEATS = (
         Claim("running", process("ice", 1, lives=True)),
         Disrupt(InjectFault("freeze", task="ice")),
         Claim("fenced", process("ice", 1, lives=False), shows="frozen-agent-is-fenced", never=overlap("ice")),
-        # Here, or on another agent: the fence has started this one anew.
+        # Here, or on another agent: the fence has restarted this one.
         Claim("again", fields("ice", status="SUCCESS", attempt="2"), shows="frozen-agent-is-fenced"),
         look=(TASKS, AGENTS, PROCESSES),
     ),

@@ -14,7 +14,7 @@ local function wait_bound(task, since, grace)
   return since + math.ceil(limit * 1001) + 15000
 end
 
--- Stores until when a grant may be in use. A repeated grant counts anew, because the agent may have got only that one.
+-- Stores until when a grant may be in use. A repeated grant extends it, because the agent may have got only that one.
 local function wait_from_now(task, lease)
   redis.call('HSET', task, 'waitUntil', iso(wait_bound(task, now, redis.call('HGET', lease, 'grace'))))
   redis.call('HDEL', task, 'unreachableSince', 'declaredLostBy')

@@ -22,7 +22,7 @@ class ArchivedTask:
     fields: Mapping[str, str]
     history: Sequence[str]
     damage: Sequence[str] = ()
-    """What is wrong with its stored output and files."""
+    """The problems of its stored output and files."""
 
 
 class ArchiveRecords(Protocol):

@@ -32,7 +32,7 @@ local function needed_by_workflow(workflow)
   return needed_in[workflow]
 end
 
--- Writes the hash anew. Redis uses a third of the memory while all values are short, but never converts a hash back.
+-- Rewrites the hash. Redis uses a third of the memory while all values are short, but never converts a hash back.
 local MOST_FIELDS = 512
 local function compact(task)
   if redis.call('HLEN', task) <= MOST_FIELDS then

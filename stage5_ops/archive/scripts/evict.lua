@@ -18,7 +18,7 @@ for name in string.gmatch([[taskId workflowId tasks status digest requestId crea
   IN_STUB[name] = true
 end
 
--- Writes the hash anew, so that Redis stores it in its compact form.
+-- Rewrites the hash, so that Redis stores it in its compact form.
 local function cut_to_stub(name)
   local hash, stub = redis.call('HGETALL', space .. name), { 'stub', '1' }
   for at = 1, #hash, 2 do

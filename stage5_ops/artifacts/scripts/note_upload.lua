@@ -1,8 +1,8 @@
 -- note_upload: stores how far the files of an attempt are uploaded, in the field `artifacts:<attempt>` of its task:
--- {"at": when its agent was last heard of (ms), and once the list is stored: "size" of the stream, "stored" bytes}.
+-- {"at": time of its agent's last request (ms), and once the list is stored: "size" of the stream, "stored" bytes}.
 -- `artifactsAt` is the latest `at` of an unfinished upload. It keeps the task in Redis for a while.
 -- KEYS    8 the task's hash
--- ARGV    3 task id  4 its createdAt  5 attempt  6 size, or '' if the agent was only heard of  7 stored bytes
+-- ARGV    3 task id  4 its createdAt  5 attempt  6 size, or '' to store only the time  7 stored bytes
 -- Returns the field; '' if Redis has neither the task nor its stub
 local task, name = KEYS[8], 'artifacts:' .. ARGV[5]
 local created, status, text = unpack(fields(task, 'createdAt', 'status', name), 1, 3)

@@ -60,7 +60,7 @@ class ArchiveRestore:
         self._archive.objects.delete_prefix(TASKS)
 
     def write(self, backup: BackupFile, contents: ArchiveContents) -> None:
-        """Write the objects, and then the rows. The search index is built anew."""
+        """Write the objects, and then the rows. The search index is rebuilt."""
         size = tasks = 0
         with backup.member(OBJECTS) as source:
             for copied in read_objects(source, self._archive.objects):

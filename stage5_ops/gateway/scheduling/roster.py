@@ -59,7 +59,7 @@ class RosterView:
     until: int = 0
 
     def absent_for(self, one: JoinedBoot) -> int:
-        """Return for how long the agent could have renewed its lease, and has not. An outage starts the count anew."""
+        """Return for how long the agent could have renewed its lease, and has not. An outage resets the count."""
         return self.until - max(one.renewed, self.since)
 
     def is_lost(self, one: JoinedBoot) -> bool:
