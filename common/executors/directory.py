@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import fcntl
 import itertools
 import logging
 import os
@@ -157,6 +158,17 @@ def _untouched(directory: str | Path) -> bool:
         and not os.listdir(directory)  # noqa: PTH208
         and not any(name.startswith(("user.", "system.")) for name in os.listxattr(directory))
     )
+
+
+def lock_directory(directory: Path) -> int:
+    """Lock a directory until the returned descriptor is closed. Raises OSError if it is locked already. Internal."""
+    handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+    try:
+        fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError:
+        os.close(handle)
+        raise
+    return handle
 
 
 def remove_directory(directory: str | Path) -> None:

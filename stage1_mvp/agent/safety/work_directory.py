@@ -1,7 +1,6 @@
 """WorkDirectory: the directory of one boot's tasks. BootRecovery clears those of dead boots."""
 
 import contextlib
-import fcntl
 import os
 import threading
 from collections.abc import Iterator, Sequence
@@ -11,7 +10,7 @@ from common.contracts import Report
 from common.domain.phrases import phrase
 from common.executors.containment.orphans import kill_marked
 from common.executors.containment.stale_groups import kill_recorded_groups, record_groups
-from common.executors.directory import ShortPathLink, remove_directory
+from common.executors.directory import ShortPathLink, lock_directory, remove_directory
 from common.process.service import Service
 from stage1_mvp.agent.safety.spool import Spool
 
@@ -42,7 +41,7 @@ class WorkDirectory:
             if self._lock is None or not os.fstat(self._lock).st_nlink:
                 self.leave()
                 self.path.mkdir(0o700, parents=True, exist_ok=True)
-                self._lock = _locked(self.path)
+                self._lock = lock_directory(self.path)
                 record_groups(self.path, self._groups)
             disk = os.statvfs(self.path)
         except OSError as error:
@@ -62,7 +61,7 @@ class WorkDirectory:
         """End the processes of dead boots, and delete their directories. May block for seconds."""
         for directory in self._others():
             try:
-                lock = _locked(directory)
+                lock = lock_directory(directory)
             except OSError:
                 # Its boot still runs, or has just deleted it.
                 continue
@@ -90,17 +89,6 @@ class WorkDirectory:
             for entry in entries:
                 if entry.name != self._boot and entry.is_dir(follow_symlinks=False):
                     yield Path(entry)
-
-
-def _locked(directory: Path) -> int:
-    """Lock a directory until the returned descriptor is closed. Raises OSError if it is locked already."""
-    handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
-    try:
-        fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
-        os.close(handle)
-        raise
-    return handle
 
 
 class BootRecovery(Service):

@@ -5,7 +5,6 @@ boot locks its folder, and takes over the files in folders that are not locked.
 """
 
 import errno
-import fcntl
 import os
 import threading
 import uuid
@@ -14,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from common.executors.directory import lock_directory
 from stage5_ops.artifacts.protocol import PIECE, ListRequest
 
 UNFINISHED = ".new"
@@ -90,7 +90,7 @@ class ArtifactSpool:
                 self._handle = None
 
     def _adopt(self, folder: Path) -> None:
-        handle = _locked(folder)
+        handle = lock_directory(folder)
         try:
             for old in list(folder.iterdir()):
                 if old.suffix == UNFINISHED:
@@ -111,7 +111,7 @@ class ArtifactSpool:
                 self._handle = None
             if self._handle is None:
                 self._own.mkdir(0o700, parents=True, exist_ok=True)
-                self._handle = _locked(self._own)
+                self._handle = lock_directory(self._own)
         return self._own
 
 
@@ -164,13 +164,3 @@ def read_piece(path: Path, offset: int, size: int) -> bytes:
     """Return the piece at `offset` of a stream that has `size` bytes. Raises OSError."""
     with path.open("rb") as file:
         return os.pread(file.fileno(), max(0, min(PIECE, size - offset)), offset)
-
-
-def _locked(folder: Path) -> int:
-    handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
-    try:
-        fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
-        os.close(handle)
-        raise
-    return handle

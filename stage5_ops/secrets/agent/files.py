@@ -4,13 +4,12 @@ Each attempt has a directory, which its agent locks. So any later boot can tell 
 """
 
 import contextlib
-import fcntl
 import os
 import tempfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from common.executors.directory import remove_directory
+from common.executors.directory import lock_directory, remove_directory
 
 IN_MEMORY = Path("/dev/shm")  # noqa: S108 - names in it are random, and their owner is checked
 PREFIX = "dts-secrets-"
@@ -48,7 +47,7 @@ def remove_abandoned_files() -> None:
     for directory in IN_MEMORY.glob(f"{PREFIX}*"):
         with contextlib.suppress(OSError):
             if directory.lstat().st_uid == os.geteuid():
-                lock = _locked(directory)
+                lock = lock_directory(directory)
                 remove_directory(directory)
                 os.close(lock)
 
@@ -58,7 +57,7 @@ def _new_directory(parent: Path) -> tuple[Path, int]:
     while True:
         directory = Path(tempfile.mkdtemp(prefix=PREFIX, dir=parent))
         try:
-            lock = _locked(directory)
+            lock = lock_directory(directory)
         except (BlockingIOError, FileNotFoundError):
             # An agent that is starting took it for an abandoned one.
             continue
@@ -68,13 +67,3 @@ def _new_directory(parent: Path) -> tuple[Path, int]:
         if os.fstat(lock).st_nlink:
             return directory, lock
         os.close(lock)
-
-
-def _locked(directory: Path) -> int:
-    lock = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
-        os.close(lock)
-        raise
-    return lock
