@@ -32,8 +32,8 @@ def complete_step(_: click.Context, __: click.Parameter, incomplete: str) -> "li
     metavar="[STEP [ANSWER] | start [LANGUAGE | STEP] | report DIR...]",
     shell_complete=complete_step,
 )
-@click.option("--show", "mode", flag_value="show", help="Let the problem happen to a small program first.")
-@click.option("--hint", "mode", flag_value="hint", help="Print the hint.")
+@click.option("--show", "mode", flag_value="show", help="Show the problem with an example program.")
+@click.option("--hint", "mode", flag_value="hint", help="Print the task again, and its hint.")
 @click.option("--solution", "mode", flag_value="solution", help="Print our solution.")
 @click.option("--diff", "mode", flag_value="diff", help="Print what our solution changes since the step before.")
 @click.option("--save", "mode", flag_value="save", help="Write our solution into the new folder solution-STEP.")

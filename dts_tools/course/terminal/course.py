@@ -80,9 +80,10 @@ class CourseSession:
         return ExitCode.OK
 
     def hint(self, lesson: Lesson) -> ExitCode:
-        """Print the hint of a step."""
+        """Print the assignment of a step, which may have left the screen long ago, and its hint."""
         page = StepPage(self.console, lesson, self.language)
         page.title()
+        page.assignment(why=False)
         page.hint()
         page.offer_solution()
         return ExitCode.OK

@@ -67,6 +67,8 @@ class StepPage:
 
     def hint(self) -> None:
         """Print the hint and a link."""
+        self._console.print()
+        self._console.print(Text(self._texts("step.hint"), style="bold"))
         self.prose(self._texts(f"{self._name}.hint"))
         self._aside("read", self._texts(f"{self._name}.read"))
 
