@@ -10,7 +10,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from dts_tools.cli.root import root
-from dts_tools.lab.stages import StageSpec, stage
+from dts_tools.demo.engine.purposes import translated_purposes
+from dts_tools.demo.engine.wiring import diff_stages
+from dts_tools.lab.stages import StageSpec, load_stages, stage
 
 FIRST = '''
 """The first root."""
@@ -129,3 +131,12 @@ def test_an_unknown_stage_is_answered_with_the_existing_ones(diff: Callable[...,
     ended = diff("1", "7")
     assert ended.exit_code == 2
     assert "92 (made for a test)" in ended.output
+
+
+@pytest.mark.parametrize("number", [2, 3, 4, 5])
+def test_each_new_file_of_a_stage_is_described_in_chinese(number: int) -> None:
+    known = list(load_stages().values())
+    purposes = translated_purposes((spec.package for spec in known), "zh-CN")
+    added = diff_stages(stage(str(number - 1)), stage(str(number)), known).files
+    assert added
+    assert [file.path for file in added if file.path not in purposes] == []

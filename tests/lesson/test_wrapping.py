@@ -45,6 +45,7 @@ def test_values_are_formatted_as_one_escaped_line() -> None:
     assert format_value(["PENDING", "RUNNING"]) == "PENDING → RUNNING"
     assert format_value([]) == "–"
     assert format_value(True) == "yes"
+    assert format_value({"alive": False}, load("dts_tools.cli.phrases", "zh-CN")) == "alive=否"
     assert len(format_value("x" * 10_000)) < 500
 
 

@@ -1,6 +1,6 @@
 """`dts diff`: compares the composition roots and files of two stages."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -23,7 +23,7 @@ NOTHING = "-"
 @click.command(short_help="Compare two stages: their parts and files.")
 @click.argument("before", shell_complete=complete_stage)
 @click.argument("after", shell_complete=complete_stage)
-@click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the headings.  [default: from $LANG]")
+@click.option("--lang", type=click.Choice(LANGUAGES), help="The language on a terminal.  [default: from $LANG]")
 @json_option
 def diff(before: str, after: str, lang: str | None, as_json: bool) -> None:
     """Show what changes from stage BEFORE to stage AFTER. Each stage connects its parts in one file, its composition
@@ -89,7 +89,9 @@ def _draw(old: "StageSpec", new: "StageSpec", found: "StageDiff", language: str)
     from rich.text import Text
 
     from dts_tools.cli.commands.demo import console
+    from dts_tools.demo.engine.purposes import translated_purposes
     from dts_tools.demo.engine.texts import load
+    from dts_tools.lab.stages import load_stages
 
     def heading(text: str) -> None:
         page.print()
@@ -101,7 +103,8 @@ def _draw(old: "StageSpec", new: "StageSpec", found: "StageDiff", language: str)
     heading(phrases("diff.wires"))
     page.print(_wiring_table(old, new, found, phrases))
     heading(phrases("diff.files", files=len(found.files), lines=sum(file.lines for file in found.files)))
-    page.print(_files_table(found, phrases))
+    purposes = translated_purposes((spec.package for spec in load_stages().values()), language)
+    page.print(_files_table(found, phrases, purposes))
     heading(f"diff -u {old.package}/__main__.py {new.package}/__main__.py")
     for line in found.diff:
         page.print(Text(line, style=_style(line)), soft_wrap=True)
@@ -115,10 +118,12 @@ def _wiring_table(old: "StageSpec", new: "StageSpec", found: "StageDiff", phrase
     return grid
 
 
-def _files_table(found: "StageDiff", phrases: "Texts") -> "Table":
+def _files_table(found: "StageDiff", phrases: "Texts", purposes: Mapping[str, str]) -> "Table":
+    from rich.text import Text
+
     grid = _grid(phrases("diff.file"), phrases("diff.lines"), phrases("diff.about"))
     for file in found.files:
-        grid.add_row(file.path, str(file.lines), file.about)
+        grid.add_row(file.path, str(file.lines), Text(purposes.get(file.path, file.about)))
     return grid
 
 

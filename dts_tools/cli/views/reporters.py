@@ -151,9 +151,9 @@ class TextReporter:
         self._print(Text(f"      $ {one_line(checked.outcome.command)}", style="dim"))
         expected, got = aligned(self._phrases("verify.expected"), self._phrases("verify.got"))
         if checked.verdict != HELD:
-            self._print(Text(f"      {expected}  {format_value(checked.outcome.expected)}"))
+            self._print(Text(f"      {expected}  {format_value(checked.outcome.expected, self._phrases)}"))
         style = "dim" if checked.verdict == HELD else "red"
-        self._print(Text(f"      {got}  {format_value(checked.outcome.seen)}", style=style))
+        self._print(Text(f"      {got}  {format_value(checked.outcome.seen, self._phrases)}", style=style))
 
     def total(self, total: Totals) -> None:
         self._print(Text())

@@ -297,8 +297,8 @@ def verdict(outcome: ClaimOutcome, texts: Texts, phrases: Texts) -> Sequence[Tex
         expected, seen = aligned(phrases("demo.expected"), phrases("demo.seen"))
         return (
             Text.assemble(("✗ ", "bold red"), (narration, "red")),
-            Text(f"    {expected}  {format_value(outcome.expected)}"),
-            Text(f"    {seen}  {format_value(outcome.seen)}", style="red"),
+            Text(f"    {expected}  {format_value(outcome.expected, phrases)}"),
+            Text(f"    {seen}  {format_value(outcome.seen, phrases)}", style="red"),
             command,
         )
     if isinstance(outcome.step, Gap):
