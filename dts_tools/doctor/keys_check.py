@@ -21,6 +21,7 @@ _TYPES = {
     KeyKind.MEMBERS: "zset",
     KeyKind.INFOS: "hash",
     KeyKind.OFFICE: "hash",
+    KeyKind.HINTS: "list",
     KeyKind.SCHEDULE: "hash",
     KeyKind.SCHEDULE_HISTORY: "list",
     KeyKind.WORKFLOW: "hash",

@@ -38,6 +38,8 @@ class KeyKind(Enum):
     """A key with a fixed name, like queue:pending."""
     FOREIGN = auto()
     """A key that does not belong to dts."""
+    HINTS = auto()
+    """The hints for a process that waits for tasks."""
     NOTIFICATION = PLUGIN
     """The name in 0.2.0."""
 
@@ -87,6 +89,7 @@ class KeySpace:
             keys.moving(queue, ""): KeyKind.MOVING,
             keys.held(queue, ""): KeyKind.HELD,
             keys.office(""): KeyKind.OFFICE,
+            keys.hints(""): KeyKind.HINTS,
             keys.workflow_prefix: KeyKind.WORKFLOW,
             keys.limit_prefix: KeyKind.LIMIT,
         }

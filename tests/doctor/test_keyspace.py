@@ -28,6 +28,7 @@ KINDS = {
     "registry:<group>": KeyKind.MEMBERS,
     "registry:<group>:info": KeyKind.INFOS,
     "office:<office>": KeyKind.OFFICE,
+    "hints:<watcher>": KeyKind.HINTS,
     "schedule:<id>": KeyKind.SCHEDULE,
     "schedule:<id>:history": KeyKind.SCHEDULE_HISTORY,
     **{name: KeyKind.PLUGIN for name in PLUGINS if "<" in name},
