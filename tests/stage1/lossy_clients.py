@@ -6,6 +6,7 @@ from typing import Any
 
 from redis import Redis
 from redis.exceptions import ConnectionError as ConnectionLost
+from redis.exceptions import NoScriptError
 
 from common.store.scripts import source
 
@@ -62,7 +63,13 @@ class LossyClients:
         if self._late:
             self._held_up.append(execute)
         else:
-            execute()
+            try:
+                execute()
+            except NoScriptError:
+                # It was not carried out, so it does not count.
+                with self._lock:
+                    self._left += 1
+                raise
         self.lost += 1
         raise ConnectionLost("the answer was lost")
 

@@ -68,7 +68,4 @@ class BlockingCommands:
 
     def _run(self, interruption: Interruption, *words: Any) -> Any:
         """Returns None if `interruption` ends the block."""
-        redis: Any = self._redis
-        with redis.direct.connection() as connection, interruption.of(connection):
-            connection.send_command(*words)
-            return connection.read_response()
+        return self._redis.execute_command(*words, within=interruption.of)  # type: ignore[no-untyped-call]

@@ -9,6 +9,7 @@ https://redis.io/docs/latest/commands/wait/
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from functools import cached_property
 from typing import Any
 from urllib.parse import parse_qsl, urlencode, urlsplit
@@ -52,12 +53,19 @@ class ReplicatedClient(Redis):
         *args: Any,
         after: Sequence[Any] = (),
         meanwhile: Callable[[], object] | None = None,
+        within: Callable[[Any], AbstractContextManager[None]] | None = None,
         **options: Any,
     ) -> Any:
         """Run a command. The most frequent ones skip what redis-py does around each for its own metrics.
 
-        For `after` and `meanwhile`, see DirectExecutor.run. Other commands don't call `meanwhile`.
+        For `after` and `meanwhile`, see DirectExecutor.run. Other commands don't call `meanwhile`. `within` gets the
+        connection of a blocking command; if it swallows an error, the answer is None.
         """
+        if within:
+            with self.direct.connection() as connection, within(connection):
+                connection.send_command(*args)
+                return connection.read_response()
+            return None
         # Reads name their keys for redis-py's cache, which is not used.
         if args[0] in FREQUENT and (not options or options.keys() == {"keys"}) and not self.connection:
             return self.direct.run(args, after, meanwhile)
