@@ -72,12 +72,12 @@ class Screen:
             self._read(min(left, 0.02))
 
     def shows(self, text: str, within: float = 30.0) -> None:
-        """Wait until `text` appears. Earlier output is not searched again."""
-        deadline = time.monotonic() + within
-        while text not in self._text:
+        """Wait until `text` appears, also across a wrapped line. Earlier output is not searched again."""
+        deadline, pattern = time.monotonic() + within, r"(?: | ?\r?\n *)".join(map(re.escape, text.split(" ")))
+        while not (found := re.search(pattern, self._text)):
             if not self._read(deadline - time.monotonic()):
                 raise AssertionError(f"waited for {text!r} on the screen; it shows {self._text[-3000:]}")
-        self._text = self._text.partition(text)[2]
+        self._text = self._text[found.end() :]
 
     def ends(self, within: float = 30.0) -> int:
         """Wait for the end, and return the exit code."""

@@ -34,7 +34,7 @@ PICTURES = {
 def test_the_manual_shows_all_pictures_and_names_all_pages() -> None:
     text = (DOCS / "console.md").read_text()
     response = set(re.findall(r"\]\(images/console-([\w-]+)\.webp\)", text))
-    stored = {one.stem.removeprefix("console-"): one.stat().st_size for one in (DOCS / "images").iterdir()}
+    stored = {one.stem.removeprefix("console-"): one.stat().st_size for one in DOCS.glob("images/console-*")}
     assert response == set(stored) == set(PICTURES)
     assert max(stored.values()) <= LARGEST
     menu = {page.path for page in PAGES if page.method == "GET" and re.fullmatch(r"/[a-z-]*", page.path)}
