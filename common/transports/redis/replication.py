@@ -65,7 +65,7 @@ class ReplicatedClient(Redis):
             with self.direct.connection() as connection, within(connection):
                 connection.send_command(*args)
                 return connection.read_response()
-            return None
+            return None  # type: ignore[unreachable]
         # Reads name their keys for redis-py's cache, which is not used.
         if args[0] in FREQUENT and (not options or options.keys() == {"keys"}) and not self.connection:
             return self.direct.run(args, after, meanwhile)
