@@ -151,6 +151,11 @@ def test_a_master_that_lost_its_files_waits_for_the_failover(started: ScriptedSe
     (tmp_path / "redis-1").mkdir()
     started.start("redis-1")
     until(lambda: started.role("redis-1") == "slave", within=60, what="it to become a replica")
+    with connect(f"redis://:{PASSWORD}@localhost:{first}") as replica:
+        # A second failover must not choose it while it is empty.
+        seen = replica.info("replication")
+        assert seen["master_link_status"] == "up" or seen["slave_priority"] == 0
+        until(lambda: replica.info("replication").get("slave_priority") != 0, within=40, what="it to have the data")
     until(started.takes, within=40, what="the new master to have its replica")
     with connect(started.settings.redis_url) as client:
         assert client.get("kept") == "yes"

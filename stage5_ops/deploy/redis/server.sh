@@ -14,6 +14,20 @@ ask() {
         2>/dev/null
 }
 
+tell_self() {
+    REDISCLI_AUTH=$PASSWORD timeout 5 redis-cli --no-auth-warning -p "$PORT" "$@" 2>/dev/null
+}
+
+allow_promotion_when_copied() {
+    while kill -0 $$ 2>/dev/null; do
+        if tell_self INFO replication | grep -q master_link_status:up; then
+            rm -f "$DATA/not-copied"
+            [ "$(tell_self CONFIG SET replica-priority 100)" != OK ] || return 0
+        fi
+        sleep 0.5
+    done
+}
+
 own="$NAME $PORT" master= replicas=
 for sentinel in $SENTINELS; do
     answer=$(ask "$sentinel" GET-MASTER-ADDR-BY-NAME | tr '\n' ' ') || continue
@@ -41,5 +55,11 @@ set -- --port "$PORT" --dir "$DATA" --requirepass "$PASSWORD" --masterauth "$PAS
     --min-replicas-to-write 1 --min-replicas-max-lag 10 "$@"
 if [ "$master" != "$own" ]; then
     set -- "$@" --replicaof "${master% *}" "${master#* }"
+    [ -e "$DATA/appendonlydir" ] || : >"$DATA/not-copied"
+    if [ -e "$DATA/not-copied" ]; then
+        # The Sentinels would also promote a replica that is still empty, and the master would then copy that.
+        set -- "$@" --replica-priority 0
+        allow_promotion_when_copied &
+    fi
 fi
 exec redis-server "$@"
