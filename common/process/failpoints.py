@@ -62,7 +62,8 @@ def _armed(value: str) -> Callable[[str], None]:
     POINTS[point]
     act: Callable[[], None] = {
         "kill": lambda: os.kill(os.getpid(), signal.SIGKILL),
-        "freeze": lambda: os.kill(os.getpid(), signal.SIGSTOP),
+        # Sent to this thread, so that it stops here. A signal to the process would let it run on for a moment.
+        "freeze": lambda: signal.raise_signal(signal.SIGSTOP),
         "lose": _lose,
     }[action]
 
