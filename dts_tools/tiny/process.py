@@ -1,5 +1,6 @@
 """Internal. One process of a tiny version. It uses only process groups and pipes, so it also works on macOS."""
 
+import os
 import signal
 import subprocess
 import sys
@@ -10,7 +11,7 @@ from pathlib import Path
 WITH_LIFELINE = (
     "/bin/sh",
     "-c",
-    'exec 3<&0 </dev/null; (read _ <&3; kill -9 0) >/dev/null 2>&1 & exec "$@" 3<&-',
+    'exec 3<&0 </dev/null; (read _ <&3; kill -9 0) >/dev/null 2>&1 & echo; exec "$@" 3<&-',
     "sh",
 )
 """Runs a command beside a shell that kills their process group when its input is closed.
@@ -21,7 +22,7 @@ The kernel closes it when `dts tiny` ends in any way. So nothing is left, not ev
 
 def spawn(command: Sequence[str], folder: Path, environment: Mapping[str, str]) -> "subprocess.Popen[bytes]":
     """Start a command in a new session. Closing its `stdin` kills it and the processes that it has started."""
-    return subprocess.Popen(
+    child = subprocess.Popen(
         [*WITH_LIFELINE, *command],
         cwd=folder,
         env=environment,
@@ -30,6 +31,10 @@ def spawn(command: Sequence[str], folder: Path, environment: Mapping[str, str]) 
         stderr=subprocess.STDOUT,
         start_new_session=True,
     )
+    if child.stdout:
+        # The shell's empty line says that the lifeline exists. A process that is frozen earlier would stay for ever.
+        os.read(child.stdout.fileno(), 1)
+    return child
 
 
 def python(module: str, *arguments: str) -> list[str]:
