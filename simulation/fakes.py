@@ -37,6 +37,7 @@ from stage1_mvp.agent.safety.fence import KillResult
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 from stage3_kafka.agent.heartbeat import LoadMeter, ResourceUsage
 from stage5_ops.artifacts.agent.wiring import support_artifacts
+from stage5_ops.dependencies.wiring import support_dependencies
 from stage5_ops.metrics.endpoint import process_metrics
 from stage5_ops.secrets.agent.files import remove_abandoned_files
 from stage5_ops.unreachable.agent.boots import KEPT, BootRecords
@@ -100,8 +101,8 @@ class _Load:
         return ResourceUsage(0.0, 0.0, 0.0)
 
 
-class _NoUploads(Service):
-    """Replaces the uploader of artifacts: simulated commands write no files."""
+class _NoService(Service):
+    """Replaces the services for artifacts and dependencies: simulated commands have no files."""
 
     def step(self) -> float:
         return 3600.0
@@ -165,7 +166,8 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         seconds_suspended: lambda: 0.0,
         task_users: lambda *_, **__: None,
         remove_abandoned_files: lambda: None,
-        support_artifacts: lambda *_: _NoUploads(),
+        support_artifacts: lambda *_: _NoService(),
+        support_dependencies: lambda *_: _NoService(),
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
         kill_marked: lambda mark, spare=0: machine().kill_marked(mark, spare),
