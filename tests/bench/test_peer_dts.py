@@ -83,7 +83,7 @@ def test_every_variant_in_the_plan_is_supported(harness: dict[str, str], tmp_pat
     check = (
         "import bodies, peer_dts, re\n"
         "rows = [row for rows in peer_dts.PLAN.values() for row in rows]\n"
-        "print(bool(rows) and all(re.fullmatch(r'(t[234])?a\\d+s\\d+q?f?', variant) for variant, _ in rows))"
+        "print(bool(rows) and all(re.fullmatch(r'(t[234])?a\\d+s\\d+q?[fr]?', variant) for variant, _ in rows))"
     )
     said = subprocess.run(
         [sys.executable, "-c", check],
