@@ -1,0 +1,1 @@
+"""Runs of jobs that wait until a second person approves them."""

@@ -1,0 +1,1 @@
+"""Tasks and runs with `lateAfter`, which are reported if they have not ended in time."""

@@ -1,0 +1,1 @@
+"""Login by OpenID Connect, with roles from the provider's groups."""

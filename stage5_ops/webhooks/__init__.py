@@ -1,0 +1,1 @@
+"""Signed requests from other systems that start jobs."""
