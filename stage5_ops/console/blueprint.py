@@ -64,6 +64,7 @@ from stage5_ops.console.formats import (
     show_invisible,
 )
 from stage5_ops.console.live import LOOK, SINCE, follow
+from stage5_ops.console.menu import Menu
 from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.console.page_versions import PageVersions
 from stage5_ops.console.render_cache import RenderCache
@@ -174,7 +175,7 @@ def _templates() -> Environment:
     pages.filters |= {"text_of": format_json, "elapsed": format_elapsed, "translated": translated}
     pages.globals |= {
         "languages": LANGUAGES,
-        "plugin_menu": [(page.path, page.menu, page.role or "viewer") for page in PAGES if page.menu],
+        "main_menu": Menu(PAGES),
         "asset": assets.path_of,
         "here": _current_url,
         "origin": origin,

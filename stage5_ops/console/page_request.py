@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, Literal, get_args
 
 from flask import Response, request
 from jinja2 import Environment
@@ -23,6 +23,7 @@ from stage5_ops.console.sessions import Session, Signer
 
 LIVE = "X-Live"
 """The header of requests by which a page updates itself."""
+MenuGroup = Literal["daily", "setup", "cluster", "access"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,3 +135,10 @@ class PageRoute:
     """Whether its form may be as large as a task."""
     menu: str = ""
     """For a page of a plug-in: lists it in the menu, with the text `nav.<menu>`."""
+    menu_group: MenuGroup = "setup"
+    """Where the menu lists it. "daily" is always visible, the other groups are under "More"."""
+
+    def __post_init__(self) -> None:
+        if self.menu_group not in get_args(MenuGroup):
+            known = ", ".join(get_args(MenuGroup))
+            raise ValueError(f"the page {self.path} has the menu_group {self.menu_group!r}; use one of {known}")

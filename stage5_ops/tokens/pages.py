@@ -71,7 +71,7 @@ def _page(visit: PageRequest, status: int, form: Document, wrong: str) -> Respon
 
 
 PAGES = [
-    PageRoute("GET", "/tokens", role_of(StoreTokens.list_tokens), show_tokens, menu="tokens"),
+    PageRoute("GET", "/tokens", role_of(StoreTokens.list_tokens), show_tokens, menu="tokens", menu_group="access"),
     PageRoute("POST", "/tokens", role_of(StoreTokens.create_token), create_token),
     PageRoute("POST", "/tokens/revoke", role_of(StoreTokens.revoke_token), revoke_token),
 ]

@@ -20,8 +20,8 @@ __all__ = ["chrome"]
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 MENU_LINES = """
-const tops = [...document.querySelectorAll(".top nav a")].map((one) => one.offsetTop);
-return [tops.length >= 13, new Set(tops).size, document.querySelector(".top").offsetHeight < 60];
+const tops = [...document.querySelectorAll(".top nav > :is(a, button)")].map((one) => one.offsetTop);
+return [tops.length >= 7, new Set(tops).size, document.querySelector(".top").offsetHeight < 60];
 """
 
 

@@ -1,0 +1,48 @@
+"""The main menu: pages for daily work are in front, the others in groups under "More". Internal."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import get_args
+
+from common.process.tokens import Role
+from stage5_ops.console.page_request import MenuGroup, PageRoute
+
+
+@dataclass(frozen=True, slots=True)
+class MenuEntry:
+    """A link with the text `nav.<name>`, for users who have at least `role`."""
+
+    path: str
+    name: str
+    group: MenuGroup
+    role: Role = Role.VIEWER
+
+
+_FIRST = (
+    MenuEntry("/", "jobs", "daily", Role.RUNNER),
+    MenuEntry("/overview", "overview", "daily"),
+    MenuEntry("/tasks", "tasks", "daily"),
+    MenuEntry("/schedules", "schedules", "daily"),
+    MenuEntry("/workflows", "workflows", "daily"),
+    MenuEntry("/system", "system", "cluster"),
+    MenuEntry("/dead-letters", "letters", "cluster"),
+)
+_LAST = (
+    MenuEntry("/agents", "agents", "daily"),
+    MenuEntry("/docs", "docs", "cluster"),
+    MenuEntry("/audit", "audit", "access", Role.ADMIN),
+)
+
+
+class Menu:
+    """The console's own entries, with those of the plug-ins' pages between them."""
+
+    def __init__(self, pages: Iterable[PageRoute]) -> None:
+        added = [MenuEntry(one.path, one.menu, one.menu_group, one.role or Role.VIEWER) for one in pages if one.menu]
+        self._entries = [*_FIRST, *added, *_LAST]
+
+    def groups(self, may: Callable[[str], bool]) -> dict[MenuGroup, list[MenuEntry]]:
+        """Return the entries that a user may open, by group. Empty groups are left out."""
+        allowed = [entry for entry in self._entries if may(entry.role)]
+        groups = {group: [entry for entry in allowed if entry.group == group] for group in get_args(MenuGroup)}
+        return {group: entries for group, entries in groups.items() if entries}

@@ -1,0 +1,61 @@
+"""The menu has daily work in front, and the other pages one click away."""
+
+import pytest
+from selenium.webdriver import Chrome, Keys
+
+from common.process.tokens import Role
+from stage5_ops.console.menu import Menu
+from stage5_ops.console.page_request import PageRoute, redirect_to
+from tests.stage5.console.conftest import MakeApi
+from tests.stage5.console.page import Page
+from tests.stage5.console.test_layout import chrome
+
+__all__ = ["chrome"]
+
+VISIBLE = """
+const inside = (box) => box.left >= 0 && box.right <= innerWidth && box.bottom <= innerHeight;
+const shown = (one) => one.checkVisibility() && inside(one.getBoundingClientRect());
+return [...document.querySelectorAll(".top nav a")].filter(shown).map((one) => one.pathname);
+"""
+ALL = 'return [...document.querySelectorAll(".top nav a")].map((one) => one.pathname)'
+
+
+def page_of_a_plugin(name: str, role: Role = Role.VIEWER, **more: object) -> PageRoute:
+    return PageRoute("GET", f"/{name}", role, lambda _: redirect_to("/"), menu=name, **more)  # type: ignore[arg-type]
+
+
+def names(menu: Menu, role: Role) -> dict[str, list[str]]:
+    groups = menu.groups(lambda needed: role.covers(Role(needed)))
+    return {group: [entry.name for entry in entries] for group, entries in groups.items()}
+
+
+def test_a_plugin_chooses_its_group_and_users_see_only_groups_with_a_page_for_them() -> None:
+    menu = Menu([page_of_a_plugin("reports"), page_of_a_plugin("keys", Role.ADMIN, menu_group="access")])
+    assert names(menu, Role.ADMIN)["access"] == ["keys", "audit"]
+    assert names(menu, Role.VIEWER)["setup"] == ["reports"]
+    assert list(names(menu, Role.VIEWER)) == ["daily", "setup", "cluster"]
+    assert names(menu, Role.RUNNER) == {"daily": ["jobs"]}
+
+
+def test_an_unknown_group_is_refused() -> None:
+    with pytest.raises(ValueError, match="/reports has the menu_group 'other'; use one of daily, setup"):
+        page_of_a_plugin("reports", menu_group="other")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("language", ["en", "zh-CN"])
+def test_one_key_shows_all_pages_on_a_laptop_and_on_a_phone(chrome: Chrome, make_api: MakeApi, language: str) -> None:
+    page = Page(chrome, make_api())
+    page.open(f"/language?to={language}")
+    for width, button in ((1100, "button.more"), (360, "button.menu")):
+        screen = {"width": width, "height": 640, "deviceScaleFactor": 1, "mobile": False}
+        chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
+        page.open("/system")
+        assert page.run('return document.querySelector(".top").offsetHeight') < 60
+        assert "/system" not in page.run(VISIBLE)
+        page.type(button, Keys.ENTER)
+        assert page.run(VISIBLE) == page.run(ALL)
+        page.press(Keys.TAB)
+        assert page.run("return document.activeElement.parentElement.closest(':popover-open') !== null")
+        page.press(Keys.ESCAPE)
+        assert "/system" not in page.run(VISIBLE)
