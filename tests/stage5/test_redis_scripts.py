@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
+import psutil
 import pytest
 
 from common.domain.errors import DtsError
@@ -95,6 +96,12 @@ class ScriptedServers:
             except DtsError:
                 return ""
 
+    def watcher_of(self, name: str) -> psutil.Process | None:
+        """Return the shell that waits until a new replica has the data."""
+        if self.role(name) != "slave":
+            return None
+        return next((one for one in psutil.Process(self._running[name].pid).children() if one.name() == "sh"), None)
+
     def by_the_sentinels(self) -> list[tuple[int, bool]]:
         """Return for each Sentinel the master's port, and whether it knows a replica that could take over."""
         told = []
@@ -138,6 +145,17 @@ def test_a_durable_dts_accepts_them_and_a_restarted_server_follows_the_new_maste
     until(lambda: started.role("redis-1") == "slave", within=40, what="the old master to become a replica")
     assert started.role("redis-2") == "master"
     until(started.takes, within=40, what="it to continue")
+
+
+def test_a_replica_takes_over_from_a_master_that_died_right_after_the_copy(started: ScriptedServers) -> None:
+    watcher = until(lambda: started.watcher_of("redis-2"), what="the replica to start")
+    watcher.suspend()
+    until(started.takes, within=40, what="a master with its replica")
+    first, second = started.ports["redis-1"], started.ports["redis-2"]
+    until(lambda: started.by_the_sentinels() == [(first, True)] * 3, within=40, what="the replica to be known")
+    started.kill("redis-1")
+    watcher.resume()
+    until(lambda: {port for port, _ in started.by_the_sentinels()} == {second}, within=60, what="the failover")
 
 
 def test_a_master_that_lost_its_files_waits_for_the_failover(started: ScriptedServers, tmp_path: Path) -> None:

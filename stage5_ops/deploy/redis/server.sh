@@ -20,7 +20,8 @@ tell_self() {
 
 allow_promotion_when_copied() {
     while kill -0 $$ 2>/dev/null; do
-        if tell_self INFO replication | grep -q master_link_status:up; then
+        # The master may have died since the copy. A link that was never up is down since -1 seconds.
+        if tell_self INFO replication | grep -Eq 'master_link_status:up|master_link_down_since_seconds:[0-9]'; then
             rm -f "$DATA/not-copied"
             [ "$(tell_self CONFIG SET replica-priority 100)" != OK ] || return 0
         fi
