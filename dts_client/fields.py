@@ -14,7 +14,7 @@ from dts_client.errors import InvalidTask
 from dts_client.names import call_of
 from dts_client.times import interval_text, time_text
 
-_DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "jitter"})
+_DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
 _INTERVALS = frozenset({"every", "offset"})
 _TIMES = frozenset({"startAt", "startBy", "from", "until", "paused"})
 _COUNTERPARTS = {"startAt": "delay", "delay": "start_at", "startBy": "start_within", "startWithin": "start_by"}

@@ -30,7 +30,7 @@ _LABEL_VALUE = rf"^[^{_UNSEEN},]{{0,200}}$"
 
 WORKFLOW_FIELDS = ("shards", "onEach")
 """Fields that only tasks in workflows have."""
-DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "jitter"})
+DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
 """Fields in seconds. They also take a duration like 5m."""
 SIZES = frozenset({"memory", "outputLimit"})
 """Fields in bytes. They also take a size like 512MiB."""

@@ -12,6 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validat
 from pydantic.alias_generators import to_camel
 
 from common.domain.fields import HIGHEST, MAX_DELAY, USUAL, Directory, Encoding, Instant, Memory, text_encoding
+from common.domain.lateness import LateAfter
 from common.domain.names import (
     EnvName,
     LabelName,
@@ -39,7 +40,7 @@ MAX_TIMEOUT = 30 * 86_400.0
 _set = object.__setattr__
 _LATER = (
     *("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs"),
-    *("user", "secrets", "secret_files", "reuse", "dependencies"),
+    *("user", "secrets", "secret_files", "reuse", "dependencies", "late_after"),
 )
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
@@ -91,7 +92,8 @@ class TaskSpec(BaseModel):
 
     Only stage 5 takes `user`, the account that runs the task, and `on_agent_lost="wait"`, with which the task keeps
     running while its agent is unreachable. So it is with `secrets` and `secret_files`, which map variables to the names
-    of secrets: the variable gets the value, or the path of a private file with the value.
+    of secrets: the variable gets the value, or the path of a private file with the value. And with `late_after`: a
+    task that has not ended so many seconds after it was due is reported as late.
     """
 
     model_config = ConfigDict(
@@ -139,6 +141,7 @@ class TaskSpec(BaseModel):
     secret_files: dict[EnvName, SecretName] = Field(default_factory=dict, max_length=50)
     reuse: bool = False
     dependencies: Literal["inline"] | None = None
+    late_after: LateAfter | None = None
 
     @property
     def secret_names(self) -> list[str]:

@@ -10,11 +10,12 @@ schedulers and task-managers of stage 5 announce. So earlier stages refuse such 
 """
 
 from collections.abc import Callable, Iterable, Mapping
+from itertools import chain
 from operator import itemgetter
 
 from pydantic.alias_generators import to_camel
 
-from common.domain.notify import NotifyValue, needs_0_3, secrets_of_receivers
+from common.domain.notify import NotifyValue, needs_0_3, needs_0_5, secrets_of_receivers
 from common.domain.task import TaskSpec
 
 WAIT, USER = "onAgentLost:wait", "user"
@@ -28,11 +29,14 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     DEPENDENCIES: lambda spec: spec.dependencies,
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
+LATE_AFTER = "lateAfter"
+SERVER_FIELDS = {LATE_AFTER: "late_after"}
+"""The fields of tasks, workflows, schedules and jobs that only stage 5 has, but that agents need not know."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
-STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS, ARCHIVE})
+STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, *SERVER_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS, ARCHIVE})
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
-FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in STAGE_5_FIELDS)
+FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS})
 """The fields of a task that all agents of this version understand."""
 _SINCE_0_2 = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify")
 _ADDED = (*_SINCE_0_2, REUSE)
@@ -42,20 +46,31 @@ STORED_BY_AGENT = frozenset({"limits", "notify"})
 _added = itemgetter(*_ADDED)
 _NOT_EVERYWHERE = frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS))
 
-NOTIFY_0_3 = "notify-0.3"
+NOTIFY_0_3, NOTIFY_0_5 = "notify-0.3", "notify-0.5"
 FEATURES = {
     NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0",
+    NOTIFY_0_5: "notify: the events `late` and `approval`",
     REUSE: "the field `reuse`",
 }
 """The features that an older scheduler or task-manager would break, and how to name them to users."""
 _FIELD_FEATURES = frozenset({*STAGE_5_FIELDS, REUSE})
 
 
-def features_used(notify: Iterable[NotifyValue | None], tasks: Iterable[TaskSpec] = ()) -> list[str]:
-    """Return the features that a submission needs, given all its `notify` fields and all its tasks."""
-    features = sorted({name for task in tasks for name in fields_used(task) & _FIELD_FEATURES})
+def features_used(
+    notify: Iterable[NotifyValue | None], tasks: Iterable[TaskSpec] = (), around: Iterable[object] = ()
+) -> list[str]:
+    """Return the features that a submission needs, given all its `notify` fields and all its tasks.
+
+    `around` has its workflow, schedule or job.
+    """
+    tasks = list(tasks)
+    used = {name for task in tasks for name in fields_used(task) & _FIELD_FEATURES}
+    for part in chain(tasks, around):
+        used.update(name for name, attribute in SERVER_FIELDS.items() if getattr(part, attribute, None))
+    features = sorted(used)
     if newer := [value for value in notify if value and needs_0_3(value)]:
         features += [NOTIFY_SECRET, NOTIFY_0_3] if any(map(secrets_of_receivers, newer)) else [NOTIFY_0_3]
+        features += [NOTIFY_0_5] if any(map(needs_0_5, newer)) else []
     return features
 
 

@@ -57,7 +57,7 @@ def check_schedule(store: TaskStore, _schedule_id: str, schedule: Schedule, *_: 
         *([schedule.task] if schedule.task else []),
         *(schedule.workflow.tasks.values() if schedule.workflow else []),
     ]
-    store.require(features_used([*fields, *inner], tasks), InvalidSchedule)
+    store.require(features_used([*fields, *inner], tasks, [schedule, schedule.workflow]), InvalidSchedule)
     require_secrets(store, tasks, InvalidSchedule)
     require_receivers(store, [*fields, *inner], InvalidSchedule, schedule.job or "")
 

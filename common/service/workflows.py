@@ -33,7 +33,7 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
 
 
 def _require_features(store: TaskStore, _workflow_id: str, workflow: Workflow, _by: str) -> None:
-    store.require(features_used(notify_fields(workflow), workflow.tasks.values()), InvalidWorkflow)
+    store.require(features_used(notify_fields(workflow), workflow.tasks.values(), [workflow]), InvalidWorkflow)
     require_secrets(store, workflow.tasks.values(), InvalidWorkflow)
     require_receivers(store, notify_fields(workflow), InvalidWorkflow)
     if any(is_hidden(one["url"]) for notify in notify_fields(workflow) for one in list_receivers(notify)):

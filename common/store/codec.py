@@ -198,7 +198,7 @@ _NEEDED = (
 _KINDS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("attempt", "failures", "lost", "retries", "outputLimit", "priority"), int),
     **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded", "jobRevision"), int),
-    **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin"), float),
+    **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter"), float),
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
     **dict.fromkeys(("secrets", "secretFiles", "reuse"), json.loads),
     "jobParams": json.loads,
@@ -283,7 +283,7 @@ _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("secrets", "secret_files", "reuse"), _json),
     **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when"), str),
     **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user", "dependencies"), str),
-    **dict.fromkeys(("max_retry_delay", "delay", "start_within"), _number),
+    **dict.fromkeys(("max_retry_delay", "delay", "start_within", "late_after"), _number),
 }
 _DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}
 _OPTIONAL = {to_camel(name): (name, _DEFAULTS[name], written) for name, written in _WRITERS.items()}

@@ -12,7 +12,7 @@ HEADER_HELP = "A header for the webhook, like 'Authorization: Bearer abc'; @FILE
 
 def notify_options(command: F) -> F:
     """Add the options. The command gets `notify`, `notify_on` and `notify_header`, for `notify_from`."""
-    events = "Which events, comma-separated; succeeded is possible too.  [default: failed,recovered,missed]"
+    events = "Which events, comma-separated; also succeeded.  [default: failed,recovered,missed,late,approval]"
     for name, metavar, text in (
         ("--notify-header", "HEADER", HEADER_HELP),
         ("--notify-on", "EVENTS", events),

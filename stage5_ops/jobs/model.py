@@ -12,6 +12,7 @@ from pydantic_core import to_json
 
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.durations import parse_duration
+from common.domain.lateness import LATE_AFTER, LateAfter
 from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, in_sequence, phrase
 from common.domain.schedules.schedule import ID, LARGEST, Timetable
@@ -69,6 +70,7 @@ class JobSchedule(Timetable):
 
     params: dict[str, Any] = Field(default_factory=dict, description="the values for each run")
     notify: NotifyField | None = Field(None, description="who is notified when runs fail or are missed")
+    late_after: LateAfter | None = Field(None, description=LATE_AFTER)
 
 
 class Job(BaseModel):
@@ -84,6 +86,7 @@ class Job(BaseModel):
     task: JobTask | None = Field(None, description="the task of each run")
     workflow: JobWorkflow | None = Field(None, description="instead of task: the workflow of each run")
     schedule: JobSchedule | None = Field(None, description="when it runs by itself")
+    late_after: LateAfter | None = Field(None, description=LATE_AFTER)
     keep: str | None = Field(
         None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
     )

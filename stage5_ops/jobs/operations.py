@@ -38,7 +38,7 @@ def check_job(store: TaskStore, job_id: str, job: Job, *_: object) -> None:
     tasks = job.tasks.values()
     notify = [part.notify for part in (*tasks, job.workflow, job.schedule) if part]
     # Features stay in use for ever, so runs need not check them again.
-    store.require([JOBS, *features_used(notify, tasks)], InvalidJob)
+    store.require([JOBS, *features_used(notify, tasks, [job, job.workflow, job.schedule])], InvalidJob)
 
 
 def _has_id(arguments: Document) -> bool:

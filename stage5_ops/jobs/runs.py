@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from common.domain.job_run import JobRun, with_job
+from common.domain.lateness import shortest
 from common.domain.parameter_values import as_text
 from common.domain.schedules.schedule import load_zone
 from common.domain.task import CALL, Submission, TaskSpec
@@ -53,10 +54,16 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
             name: with_job(WorkflowTaskSpec.trusted(_fields(task, name, run)), run)
             for name, task in job.workflow.tasks.items()
         }
-        return with_job(
-            Workflow.model_construct(workflow_id=request.run_id, tasks=tasks, notify=job.workflow.notify), run
+        whole = Workflow.model_construct(
+            workflow_id=request.run_id,
+            tasks=tasks,
+            notify=job.workflow.notify,
+            late_after=shortest(job.workflow.late_after, job.late_after),
         )
+        return with_job(whole, run)
     fields = _fields(job.tasks["task"], revision.job_id, run)
+    if job.late_after:
+        fields["late_after"] = shortest(fields["late_after"], job.late_after)
     return with_job(Submission.trusted(fields | {"task_id": request.run_id, "request_id": None}), run)
 
 

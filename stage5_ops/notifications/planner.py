@@ -11,13 +11,14 @@ from typing import Any
 
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.ids import IdGenerator
-from common.domain.notify import Notify, NotifyValue, check_notify, list_receivers, secret_of
+from common.domain.notify import Notify, NotifyValue, secret_of
 from common.domain.status import Answer, Status
 from common.domain.workflows.dependencies import workflow_status
 from common.process.service import Service
 from common.store.tasks import TaskStore
 from stage5_ops.jobs.errors import InvalidJob
 from stage5_ops.jobs.store import JobStore
+from stage5_ops.notifications.audience import find_subject, parse_receivers
 from stage5_ops.notifications.store import TRIED_FOR, FailureCounter, NotificationStore, Outcome, notification
 from stage5_ops.notifications.streaks import FailureStreak, update_streak, webhook_body
 
@@ -73,6 +74,8 @@ class NotificationPlanner(Service):
     def _outcome(self, note: str) -> Outcome:
         try:
             payload = json.loads(note)
+            if "event" in payload:
+                return self._reported(payload)
             return self._missed(payload) if "schedule" in payload else self._ended(payload)
         except (ValueError, KeyError, TypeError, CorruptTask, InvalidSchedule) as error:
             # Somebody has changed the data. Without this note, the others can be read.
@@ -107,7 +110,7 @@ class NotificationPlanner(Service):
             return Outcome()
         schedule = stored.schedule
         own = schedule.notify or (schedule.task or schedule.workflow or schedule).notify or self._of_job(schedule.job)
-        receivers = [one for one in _receivers(own) or self._defaults if "missed" in one.on]
+        receivers = [one for one in parse_receivers(own) or self._defaults if "missed" in one.on]
         if not receivers:
             return Outcome()
         noted = {"at": payload["at"], "outcome": "missed"}
@@ -117,6 +120,14 @@ class NotificationPlanner(Service):
         data |= {name: last.get(name) for name in ("time", "until", "reason")}
         body = webhook_body("schedule", "missed", payload["at"], data)
         each = (self._notification(receiver, schedule_id, body, schedule.job or "") for receiver in receivers)
+        return Outcome((), {name: fields for one in each for name, fields in one.items()})
+
+    def _reported(self, payload: Mapping[str, Any]) -> Outcome:
+        """Return what follows from an event that is not an end (stage5_ops.notifications.audience)."""
+        subject, event = find_subject(self._store, payload), payload["event"]
+        body = webhook_body(subject.kind, event, payload["at"], {**subject.data, **(payload.get("data") or {})})
+        about, job = subject.data[f"{subject.kind}Id"], subject.data.get("job") or ""
+        each = (self._notification(one, about, body, job) for one in subject.receivers(event, self._defaults))
         return Outcome((), {name: fields for one in each for name, fields in one.items()})
 
     def _of_job(self, job_id: str | None) -> NotifyValue | None:
@@ -149,7 +160,7 @@ class NotificationPlanner(Service):
     def _ends(self, payload: Mapping[str, Any]) -> Iterator[EndEvent]:
         """Yield what has ended with this task: the task itself, and perhaps its workflow."""
         status = Status(payload["status"])
-        receivers = _receivers(json.loads(payload.get("notify") or "null"))
+        receivers = parse_receivers(json.loads(payload.get("notify") or "null"))
         if not receivers and payload.get("notifies") == "default":
             receivers = self._defaults
         if receivers:
@@ -164,7 +175,7 @@ class NotificationPlanner(Service):
         (stored,) = self._store.workflows([workflow_id])
         if stored is None:
             return
-        receivers = _receivers(json.loads(stored.fields.get("spec", "{}")).get("notify")) or self._defaults
+        receivers = parse_receivers(json.loads(stored.fields.get("spec", "{}")).get("notify")) or self._defaults
         tasks = self._store.members(stored)
         status = workflow_status(tasks)
         ended = max((task.finished_at for task in tasks), default="")
@@ -181,8 +192,3 @@ class NotificationPlanner(Service):
         if (run := RUN.fullmatch(end.run)) and self._store.schedules([run[1]])[0]:
             return FailureCounter(keys.schedule(run[1]), f"{FIELD}{run[3] or ''}"), run[1]
         return FailureCounter(keys.task(end.run) if end.kind == "task" else keys.workflow(end.run), FIELD), ""
-
-
-def _receivers(notify: NotifyValue | None) -> list[Notify]:
-    """Raises ValueError. Its text has no values, unlike that of pydantic, because it is logged."""
-    return [Notify.model_validate(one) for one in list_receivers(check_notify(notify))] if notify else []

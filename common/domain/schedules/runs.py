@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Self
 
+from common.domain.lateness import shortest
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time
 from common.domain.task import Submission, TaskSpec
@@ -58,6 +59,8 @@ def build_submission(schedule: Schedule, schedule_id: str, turn: PendingRun) -> 
     values.setdefault("name", schedule_id)
     if schedule.notify:
         values.setdefault("notify", schedule.notify)
+    if schedule.late_after:
+        values["late_after"] = shortest(task.late_after, schedule.late_after)
     if task.start_within is not None and not turn.how:
         del values["start_within"]
         values["start_by"] = format_time(turn.time + int(task.start_within))
@@ -70,7 +73,7 @@ def _workflow_of(schedule: Schedule, workflow: Workflow, schedule_id: str, turn:
         for name, task in workflow.tasks.items()
     }
     own = {"workflow_id": turn.run_of(schedule_id), "tasks": tasks, "notify": workflow.notify or schedule.notify}
-    return workflow.model_copy(update=own)
+    return workflow.model_copy(update=own | {"late_after": shortest(workflow.late_after, schedule.late_after)})
 
 
 def run_fields(task: TaskSpec, schedule_id: str, turn: PendingRun) -> dict[str, Any]:

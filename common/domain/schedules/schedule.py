@@ -23,6 +23,7 @@ from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.errors import InvalidSchedule
 from common.domain.fields import Instant
 from common.domain.job_reference import JobName, Params
+from common.domain.lateness import LATE_AFTER, LateAfter
 from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, phrase
 from common.domain.schedules.cron import Cron, Zone
@@ -219,6 +220,7 @@ class Schedule(Timetable):
     job: JobName | None = Field(None, description="instead of task: a job, whose newest revision runs (stage 5)")
     params: Params = Field(default_factory=dict, description="with job: the values of its parameters")
     notify: NotifyField | None = Field(None, description="who is notified when runs fail or are missed")
+    late_after: LateAfter | None = Field(None, description=LATE_AFTER)
 
     @field_validator("task", mode="before")
     @classmethod

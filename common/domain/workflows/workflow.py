@@ -14,6 +14,7 @@ from pydantic.alias_generators import to_camel
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.errors import InvalidWorkflow
 from common.domain.job_reference import JobName, Params
+from common.domain.lateness import LATE_AFTER, LateAfter
 from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, phrase
 from common.domain.task import MAX_NEEDS, TaskSpec
@@ -84,6 +85,7 @@ class Workflow(BaseModel):
     workflow_id: WorkflowId | None = Field(None, description="chosen by you, or by dts if it is left out")
     tasks: dict[str, WorkflowTaskSpec] = Field(description="name -> task; up to 1,000")
     notify: NotifyField | None = Field(None, description="who is notified when the workflow as a whole fails")
+    late_after: LateAfter | None = Field(None, description=LATE_AFTER)
 
     @field_validator("tasks", mode="before")
     @classmethod
@@ -172,7 +174,8 @@ class Workflow(BaseModel):
             name: task.model_dump(mode="json", by_alias=True, exclude_defaults=True)
             for name, task in self.tasks.items()
         }
-        return {"tasks": tasks, **({"notify": self.notify} if self.notify else {})}
+        own = {"notify": self.notify, "lateAfter": self.late_after}
+        return {"tasks": tasks, **{name: value for name, value in own.items() if value}}
 
     def check_size(self) -> None:
         """Raise InvalidWorkflow if it is too large to be stored."""

@@ -6,6 +6,7 @@ from typing import Any, TypeVar
 
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
 from common.domain.job_run import job_of, with_job
+from common.domain.lateness import shortest
 from common.domain.schedules import runs as schedules
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
@@ -80,6 +81,7 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
         workflow_id=workflow.workflow_id,
         tasks=tasks,
         notify=workflow.notify,
+        late_after=workflow.late_after,
         written=workflow.model_copy(update={"tasks": written}),
     )
     return with_job(resolved, outer) if outer else resolved
@@ -94,6 +96,13 @@ def scheduled_run(lookup: Lookup, schedule: Schedule, schedule_id: str, turn: Pe
             run = build_run(find(lookup, schedule.job), request)
         else:
             run = schedules.build_run(schedule, schedule_id, turn)
+        # Before the names of jobs are resolved, because the workflow is stored as it is written here.
+        run = run.model_copy(
+            update={
+                "notify": run.notify or schedule.notify,
+                "late_after": shortest(run.late_after, schedule.late_after),
+            }
+        )
         if isinstance(run, Submission):
             return _scheduled_task(run, schedule, schedule_id, turn)
         run = resolve_workflow(lookup, run, request)
@@ -101,7 +110,7 @@ def scheduled_run(lookup: Lookup, schedule: Schedule, schedule_id: str, turn: Pe
         where = f"job {schedule.job!r}: " if schedule.job and lookup(schedule.job) else ""
         raise InvalidSchedule(f"{where}{error}") from None
     tasks = {name: _with_time(task, schedule_id, turn) for name, task in run.tasks.items()}
-    return run.model_copy(update={"tasks": tasks, "notify": run.notify or schedule.notify})
+    return run.model_copy(update={"tasks": tasks})
 
 
 def _filled_in(params: Mapping[str, Any], outer: Mapping[str, Any]) -> dict[str, Any]:
@@ -121,7 +130,7 @@ def _with_time(task: Spec, schedule_id: str, turn: PendingRun) -> Spec:
 
 def _scheduled_task(task: Submission, schedule: Schedule, schedule_id: str, turn: PendingRun) -> Submission:
     """As for the schedule's own task, startWithin counts from the nominal time."""
-    changes: dict[str, Any] = {"notify": task.notify or schedule.notify}
+    changes: dict[str, Any] = {}
     if task.start_within is not None and not turn.how:
         if schedule.jitter >= task.start_within:
             raise InvalidSchedule("its startWithin must be more than jitter, because both count from the same time")

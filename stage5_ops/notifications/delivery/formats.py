@@ -15,12 +15,22 @@ LONGEST = 300
 """How many characters of a text from users are shown."""
 ZERO_WIDTH_SPACE = "\u200b"
 """An invisible character. After @ and < it keeps a chat from reading a name as a mention."""
+_SUBJECT = {"job": "job", "name": "name"}
+_DETAILS = {
+    "late": _SUBJECT
+    | {"dueAt": "due", "lateAt": "late since", "finishedAt": "ended", "status": "status", "agent": "agent"}
+    | {"unfinished": "not ended", "reason": "reason"},
+    "approval": _SUBJECT | {"params": "parameters", "startedBy": "started by", "role": "role", "expiresAt": "expires"},
+}
+"""Event -> the fields of its data that people see, with their labels."""
 
 
 def message_lines(body: Mapping[str, Any]) -> list[str]:
     """Return the message as lines of plain text for people. The first one says what has happened."""
     data = body["data"]
     kind, _, event = str(body["type"]).partition(".")
+    if event in _DETAILS:
+        return _request_lines(kind, event, data)
     if event not in ("failed", "recovered", "missed", "succeeded"):
         return ["dts: this is a test"]
     about = data.get(f"{kind}Id", "")
@@ -36,6 +46,26 @@ def message_lines(body: Mapping[str, Any]) -> list[str]:
     }
     rows = [f"{name}: {_plain(value)}" for name, value in known.items() if value and value not in (about, "task")]
     return [f"dts: {kind} {_plain(about)} {what[event]}", *rows]
+
+
+def _request_lines(kind: str, event: str, data: Mapping[str, Any]) -> list[str]:
+    """Return a message that asks people to act. Its last line is the command to begin with."""
+    about = _plain(data.get(f"{kind}Id", ""))
+    if event == "approval":
+        what, command = "waits for approval", f"dts approve {about}"
+    else:
+        what = "ended late" if data.get("finishedAt") else "is late"
+        if kind == "schedule":
+            what = f"is late: {data['count']} runs" if data.get("count", 1) > 1 else "is late: a run"
+            what += " did not start"
+        command = {"task": f"dts get {about} --explain"}.get(kind, f"dts {kind} show {about}")
+    values = {label: data.get(name) for name, label in _DETAILS[event].items()}
+    rows = [f"{label}: {_plain(_text(value))}" for label, value in values.items() if value and value != "task"]
+    return [f"dts: {kind} {about} {what}", *(row for row in rows if not row.endswith(f": {about}")), f"next: {command}"]
+
+
+def _text(value: object) -> object:
+    return ", ".join(f"{name}={one}" for name, one in value.items()) if isinstance(value, Mapping) else value
 
 
 def render_body(form: str, body: Mapping[str, Any], proof: Mapping[str, str] | None = None) -> bytes:

@@ -1,0 +1,89 @@
+"""Finds the receivers of the events that are not ends: `late` and `approval`. Internal.
+
+A script reports one with `notable({ event = 'approval', taskId = id, data = { ... } })`, or with workflowId or
+scheduleId. Whoever sets `lateAfter` or `approval` has asked for the message, so it goes to the nearest receivers.
+"""
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from common.domain.notify import Notify, NotifyValue, check_notify, list_receivers
+from common.domain.schedules.runs import TAG
+from common.store.tasks import TaskStore
+from stage5_ops.jobs.errors import InvalidJob
+from stage5_ops.jobs.store import JobStore
+
+Level = list[Notify]
+"""The receivers in one `notify`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The task, workflow or schedule that an event is about."""
+
+    kind: str
+    data: Mapping[str, Any]
+    """What the message says about it."""
+    levels: Sequence[Level]
+    """Its own receivers first, then those of what it is a part of."""
+
+    def receivers(self, event: str, defaults: Level) -> Level:
+        """Return the nearest receivers that have the event in `on`; without such, the nearest that have `failed`."""
+        for levels in (self.levels, [defaults]):
+            for wanted in (event, "failed"):
+                for level in levels:
+                    if found := [one for one in level if wanted in one.on]:
+                        return found
+        return []
+
+
+def parse_receivers(notify: NotifyValue | None) -> Level:
+    """Raises ValueError. Its text has no values, unlike that of pydantic, because it is logged."""
+    return [Notify.model_validate(one) for one in list_receivers(check_notify(notify))] if notify else []
+
+
+def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
+    """Return what a note is about. If that was deleted meanwhile, only the default receivers remain."""
+    kind = "task" if "taskId" in note else "workflow" if "workflowId" in note else "schedule"
+    own_id = note[f"{kind}Id"]
+    data: dict[str, Any] = {f"{kind}Id": own_id}
+    notify: list[NotifyValue | None] = []
+    workflow_id = own_id if kind == "workflow" else ""
+    schedule_id = own_id if kind == "schedule" else ""
+    if kind == "task" and (task := store.get(own_id)):
+        data |= {"name": task.spec.name, "workflow": task.workflow, "job": task.job and task.job.job_id}
+        notify.append(task.spec.notify)
+        workflow_id, schedule_id = task.workflow, _schedule_of(own_id, task.spec.tags)
+    if workflow_id and (stored := store.workflows([workflow_id])[0]):
+        written = json.loads(stored.fields.get("spec", "{}"))
+        data["job"] = data.get("job") or stored.fields.get("job")
+        notify += [written.get("notify"), *(_of_tasks(written) if kind == "workflow" else ())]
+        for one in written.get("tasks", {}).values():
+            schedule_id = schedule_id or _schedule_of(workflow_id, one.get("tags", {}))
+    if schedule_id and (found := store.schedules([schedule_id])[0]):
+        written = json.loads(found.fields.get("spec", "{}"))
+        data |= {"job": written.get("job")} if kind == "schedule" else {"schedule": schedule_id}
+        notify += [written.get("notify"), *(_of_runs(store, written) if kind == "schedule" else ())]
+    return Subject(kind, data, [parse_receivers(one) for one in notify])
+
+
+def _schedule_of(run_id: str, tags: Mapping[str, str]) -> str:
+    schedule_id = tags.get(TAG, "")
+    return schedule_id if run_id.startswith(f"{schedule_id}.") else ""
+
+
+def _of_tasks(workflow: Mapping[str, Any]) -> Iterator[NotifyValue]:
+    return (task["notify"] for task in workflow.get("tasks", {}).values() if "notify" in task)
+
+
+def _of_runs(store: TaskStore, schedule: Mapping[str, Any]) -> list[NotifyValue | None]:
+    """Return the `notify` fields that a run of the schedule would have."""
+    runs = schedule
+    with suppress(InvalidJob):
+        if "job" in schedule and (stored := JobStore(store).get(schedule["job"])):
+            runs = stored.job.document()
+    run = runs.get("task") or runs.get("workflow") or {}
+    return [run.get("notify"), *_of_tasks(run)]
