@@ -70,7 +70,7 @@ WORDS: Mapping[str, str] = {
     _WORKFLOW_ID: "must be up to 84 letters (A to Z), digits, '.', '_' and '-', with a letter or digit first",
     _TAG: phrase("field.tag", "must have 1 to 63 characters, none of them ':', '=', ',' or a control character"),
     _TAG_VALUE: phrase("field.tag-value", "must have at most 200 characters and no control characters"),
-    _TAG_ASKED: "must be name:value, like owner:Ann Lee",
+    _TAG_ASKED: phrase("filter.tag", "must be name:value, like owner:Ann Lee"),
     _LABEL_VALUE: phrase(
         "field.label-value", "must have at most 200 characters, none of them ',' or a control character"
     ),
@@ -114,7 +114,8 @@ TagAsked = Annotated[str, StringConstraints(pattern=_TAG_ASKED)]
 def error_message(detail: ErrorDetails) -> str:
     """Return the error message for one value, in words where pydantic would show a pattern."""
     if detail["type"] == "string_pattern_mismatch":
-        return WORDS.get(detail["ctx"]["pattern"], detail["msg"])
+        pattern = detail["ctx"]["pattern"]
+        return WORDS.get(pattern) or Phrase(detail["msg"], "filter.pattern", pattern)
     advice = _advice(detail)
     # pydantic's message for an object names the model's class.
     message = "Input should be an object" if detail["type"] == "model_type" else detail["msg"]

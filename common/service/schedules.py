@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.notify_headers import restore_headers
+from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.schedules.decision import backfill_runs, initial_decision, manual_run
 from common.domain.schedules.runs import PendingRun
@@ -248,7 +249,13 @@ class StoreSchedules(Operations):
         end = min(parse_time(last), int(self._store.now()) if following is None else following - 1)
         turns = backfill_runs(record.schedule, parse_time(first), end, MOST_FILLED)
         if len(turns) > MOST_FILLED:
-            raise InvalidSchedule(f"more than {MOST_FILLED:,} runs are between these times: fill in a shorter time")
+            raise InvalidSchedule(
+                phrase(
+                    "trouble.backfill",
+                    "more than {} runs are between these times: fill in a shorter time",
+                    f"{MOST_FILLED:,}",
+                )
+            )
         history = self._store.schedule_history(schedule_id)
         # The history, not the tasks: those are deleted after their retention.
         ran = {entry["time"] for entry in history if entry.get("outcome") == "fired" and not entry.get("manual")}

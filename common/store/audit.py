@@ -6,6 +6,7 @@ from typing import Any
 
 from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.errors import InvalidTask
+from common.domain.phrases import phrase
 from common.store.writing import TaskWriter
 from common.transports.redis.client import redis_errors
 
@@ -119,5 +120,5 @@ def _milliseconds(stamp: str) -> int:
 def _checked(cursor: str) -> str:
     time, _, number = cursor.partition("-")
     if not (cursor.isascii() and time.isdigit() and number.isdigit() and len(cursor) < 40):
-        raise InvalidTask(f"{cursor[:50]!r} is not a cursor of the audit log")
+        raise InvalidTask(phrase("filter.cursor", "{} is not a cursor of the audit log", repr(cursor[:50])))
     return cursor

@@ -9,6 +9,7 @@ from redis import Redis
 
 from common.domain.errors import InvalidTask
 from common.domain.job_patterns import matches
+from common.domain.phrases import phrase
 from common.domain.query import Query
 from common.domain.status import IN_PROGRESS
 from common.domain.task import Task
@@ -209,7 +210,7 @@ def entry_of(cursor: str) -> IndexEntry:
     """Return the position in a cursor. Raises InvalidTask."""
     score, _, task_id = cursor.partition(":")
     if not (score.isascii() and score.isdigit() and task_id):
-        raise InvalidTask(f"not a cursor: {cursor!r}")
+        raise InvalidTask(phrase("filter.cursor", "not a cursor: {}", repr(cursor)))
     return IndexEntry(float(score), task_id)
 
 

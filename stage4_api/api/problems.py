@@ -16,6 +16,7 @@ from common.domain.errors import (
     Unanswered,
     Unavailable,
 )
+from common.domain.phrases import phrase
 from common.domain.status import Answer
 
 CONTENT_TYPE = "application/problem+json"
@@ -161,9 +162,9 @@ def problem_from_error(error: DtsError) -> Problem:
         if isinstance(error, refusal):
             return Problem(kind, str(error))
     if isinstance(error, Unanswered):
-        return Problem(UNANSWERED, f"{error}. The request may have been carried out")
+        return Problem(UNANSWERED, phrase("page.unanswered", "{}. The request may have been carried out", str(error)))
     if isinstance(error, Unavailable):
-        return Problem(UNAVAILABLE, f"{error}. Nothing was done")
+        return Problem(UNAVAILABLE, phrase("page.unavailable", "{}. Nothing was done", str(error)))
     if isinstance(error, CorruptTask):
         return Problem(CORRUPT_TASK, str(error))
     return Problem(INTERNAL, "see the log of this process")

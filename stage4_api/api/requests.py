@@ -22,6 +22,7 @@ from common.domain.errors import BadText, InvalidJob, InvalidSchedule, InvalidTa
 from common.domain.fields import Instant, text_encoding
 from common.domain.job_patterns import MAX_PATTERNS, PATTERN
 from common.domain.names import TagAsked, TaskId, error_message
+from common.domain.phrases import phrase
 from common.domain.query import Query
 from common.domain.status import Status
 from common.domain.syntax.json_reader import load_json, split_json
@@ -54,10 +55,15 @@ def parse_query(model: type[BaseModel], given: MultiDict[str, str]) -> Any:
     for name, texts in given.lists():
         if name not in known:
             near = get_close_matches(name, known, n=1)
-            hint = f"; did you mean {near[0]!r}?" if near else ""
-            raise Problem(problems.BAD_QUERY, f"unknown parameter {name[:100]!r}{hint}", parameter=name[:100])
+            hint = phrase("filter.near", "; did you mean {}?", repr(near[0])) if near else ""
+            why = phrase("filter.unknown", "unknown parameter {}{}", repr(name[:100]), hint)
+            raise Problem(problems.BAD_QUERY, why, parameter=name[:100])
         if len(texts) > 1 and not known[name]:
-            raise Problem(problems.BAD_QUERY, f"the parameter {name!r} is given more than once", parameter=name)
+            raise Problem(
+                problems.BAD_QUERY,
+                phrase("filter.twice", "the parameter {} is given more than once", repr(name)),
+                parameter=name,
+            )
         values[name] = tuple(texts) if known[name] else texts[0]
     try:
         return model.model_validate(values, by_alias=True, by_name=False)
@@ -159,14 +165,16 @@ def _check_json(raw: bytes) -> None:
 
 def _error_message(detail: ErrorDetails) -> str:
     where = ".".join(map(str, detail["loc"]))[:100]
-    message = error_message(detail)[:200]
-    return f"{where}: {message}" if where else message
+    message = error_message(detail)
+    if len(message) > 200:
+        message = message[:200]
+    return phrase("in-field", "{}: {}", where, message) if where else message
 
 
 def _number(text: Any) -> Any:
     if isinstance(text, str):
         if not (text.isascii() and text.isdigit() and len(text) <= 12):
-            raise ValueError("must be a number, in digits")
+            raise ValueError(phrase("filter.digits", "must be a number, in digits"))
         return int(text)
     return text
 

@@ -5,6 +5,7 @@ from contextlib import suppress
 from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable
+from common.domain.phrases import phrase
 from common.domain.query import Query
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.service.documents import task_document
@@ -43,7 +44,7 @@ def show_agent(visit: PageRequest) -> Response:
     name = _agent(visit)
     one = next((one for one in _agents(visit) if one["agent"] == name), None)
     if one is None:
-        raise Problem(NOT_FOUND, f"there has never been an agent {name!r}")
+        raise Problem(NOT_FOUND, phrase("page.no-agent", "there has never been an agent {}", repr(name)))
     find = visit.context.service.find
     tasks = find(Query(tuple(IN_PROGRESS), agents=(name,)), SHOWN, "").tasks
     failures = None
@@ -75,7 +76,7 @@ def resume(visit: PageRequest) -> Response:
 
 def _action_response(visit: PageRequest, verb: str, agent: str, answer: Answer) -> Response:
     if answer is Answer.NOT_FOUND:
-        raise Problem(NOT_FOUND, f"there has never been an agent {agent!r}")
+        raise Problem(NOT_FOUND, phrase("page.no-agent", "there has never been an agent {}", repr(agent)))
     kind = "good" if answer is Answer.OK else "note"
     return visit.then(
         safe_return_path(request.form.get("back", "/agents")), FlashMessage(f"{verb}.{answer}", kind, {"agent": agent})

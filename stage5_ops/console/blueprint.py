@@ -14,6 +14,7 @@ from jinja2 import ChainableUndefined, ChoiceLoader, Environment, FileSystemLoad
 from werkzeug.exceptions import HTTPException
 
 from common.domain.errors import DtsError
+from common.domain.phrases import phrase
 from common.process.plugins import plugin_modules
 from common.process.settings import Settings
 from common.service.schedule_documents import command_of
@@ -215,7 +216,9 @@ def _handle_errors(blueprint: Blueprint, console: Console) -> None:
     @blueprint.errorhandler(Exception)
     def bug(error: Exception) -> Response:
         log.error("request %s ended with an error that dts did not expect", g.request_id, exc_info=error)
-        return error_page(console, Problem(INTERNAL, f"see the log of this process for request {g.request_id}"))
+        return error_page(
+            console, Problem(INTERNAL, phrase("page.bug", "see the log of this process for request {}", g.request_id))
+        )
 
 
 def _add_handler(handler: Callable[..., object], console: Console, problem_for: Callable[..., Problem]) -> None:
@@ -228,7 +231,9 @@ def _handle_unknown_paths(app: Api, console: Console) -> None:
         problem = Problem(NOT_FOUND, error.description or NOT_FOUND.title)
         if request.path.startswith("/api/") or not request.accept_mimetypes.accept_html:
             return problem_response(problem)
-        return finish_response(console, error_page(console, Problem(NOT_FOUND, "there is no such page"), "no-page"))
+        return finish_response(
+            console, error_page(console, Problem(NOT_FOUND, phrase("page.no-page", "there is no such page")), "no-page")
+        )
 
 
 def error_page(console: Console, problem: Problem, text_id: str = "") -> Response:

@@ -5,6 +5,7 @@ import re
 from flask import Response
 from markupsafe import Markup
 
+from common.domain.phrases import phrase
 from common.process.tokens import Role
 from dts_tools.manual import sections, text_of
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -19,7 +20,7 @@ def runbook(visit: PageRequest) -> Response:
     text = sections(text_of("runbooks")).get(visit.path["name"])
     parts = PART.findall(text or "")
     if not text or not parts:
-        raise Problem(NOT_FOUND, "there is no such runbook")
+        raise Problem(NOT_FOUND, phrase("page.no-runbook", "there is no such runbook"))
     title = text.partition("\n")[0].lstrip("# ")
     return visit.page("runbook.html", title=title, told=[(name.lower(), _html(said)) for name, said in parts])
 

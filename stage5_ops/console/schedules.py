@@ -5,6 +5,7 @@ from urllib.parse import urlencode
 from flask import Response, request
 
 from common.domain.errors import DtsError, InvalidSchedule
+from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.schedules.schedule import to_utc
 from common.domain.status import Answer
@@ -16,6 +17,7 @@ from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.sources import refuse_if_from_git
+from stage5_ops.console.translation import translated
 
 LISTED = 100
 
@@ -80,7 +82,8 @@ def backfill(visit: PageRequest) -> Response:
         first, last = (to_utc(f"{request.form.get(name, '')}Z") for name in ("from", "until"))
         changed = retry_once(lambda: visit.context.service.backfill_schedule(schedule_id, first, last, visit.by))
     except InvalidSchedule as error:
-        return visit.then(f"/schedules/{schedule_id}", FlashMessage("backfill.wrong", "note", {"why": str(error)}))
+        why = translated(str(error), visit.words)
+        return visit.then(f"/schedules/{schedule_id}", FlashMessage("backfill.wrong", "note", {"why": why}))
     if changed.answer is Answer.NOT_FOUND:
         raise unknown(schedule_id)
     filled = changed.document or {}
@@ -106,7 +109,7 @@ def id_of(visit: PageRequest) -> str:
 
 def unknown(schedule_id: str) -> Problem:
     """Return the error for an unknown schedule."""
-    return Problem(NOT_FOUND, f"there is no schedule {schedule_id!r}")
+    return Problem(NOT_FOUND, phrase("page.no-schedule", "there is no schedule {}", repr(schedule_id)))
 
 
 def _done(visit: PageRequest, verb: str, changed: ChangeResult) -> Response:

@@ -6,6 +6,7 @@ from urllib.parse import quote, urlsplit
 
 from flask import Request, Response, g, request
 
+from common.domain.phrases import phrase
 from common.domain.task import MAX_CONTENT
 from common.process.tokens import Role, Token
 from stage4_api.api.problems import FORBIDDEN, UNAVAILABLE, Problem
@@ -168,13 +169,19 @@ def _check_post(visit: PageRequest, page: PageRoute) -> None:
     request.max_content_length = TALL_FORM if page.tall else FORM
     request.max_form_memory_size = request.max_content_length
     if not _is_same_origin():
-        raise Problem(FORBIDDEN, "the request was refused, because it came from a page of another site")
+        raise Problem(
+            FORBIDDEN, phrase("page.other-site", "the request was refused, because it came from a page of another site")
+        )
     sent = request.form.get("form_key", "")
     if g.new_session and not visit.console.access.open:
         raise NoSession("login.ended")
     if not sent or sent != visit.session.form_key(visit.console.seal):
         raise Problem(
-            FORBIDDEN, "the session of this form has ended, so nothing was done. Go back, reload the page and try again"
+            FORBIDDEN,
+            phrase(
+                "page.old-form",
+                "the session of this form has ended, so nothing was done. Go back, reload the page and try again",
+            ),
         )
 
 

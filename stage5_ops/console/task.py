@@ -6,6 +6,7 @@ from typing import Any
 from flask import Response, request
 from werkzeug.datastructures import MultiDict
 
+from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.service.documents import task_document
 from common.service.operations import role_of
@@ -126,7 +127,10 @@ def _attempt(task: Mapping[str, Any]) -> int:
     if not wanted:
         return int(task["attempt"])
     if not (wanted.isdecimal() and len(wanted) < 7 and 0 < int(wanted) <= task["attempt"]):
-        raise Problem(NOT_FOUND, f"there is no such attempt; the task has had {task['attempt']} so far")
+        raise Problem(
+            NOT_FOUND,
+            phrase("page.no-attempt", "there is no such attempt; the task has had {} so far", task["attempt"]),
+        )
     return int(wanted)
 
 

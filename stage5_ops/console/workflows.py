@@ -5,6 +5,7 @@ from typing import Any
 
 from flask import Response, request
 
+from common.domain.phrases import phrase
 from common.domain.status import Answer, Status
 from common.service.operations import role_of
 from common.service.store_service import StoreService
@@ -92,7 +93,7 @@ def _id(visit: PageRequest) -> str:
 
 
 def _unknown(workflow_id: str) -> Problem:
-    return Problem(NOT_FOUND, f"there is no workflow {workflow_id!r}")
+    return Problem(NOT_FOUND, phrase("page.no-workflow", "there is no workflow {}", repr(workflow_id)))
 
 
 PAGES = [

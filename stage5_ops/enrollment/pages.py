@@ -3,6 +3,7 @@
 from flask import Response, request
 from pydantic import ValidationError
 
+from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.service.operations import Document, retry_once, role_of
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -54,7 +55,7 @@ def revoke_agent(visit: PageRequest) -> Response:
     """Revoke a joined agent."""
     agent = parse_path({"agent": visit.path["agent"]})["agent"]
     if retry_once(lambda: Enrollment.on(visit.context.service).revoke_agent(agent, visit.by)) is Answer.NOT_FOUND:
-        raise Problem(NOT_FOUND, f"no agent has joined as {agent!r}")
+        raise Problem(NOT_FOUND, phrase("page.not-joined", "no agent has joined as {}", repr(agent)))
     back = safe_return_path(request.form.get("back", "/agents"))
     return visit.then(back, FlashMessage("join.agent-revoked", values={"agent": agent}))
 

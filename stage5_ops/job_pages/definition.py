@@ -7,6 +7,7 @@ from itertools import islice
 from flask import Response, request
 
 from common.domain.notify_urls import hide_urls
+from common.domain.phrases import phrase
 from common.domain.yaml_files import yaml_text
 from common.service.operations import Document
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -25,7 +26,10 @@ def show_definition(visit: PageRequest) -> Response:
     number = numbers.get(request.args.get("revision", str(job["revision"])))
     shown = jobs.job(job["jobId"], number) if number else None
     if not shown:
-        raise Problem(NOT_FOUND, f"this revision is not stored; the newest one of the job is {job['revision']}")
+        raise Problem(
+            NOT_FOUND,
+            phrase("page.no-revision", "this revision is not stored; the newest one of the job is {}", job["revision"]),
+        )
     before = max((one for one in numbers.values() if one < shown["revision"]), default=0)
     earlier = jobs.job(job["jobId"], before) if before else None
     text = as_yaml(visit, shown)

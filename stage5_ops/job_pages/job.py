@@ -12,6 +12,7 @@ from urllib.parse import urlencode
 from flask import Response, request
 
 from common.domain.errors import DtsError, Rejected, Unavailable
+from common.domain.phrases import phrase
 from common.domain.query import Query
 from common.domain.schedules.schedule import load_zone
 from common.domain.status import Answer
@@ -140,7 +141,9 @@ def _asked_day() -> date | None:
         day = date.fromisoformat(text) if text else None
         if day is None or 1970 < day.year < 9999:
             return day
-    raise Problem(BAD_QUERY, f"{text[:50]!r} is not a day; write it like 2027-01-31", parameter="day")
+    raise Problem(
+        BAD_QUERY, phrase("page.day", "{} is not a day; write it like 2027-01-31", repr(text[:50])), parameter="day"
+    )
 
 
 def _runs_of_day(visit: PageRequest, job: Document | None, day: date, cursor: str) -> Document:
@@ -178,7 +181,7 @@ def _show_tasks(visit: PageRequest, name: str) -> Response:
         if not cursor or len(found) >= RUNS:
             break
     if not found:
-        raise Problem(NOT_FOUND, "there is no task with this name")
+        raise Problem(NOT_FOUND, phrase("page.no-name", "there is no task with this name"))
     return _page(visit, found[:RUNS], name=name, by_name=True, listed=found[:LISTED])
 
 

@@ -3,6 +3,7 @@
 import re
 from contextlib import suppress
 
+from common.domain.phrases import phrase
 from common.domain.schedules.schedule import ID
 from common.service.operations import Document
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -34,7 +35,7 @@ def find_job(visit: PageRequest) -> Document:
 
 def unknown(job_id: str) -> Problem:
     """Return the error for an unknown job."""
-    return Problem(NOT_FOUND, f"there is no job {job_id[:100]!r}")
+    return Problem(NOT_FOUND, phrase("page.no-job", "there is no job {}", repr(job_id[:100])))
 
 
 def is_editable(visit: PageRequest, job: Document) -> bool:

@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any, Literal
 
 from common.domain.errors import InvalidTask
+from common.domain.phrases import phrase
 from common.domain.schedules.schedule import load_zone
 from common.domain.schedules.timing import format_time, parse_time
 from common.domain.status import Status
@@ -43,7 +44,7 @@ class JobHistory:
         """Return up to `limit` runs after `cursor`. Raises InvalidTask if the cursor is invalid."""
         time, _, name = cursor.partition(":")
         if cursor and not (time.isascii() and time.isdecimal() and name):
-            raise InvalidTask(f"not a cursor: {cursor[:100]!r}")
+            raise InvalidTask(phrase("filter.cursor", "not a cursor: {}", repr(cursor[:100])))
         found = self._page(job_id, limit, (time, name))
         return RunPage([_run(run) for run in found["runs"]], found["more"])
 

@@ -6,7 +6,7 @@ from difflib import get_close_matches
 from typing import Any
 
 from common.domain.parameter_values import Value, as_text
-from common.domain.phrases import phrase
+from common.domain.phrases import Phrase, phrase
 from stage5_ops.jobs.errors import InvalidParams
 from stage5_ops.jobs.parameters import RELATIVE_DAYS, Parameter, shown
 
@@ -46,8 +46,9 @@ def check_values(parameters: Parameters, given: Mapping[str, Any]) -> None:
 
 def message_of(problems: Mapping[str, str]) -> str:
     """Return one message for the result of `problems_of`."""
-    sentences = [f"the parameter {name!r} {problem}" for name, problem in problems.items()]
-    return "; ".join(sentences[:MAX_PROBLEMS]).replace("?; the", "? The")
+    sentences = [phrase("trouble.param", "the parameter {} {}", repr(name), why) for name, why in problems.items()]
+    shown = sentences[:MAX_PROBLEMS]
+    return Phrase("; ".join(shown).replace("?; the", "? The"), "list", *shown)
 
 
 def resolve_values(parameters: Parameters, given: Mapping[str, Any], today: date) -> dict[str, Value]:

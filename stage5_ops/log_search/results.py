@@ -5,6 +5,7 @@ from dataclasses import asdict, dataclass
 from typing import Self
 
 from common.domain.errors import InvalidTask
+from common.domain.phrases import phrase
 from common.domain.task import Task
 from common.service.documents import task_document, task_from_document
 from common.service.operations import Document
@@ -16,11 +17,13 @@ LONGEST_TEXT = 200
 def checked_text(text: str) -> str:
     """Return the text to search for. Raises InvalidTask if no line can contain it."""
     if not text.strip():
-        raise InvalidTask("the text to search for is empty; give a word or a part of a line")
+        raise InvalidTask(phrase("filter.empty", "the text to search for is empty; give a word or a part of a line"))
     if len(text) > LONGEST_TEXT:
-        raise InvalidTask(f"the text to search for has {len(text)} characters; give at most {LONGEST_TEXT}")
+        raise InvalidTask(
+            phrase("filter.long", "the text to search for has {} characters; give at most {}", len(text), LONGEST_TEXT)
+        )
     if "\n" in text or "\r" in text:
-        raise InvalidTask("the text to search for has several lines; give one of them")
+        raise InvalidTask(phrase("filter.lines", "the text to search for has several lines; give one of them"))
     return text
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from common.clock import Clock
 from common.domain.errors import InvalidTask
 from common.domain.output import as_bytes
+from common.domain.phrases import phrase
 from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.status import Status
@@ -55,7 +56,7 @@ class OutputSearch:
         parts = self._parts()
         first, colon, position = cursor.partition(":")
         if cursor and not (colon and first in parts):
-            raise InvalidTask(f"not a cursor of this search: {cursor[:100]!r}")
+            raise InvalidTask(phrase("filter.cursor", "not a cursor of this search: {}", repr(cursor[:100])))
         matches: list[Match] = []
         for number, name in enumerate(list(parts)[list(parts).index(first) if cursor else 0 :]):
             # The first step in the archive is its longest, because it may ask the index.

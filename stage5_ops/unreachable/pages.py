@@ -2,6 +2,7 @@
 
 from flask import Response
 
+from common.domain.phrases import phrase
 from common.service.operations import Document, retry_once, role_of
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
@@ -32,7 +33,7 @@ def _agent(visit: PageRequest) -> str:
 
 def _known(agent: str, found: Document | None) -> Document:
     if found is None:
-        raise Problem(NOT_FOUND, f"there has never been an agent {agent!r}")
+        raise Problem(NOT_FOUND, phrase("page.no-agent", "there has never been an agent {}", repr(agent)))
     return found
 
 

@@ -7,6 +7,7 @@ import sqlalchemy as sa
 
 from common.domain.audit import AuditQuery
 from common.domain.errors import InvalidTask
+from common.domain.phrases import phrase
 from stage5_ops.archive.sql.lists.filters import MAX_MS, Condition, begins_with
 from stage5_ops.archive.sql.records import AuditRecord
 from stage5_ops.archive.sql.rows import MAX_INDEXED, pack, unpack
@@ -82,7 +83,7 @@ def _noun(verb: str) -> str:
 def _place(entry_id: str) -> tuple[int, int]:
     time, _, number = entry_id.partition("-")
     if not (entry_id.isascii() and time.isdigit() and number.isdigit() and len(entry_id) < 40):
-        raise InvalidTask(f"{entry_id[:50]!r} is not a cursor of the audit log")
+        raise InvalidTask(phrase("filter.cursor", "{} is not a cursor of the audit log", repr(entry_id[:50])))
     return min(int(time), MAX_MS), min(int(number), MAX_MS)
 
 

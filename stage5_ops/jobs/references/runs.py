@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
 from common.domain.job_run import job_of, with_job
 from common.domain.lateness import shortest
+from common.domain.phrases import phrase
 from common.domain.schedules import runs as schedules
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
@@ -38,14 +39,22 @@ def find(lookup: Lookup, job_id: str) -> Revision:
     """Return the newest revision of a job. Raises InvalidWorkflow."""
     if revision := lookup(job_id):
         return revision
-    raise InvalidWorkflow(f"there is no job {job_id!r}; create it first. `dts job list` shows the jobs")
+    raise InvalidWorkflow(
+        phrase("trouble.no-job", "there is no job {}; create it first. `dts job list` shows the jobs", repr(job_id))
+    )
 
 
 def find_task_job(lookup: Lookup, job_id: str) -> Revision:
     """Like `find`, for a job that can be a task of a workflow."""
     revision = find(lookup, job_id)
     if revision.job.workflow:
-        raise InvalidWorkflow(f"the job {job_id!r} is a workflow; only a job with `task` can be a task of a workflow")
+        raise InvalidWorkflow(
+            phrase(
+                "trouble.workflow",
+                "the job {} is a workflow; only a job with `task` can be a task of a workflow",
+                repr(job_id),
+            )
+        )
     return revision
 
 
@@ -74,9 +83,11 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
                     find_task_job(lookup, task.job), task, replace(request, params=params, digest="")
                 )
             except InvalidParams as error:
-                raise InvalidWorkflow(f"tasks.{name}: job {task.job!r}: {error}") from None
+                raise InvalidWorkflow(
+                    phrase("trouble.task-job", "tasks.{}: job {}: {}", name, repr(task.job), str(error))
+                ) from None
             except InvalidWorkflow as error:
-                raise InvalidWorkflow(f"tasks.{name}: {error}") from None
+                raise InvalidWorkflow(phrase("trouble.task", "tasks.{}: {}", name, str(error))) from None
     resolved = ResolvedWorkflow.model_construct(
         workflow_id=workflow.workflow_id,
         tasks=tasks,
@@ -107,8 +118,10 @@ def scheduled_run(lookup: Lookup, schedule: Schedule, schedule_id: str, turn: Pe
             return _scheduled_task(run, schedule, schedule_id, turn)
         run = resolve_workflow(lookup, run, request)
     except Rejected as error:
-        where = f"job {schedule.job!r}: " if schedule.job and lookup(schedule.job) else ""
-        raise InvalidSchedule(f"{where}{error}") from None
+        why = str(error)
+        if schedule.job and lookup(schedule.job):
+            why = phrase("trouble.job", "job {}: {}", repr(schedule.job), why)
+        raise InvalidSchedule(why) from None
     tasks = {name: _with_time(task, schedule_id, turn) for name, task in run.tasks.items()}
     return run.model_copy(update={"tasks": tasks})
 
@@ -133,6 +146,10 @@ def _scheduled_task(task: Submission, schedule: Schedule, schedule_id: str, turn
     changes: dict[str, Any] = {}
     if task.start_within is not None and not turn.how:
         if schedule.jitter >= task.start_within:
-            raise InvalidSchedule("its startWithin must be more than jitter, because both count from the same time")
+            raise InvalidSchedule(
+                phrase(
+                    "trouble.jitter", "its startWithin must be more than jitter, because both count from the same time"
+                )
+            )
         changes |= {"start_within": None, "start_by": format_time(turn.time + int(task.delay + task.start_within))}
     return _with_time(task, schedule_id, turn).model_copy(update=changes)

@@ -40,7 +40,7 @@ MADE = {
     **{f"pydantic.{kind}": 1 for kind in ("string_too_long", "less_than_equal", "greater_than_equal", "greater_than")},
     **dict.fromkeys(("skipped.ok", "pydantic.finite_number", "list"), 0),
     **{f"pydantic.{kind}": 0 for kind in ("missing", "string_type", "bool_type")},
-    **{f"pydantic.{kind}": 1 for kind in ("string_too_short", "literal_error")},
+    **{f"pydantic.{kind}": 1 for kind in ("string_too_short", "literal_error", "enum")},
     "store-error": 1,
     "noted": 2,
 }

@@ -8,6 +8,7 @@ import sqlalchemy as sa
 
 from common.domain.errors import InvalidTask
 from common.domain.job_patterns import matches
+from common.domain.phrases import phrase
 from common.domain.query import Query
 from stage5_ops.archive.sql.columns import LAST_CHARACTER, Position, SafeText
 from stage5_ops.archive.sql.rows import tag_text
@@ -39,7 +40,7 @@ def position_of(cursor: str) -> tuple[int, str]:
     """Return the score and the id in a cursor. Raises InvalidTask."""
     time, _, task_id = cursor.partition(":")
     if not (time.isascii() and time.isdigit() and task_id):
-        raise InvalidTask(f"not a cursor: {cursor!r}")
+        raise InvalidTask(phrase("filter.cursor", "not a cursor: {}", repr(cursor)))
     return int(min(float(time), MAX_MS)), task_id
 
 

@@ -1,0 +1,45 @@
+"""The details of errors are shown in the user's language, too."""
+
+import html
+import re
+
+import pytest
+
+from common.domain.schedules.schedule import Schedule
+from tests.stage5.console.conftest import Browser, ConsoleBackend
+
+CHINESE = {"Accept-Language": "zh"}
+
+
+def detail_of(page: str) -> str:
+    found = re.search(r'role="alert">[^<]*<small>(.*?)</small>|</h1>\s*<p class="text">(.*?)</p>', page)
+    assert found, page
+    return html.unescape(found[1] or found[2])
+
+
+@pytest.mark.parametrize(
+    ("path", "detail"),
+    [
+        ("/tasks?status=DONE", "status.0：应为以下值之一"),
+        ("/tasks?tag=nightly", "tag.0：请写成 name:value"),
+        ("/tasks?job=a/b", "job.0：格式不正确"),
+        ("/tasks?limit=many", "limit：请输入数字"),
+        ("/tasks?from=yesterday", "since：请输入带时区的时间"),
+        ("/tasks?cursor=x", "翻页位置 'x' 无效"),
+        ("/tasks?grep=a%0Ab", "要搜索的文本有多行"),
+        ("/audit?cursor=x", "翻页位置 'x' 无效"),
+        ("/schedules/none", "定时计划 'none' 不存在"),
+        ("/jobs/none", "作业 'none' 不存在"),
+    ],
+)
+def test_a_wrong_filter_or_address_is_explained(browser: Browser, path: str, detail: str) -> None:
+    assert detail_of(browser.get(path, **CHINESE).text).startswith(detail)
+    assert detail_of(browser.get(path).text).isascii()
+
+
+def test_a_refused_backfill_is_explained(browser: Browser, backend: ConsoleBackend) -> None:
+    backend.service.put_schedule("often", Schedule.of({"every": "1s", "task": {"content": "x"}}), "tester")
+    browser.get("/language?to=zh-CN&back=/schedules")
+    for first, why in (("2020-01-01T00:00", "请缩短时间范围"), ("soon", "请输入带时区的时间")):
+        period = {"from": first, "until": "2020-02-01T00:00"}
+        assert why in browser.followed(browser.post("/schedules/often/backfill", None, None, **period)).text
