@@ -17,8 +17,7 @@ AGENTS = tuple(f"agent-{number}" for number in (1, 2))
 """The agents that a check may start."""
 TRIES = 5
 """How often a request is repeated if Kafka does not answer in time."""
-READ = (status_topic(""), Topic(HEARTBEATS, 1, HOUR))
-"""The topics that a check reads."""
+TOPICS = (status_topic(""), Topic(HEARTBEATS, 1, HOUR), *(inbox_topic(f"{DISPATCH}.", one, HOUR) for one in AGENTS))
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +83,10 @@ class CourseBus:
         """Return all heartbeats in this check."""
         return self._read(HEARTBEATS)
 
+    def orders(self, agent: str) -> Sequence[ReceivedMessage]:
+        """Return all messages to an agent in this check."""
+        return self._read(f"{DISPATCH}.{agent}")
+
     def members(self) -> Set[str]:
         """Return the ids of the members of all groups. Raises Unavailable."""
         return {member for members in self.groups().values() for member in members}
@@ -120,10 +123,9 @@ class CourseBus:
         self._consumer: Consumer | None = None
         self._received: defaultdict[str, list[ReceivedMessage]] = defaultdict(list)
         self._sent = 0
-        topics = [*READ, *(inbox_topic(f"{DISPATCH}.", agent, HOUR) for agent in AGENTS)]
-        _with_retries(lambda: self._link.make(topics))
+        _with_retries(lambda: self._link.make(TOPICS))
         # Some checks depend on short delays, so the first message must not take longer than the others.
-        self._link.warm([topic.name for topic in topics])
+        self._link.warm([topic.name for topic in TOPICS])
 
     def _read(self, topic: str) -> Sequence[ReceivedMessage]:
         for records in self._reader().poll(50).values():
@@ -135,7 +137,7 @@ class CourseBus:
         if self._consumer is None:
             self._consumer = self._link.consumer()
             self._consumer.assign(
-                [TopicPartition(one.name, number) for one in READ for number in range(one.partitions)]
+                [TopicPartition(one.name, number) for one in TOPICS for number in range(one.partitions)]
             )
             self._consumer.seek_to_beginning()
         return self._consumer

@@ -28,6 +28,7 @@ SCAN = """queues = list(redis.scan_iter("queue:agent:*"))
 REMEMBER = """live = zookeeper.get_children("/live-agents")
     queues = globals().setdefault("seen", set())
     queues.update(f"queue:agent:{agent}" for agent in live)"""
+DEAD_ONES = 'while queue.removeprefix("queue:agent:") not in live and redis.lmove('
 WORK = "while zookeeper.connected:"
 WORK_FOR_EVER = """import threading
         def work():
@@ -54,6 +55,7 @@ MISTAKES = [
     ("takes its old entry for its own", "2.1", 1, REGISTERED, ONCE, "back"),
     ("reads the agents once", "2.2", 2, READ, READ_ONCE, "later"),
     ("leaves the tasks of the dead", "2.3", 2, "", "", "left"),
+    ("takes from living agents", "2.3", 3, DEAD_ONES, "if redis.lmove(", "living"),
     ("does not elect", "2.4", 3, "", "", "one"),
     ("waits behind itself", "2.4", 4, "office.release()", "pass", "blink"),
     ("has no terms", "2.5", 4, "", "", "given"),

@@ -19,6 +19,9 @@ REMEMBER = """ended, key = globals().setdefault("ended", set()), f"task:{of['tas
         if key not in ended and redis.hmget(key, "attempt", "agent", "boot") == owner:
             redis.hset(key, mapping=fields)
             ended.update([key] if "result" in update else [])"""
+GIVE = "if attempt := give("
+SEND_THEN_GIVE = """send(agent, boot, task["taskId"], int(redis.hget(keys[3], "attempt") or 0) + 1)
+            if attempt := give("""
 MISTAKES = [
     ("begins at the end, and ignores boots", "3.1", 1, FROM_THE_START, FROM_NOW, "old"),
     ("always reports attempt 1", "3.2", 2, '"attempt": task["attempt"]', '"attempt": 1', "sender"),
@@ -56,6 +59,7 @@ MISTAKES = [
     ("leaves a lease of ten minutes", "3.5", 5, "lease, 5000", "lease, 600000", "takeover"),
     ("runs a repeated order", "3.5", 5, "if attempt in begun:", "if False:", "twice"),
     ("sends an order once", "3.6", 6, 'elif status == "SCHEDULED"', "elif False", "sent"),
+    ("sends before it stores", "3.6", 6, GIVE, SEND_THEN_GIVE, "first"),
     ("takes a new life for the old one", "3.6", 6, "elif boot != alive", "elif not alive", "again"),
     ("believes older attempts", "3.3", 3, "task[1] ~= ARGV[1] or", "", "older"),
 ]

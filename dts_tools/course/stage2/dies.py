@@ -8,11 +8,14 @@ from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import JournaledTask
 
 SCHEDULER = "scheduler-1"
+WATCHED = 1.5
+"""For how many seconds the task of a living agent is watched."""
 
 
 def check(trial: CheckRun) -> None:
     """Kill an agent in the middle of a task: first while the scheduler runs, then while it does not."""
     start_agents(trial, SCHEDULER)
+    _leaves_the_living(trial)
     task = trial.give(TARGET, trial.task("report", "echo by $TASK_ATTEMPT", held=True))
     trial.expect("began", trial.runs(task, 1))
     victim = agent_of(trial, task)
@@ -27,6 +30,17 @@ def check(trial: CheckRun) -> None:
     trial.expect("number", trial.fields(task, attempt=number, result=f"by {number}\n"), within=0.5, number=number)
     trial.expect("waiting", trial.fields(waiting, status="SUCCESS"), victim=victim)
     _dies_unseen(trial, victim)
+
+
+def _leaves_the_living(trial: CheckRun) -> None:
+    """Keep one agent busy while the other is idle. Raises CheckFailed if the idle one gets that task, too."""
+    # When this task has run, the scheduler is at work.
+    trial.wait_for(trial.fields(trial.push(trial.task("hello", "echo hello")), status="SUCCESS"), WITHIN)
+    task = trial.give(SURVIVOR, trial.task("slow", "echo once", held=True))
+    trial.wait_for(trial.runs(task, 2), WATCHED)
+    task.go_on()
+    trial.wait_for(trial.fields(task, status="SUCCESS"), WITHIN)
+    trial.expect("living", trial.runs(task, 1), within=0, task=task.id, agent=SURVIVOR)
 
 
 def _expect_again(trial: CheckRun, task: JournaledTask, victim: str) -> None:

@@ -1,11 +1,14 @@
 """3.6: a student's scheduler sends tasks to agents by Kafka."""
 
 import threading
+import time
 
 from dts_tools.course.check_run import CheckRun
+from dts_tools.course.expectations import Expectation
 from dts_tools.course.redis_proxy import Command
 from dts_tools.course.servers import SESSION
 from dts_tools.course.stage2.election import TAKEOVER
+from dts_tools.course.stage3.fake_scheduler import bus_of
 from dts_tools.course.step import BOTH, MANAGER, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import ONLY_FIRST, JournaledTask
@@ -15,6 +18,8 @@ AGENT, OTHER, SCHEDULER = "agent-1", "agent-2", "scheduler-1"
 WORKERS = (AGENT, "manager-1", SCHEDULER)
 TRIES = 3
 """How often the scheduler is killed before it sends, until the agent keeps its lease meanwhile."""
+SLOW = 0.4
+"""Seconds by which a command to Redis is delayed, so that an order which was sent before it arrives first."""
 
 
 def check(trial: CheckRun) -> None:
@@ -24,6 +29,7 @@ def check(trial: CheckRun) -> None:
     first = trial.push(trial.task("hello", f"echo {word}"))
     trial.expect("works", trial.fields(first, status="SUCCESS", result=f"{word}\n"), within=20)
     trial.expect("removed", trial.length(f"queue:agent:{AGENT}", 0), task=first.id)
+    _stores_first(trial)
     for _ in range(TRIES):
         unsent = _killed_before_it_sends(trial)
         trial.start(SCHEDULER)
@@ -41,6 +47,29 @@ def check(trial: CheckRun) -> None:
     again = trial.fields(long, status="SUCCESS", attempt="2", result="by 2\n")
     trial.expect("again", again, within=SESSION + 13, task=long.id)
     _dies_unseen(trial)
+
+
+def _stores_first(trial: CheckRun) -> None:
+    """Delay the scheduler's commands about a task. Raises CheckFailed if its order arrives before it is stored."""
+    task = trial.task("careful", "echo stored")
+    held_since: dict[tuple[str, ...], float] = {}
+
+    def is_slow(command: Command) -> bool:
+        if task.key not in command or trial.redis.hexists(task.key, "attempt"):
+            return False
+        return time.monotonic() - held_since.setdefault(tuple(command), time.monotonic()) < SLOW
+
+    def ordered() -> tuple[bool, str]:
+        return any(task.id.encode() in order.body for order in bus_of(trial).orders(AGENT)), ""
+
+    # The first read connects, which takes longer than the delay.
+    ordered()
+    trial.cables[SCHEDULER].holds = is_slow
+    trial.push(task)
+    trial.wait_for(Expectation("", ordered), 20)
+    trial.expect("first", trial.fields(task, agent=AGENT), within=0, task=task.id)
+    trial.cables[SCHEDULER].holds = None
+    trial.wait_for(trial.length(f"queue:agent:{AGENT}", 0), 20)
 
 
 def _dies_unseen(trial: CheckRun) -> None:
