@@ -288,6 +288,8 @@ class Settings(BaseModel):
     api_origins: tuple[str, ...] = Field(
         (), description="web origins that may call the API from a browser, comma-separated; none if unset"
     )
+    oidc_config: Path | None = Field(None, description="stage 5: the login file; turns login by OpenID Connect on")
+    oidc_client_secret: str = Field("", repr=False, description="the secret of the client that this file names")
     notify_url: str = Field(
         "",
         repr=False,

@@ -13,7 +13,7 @@ from common.clock import Clock
 from common.domain.errors import BadSetting, Unavailable
 from common.domain.text import trimmed
 from common.process.settings import Settings
-from common.process.tokens import Role, Token, Tokens
+from common.process.tokens import NAME, Role, Token, Tokens
 from dts_client.tls import is_loopback
 from stage4_api.api.problems import (
     FORBIDDEN,
@@ -46,6 +46,16 @@ class StoredTokens(Protocol):
         """Record that a token was accepted. Does not block."""
 
 
+class Logins(Protocol):
+    """The sessions of people who have logged in, which a plug-in provides. A session works like a token."""
+
+    def is_session(self, secret: str) -> bool:
+        """Return whether a secret has the form of a session's."""
+
+    def whose(self, secret: str) -> Token | None:
+        """Return the person and role of a session, or None if it has ended. Raises Unavailable."""
+
+
 class RunnerRules(Protocol):
     """What the role runner may do, which a plug-in provides. Without one it may do nothing."""
 
@@ -66,10 +76,12 @@ class AccessControl:
         refused: Callable[[str, str], object],
         stored: StoredTokens | None = None,
         runners: RunnerRules | None = None,
+        *,
+        logins: Logins | None = None,
     ) -> None:
         """`refused` is called with the code of each refusal, and the name of the token if it is known."""
         self._refused, self._stored, self._required = refused, stored, settings.api_require_token
-        self._runners = runners
+        self._runners, self.logins = runners, logins
         self._tokens = Tokens(settings.api_tokens, settings.api_token, clock)
         self._rates = RateLimiter(settings.api_rate, clock)
         self._origins, self._clock = frozenset(settings.api_origins), clock
@@ -77,7 +89,7 @@ class AccessControl:
     @property
     def open(self) -> bool:
         """Whether everybody may do everything. Only the settings decide that; stored tokens never close an API."""
-        return not (self._required or self._tokens.asked_for)
+        return not (self._required or self._tokens.asked_for or self.logins)
 
     def unread(self) -> str:
         """Return why the file of tokens can't be read, in which case all requests are refused; '' if it can."""
@@ -139,11 +151,24 @@ class AccessControl:
         if token.role is Role.RUNNER and self._runners and self._runners.allows(route):
             return
         if not token.role.covers(role):
-            why = f"token {token.name!r} has the role {token.role}; this needs the role {role}"
+            who = f"token {token.name!r}" if NAME.fullmatch(token.name) else token.name
+            why = f"{who} has the role {token.role}; this needs the role {role}"
             raise self._refusal(FORBIDDEN, why, token.name)
 
     def _whose(self, secret: str) -> Token:
-        return self._holding(self._tokens.whose(secret) or self._from_store(lambda stored: stored.whose(secret)))
+        token = self._tokens.whose(secret)
+        if token is None and self.logins and self.logins.is_session(secret):
+            return self._person(self.logins, secret)
+        return self._holding(token or self._from_store(lambda stored: stored.whose(secret)))
+
+    def _person(self, logins: Logins, secret: str) -> Token:
+        try:
+            token = logins.whose(secret)
+        except Unavailable as error:
+            raise Problem(UNAVAILABLE, f"the session can't be checked now: {error}. Nothing was done") from error
+        if token is None:
+            raise self._refusal(UNAUTHENTICATED, "the session has ended; log in again: dts login")
+        return token
 
     def _from_store(self, find: Callable[[StoredTokens], Token | None]) -> Token | None:
         try:
@@ -218,7 +243,8 @@ def listen_address(settings: Settings) -> tuple[str, int]:
         host, port = None, None
     if not host or port is None or parts.netloc != text or "@" in text:
         raise BadSetting(f"DTS_API_LISTEN: {text!r} is not host:port, like 127.0.0.1:8080 or [::1]:8080")
-    if not (settings.api_require_token or settings.api_tokens or settings.api_token or is_local(host)):
+    closed = settings.api_require_token or settings.api_tokens or settings.api_token or settings.oidc_config
+    if not (closed or is_local(host)):
         raise BadSetting(
             f"DTS_API_LISTEN: {text} is open to other machines, and there are no tokens; make one with "
             "`dts token new NAME --role admin --file F` and set DTS_API_TOKENS=F, or listen on 127.0.0.1"

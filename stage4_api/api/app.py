@@ -132,9 +132,10 @@ def create_app(
     """
     routes = [*ROUTES, *more]
     refusals = DenialLog(service, settings.api, clock)
-    stored = _from_plugin("STORED_TOKENS")
+    stored, config = _from_plugin("STORED_TOKENS"), settings.oidc_config
+    logins = _from_plugin("LOGINS")(config, service, settings, clock, refusals.note) if config else None
     access = AccessControl(
-        settings, clock, refusals.note, stored and stored(service, clock), _from_plugin("RUNNER_RULES")
+        settings, clock, refusals.note, stored and stored(service, clock), _from_plugin("RUNNER_RULES"), logins=logins
     )
     app = Api("dts.api", static_folder=None)
     app.access, app.refusals = access, refusals

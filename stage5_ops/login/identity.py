@@ -1,0 +1,40 @@
+"""Internal. The names of people in the audit log and in `startedBy`, and how to tell whether two callers are the same.
+
+A person is a provider's issuer and subject. Their name, like `alice~3f9a1c0b2d4e5f60`, is a readable part and a hash of
+these two. People may be able to choose the readable part, so only the hash identifies them. No token's name has a `~`.
+"""
+
+import hashlib
+import json
+import re
+import unicodedata
+
+PERSON_ID = "[0-9a-f]{16}"
+_NAME = re.compile(f"[^/~]*~({PERSON_ID})")
+_LONGEST = 47
+"""Of the readable part. The whole name is then no longer than that of a token."""
+
+
+def person_name(issuer: str, subject: str, readable: str) -> str:
+    """Return the name of a person. In `readable`, all but letters, digits and `.@-` becomes `_`."""
+    digest = hashlib.sha256(json.dumps([issuer, subject]).encode()).hexdigest()
+    shown = re.sub(r"[^\w.@-]+", "_", unicodedata.normalize("NFKC", readable))[:_LONGEST].strip("_.@-")
+    return f"{shown or 'person'}~{digest[:16]}"
+
+
+def person_id(name: str) -> str:
+    """Return the id in the name of a person; '' for any other name, like that of a token."""
+    found = _NAME.fullmatch(name)
+    return found[1] if found else ""
+
+
+def caller_id(by: str) -> str:
+    """Return who is meant by a `by` or `startedBy`, whichever API they used and whatever they were called then.
+
+    `api-1/alice~3f9a1c0b2d4e5f60` gives `person:3f9a1c0b2d4e5f60`, and `api-1/ci` gives `token:ci`. A text without a
+    name, like `schedule:nightly`, is returned as it is.
+    """
+    _, slash, name = by.partition("/")
+    if not slash:
+        return by
+    return f"person:{person}" if (person := person_id(name)) else f"token:{name}"

@@ -1,0 +1,1 @@
+"""Internal. All that talks to the provider. Only this folder imports Authlib and joserfc."""

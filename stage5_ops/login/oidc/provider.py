@@ -1,0 +1,123 @@
+"""Internal. Provider: discovery, the requests of a login, and the check of ID tokens."""
+
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import urlencode
+
+from authlib.common.errors import AuthlibBaseError
+from authlib.oauth2.auth import ClientAuth
+from authlib.oauth2.rfc6749.parameters import prepare_grant_uri
+from authlib.oauth2.rfc7636 import create_s256_code_challenge
+from authlib.oidc.core import CodeIDToken
+from joserfc import jwt
+from joserfc.errors import JoseError
+from joserfc.jwk import KeySet, import_key
+from joserfc.jws import JWSRegistry
+
+from common.clock import Clock
+from stage5_ops.login.config import LoginConfig, is_private_url
+from stage5_ops.login.errors import LoginRefused, ProviderUnavailable, printable
+from stage5_ops.login.oidc.http import JsonClient
+
+ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512")
+"""Only signatures with the provider's private key. Neither a token nor the provider can add to this list."""
+LEEWAY = 60
+"""By how many seconds the clocks of dts and the provider may differ."""
+DISCOVERY_AGE = 30.0
+"""For how many seconds the provider's addresses are reused."""
+
+
+class Provider:
+    """Thread-safe. Creating it contacts nobody. Its methods block for a few seconds, and raise ProviderUnavailable."""
+
+    def __init__(self, config: LoginConfig, client_secret: str, clock: Clock) -> None:
+        self.config, self._secret, self._clock = config, client_secret, clock
+        self._http = JsonClient(config.ca)
+        self._discovered: tuple[float, Mapping[str, Any]] = (float("-inf"), {})
+
+    def metadata(self) -> Mapping[str, Any]:
+        """Return the provider's discovery document."""
+        now, (at, found) = self._clock.monotonic(), self._discovered
+        if now - at >= DISCOVERY_AGE:
+            found = self._http.request(f"{self.config.issuer.rstrip('/')}/.well-known/openid-configuration")
+            if found.get("issuer") != self.config.issuer:
+                raise ProviderUnavailable(
+                    f"the provider's issuer is {printable(str(found.get('issuer')))!r}, but the login file has "
+                    f"{self.config.issuer!r}; they must be exactly the same"
+                )
+            self._discovered = (now, found)
+        return found
+
+    def endpoint(self, name: str) -> str:
+        """Return an address of the discovery document, like `token_endpoint`."""
+        url = self.metadata().get(name)
+        if not isinstance(url, str):
+            raise ProviderUnavailable(f"the provider has no {name}")
+        if not is_private_url(url):
+            raise ProviderUnavailable(f"the provider's {name} {printable(url)!r} does not use HTTPS")
+        return url
+
+    def authorization_url(self, state: str, nonce: str, verifier: str, *, prompt: str | None = None) -> str:
+        """Return the address at which a browser logs in."""
+        config, challenge = self.config, create_s256_code_challenge(verifier)
+        more = {"nonce": nonce, "code_challenge": challenge, "code_challenge_method": "S256", "prompt": prompt}
+        url, scope = self.endpoint("authorization_endpoint"), " ".join(config.scopes)
+        return prepare_grant_uri(url, config.client_id, "code", config.redirect_uri, scope, state, **more)
+
+    def post(self, endpoint: str, form: Mapping[str, str]) -> dict[str, Any]:
+        """Send a form as this client, and return the answer. Raises ProviderRefused if it is an error of OAuth."""
+        client = ClientAuth(self.config.client_id, self._secret, self._auth_method())
+        headers = {"Content-Type": "application/x-www-form-urlencoded"}
+        url, sent, body = client.prepare("POST", self.endpoint(endpoint), headers, urlencode(form))
+        return self._http.request(url, sent, body)
+
+    def keys(self) -> KeySet:
+        """Return the provider's keys for signatures. They are never cached, so a rotation has effect at once."""
+        listed = self._http.request(self.endpoint("jwks_uri")).get("keys")
+        keys = []
+        for entry in listed if isinstance(listed, list) else ():
+            if isinstance(entry, dict) and entry.get("kty") in ("RSA", "EC") and entry.get("use", "sig") == "sig":
+                try:
+                    keys.append(import_key(entry))
+                except (JoseError, ValueError, TypeError, LookupError):
+                    # One key of an unknown kind must not make the others useless (RFC 7517, section 5).
+                    continue
+        if not keys:
+            raise ProviderUnavailable("the provider publishes no RSA or EC key; let it sign ID tokens with RS256")
+        return KeySet(keys)
+
+    def checked_claims(self, answer: Mapping[str, Any], nonce: str | None) -> dict[str, Any]:
+        """Return the claims of the ID token in an answer of the token endpoint. Raises LoginRefused."""
+        text, config = answer.get("id_token"), self.config
+        if not isinstance(text, str):
+            raise LoginRefused("bad-token", "the provider sent no ID token; does the client allow the scope openid?")
+        keys = self.keys()
+        options: dict[str, Any] = {
+            "iss": {"essential": True, "value": config.issuer},
+            "aud": {"essential": True, "value": config.client_id},
+            "sub": {"essential": True},
+        }
+        expected = {"nonce": nonce, "client_id": config.client_id, "access_token": answer.get("access_token")}
+        try:
+            # Providers add headers of their own.
+            token = jwt.decode(text, keys, registry=JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False))
+            claims = CodeIDToken(token.claims, token.header, options, expected)
+            claims.validate(int(self._clock.time()), LEEWAY)
+        except (JoseError, AuthlibBaseError, ValueError, TypeError) as error:
+            raise LoginRefused("bad-token", f"the provider's ID token is invalid: {printable(str(error))}") from None
+        return dict(claims)
+
+    def user_info(self, answer: Mapping[str, Any], subject: str) -> Mapping[str, Any]:
+        """Return the claims that the provider has about this subject outside of the ID token; {} if it offers none."""
+        token = answer.get("access_token")
+        if not isinstance(token, str) or not self.metadata().get("userinfo_endpoint"):
+            return {}
+        claims = self._http.request(self.endpoint("userinfo_endpoint"), {"Authorization": f"Bearer {token}"})
+        return claims if claims.get("sub") == subject else {}
+
+    def _auth_method(self) -> str:
+        if not self._secret:
+            return "none"
+        offered = self.metadata().get("token_endpoint_auth_methods_supported")
+        only_post = isinstance(offered, list) and "client_secret_basic" not in offered
+        return "client_secret_post" if only_post else "client_secret_basic"

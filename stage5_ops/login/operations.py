@@ -1,0 +1,60 @@
+"""Internal. The operations on sessions. The API creates their secrets; only hashes are sent and stored."""
+
+import hmac
+
+from common.domain.errors import Rejected
+from common.domain.status import Answer
+from common.process.tokens import Role
+from common.service.audit import Audited
+from common.service.operations import Document, Operations, changes, reads
+from stage5_ops.login.identity import person_id
+from stage5_ops.login.sessions.store import MAX_LISTED, SessionStore, session_id
+
+_STARTED = Audited(
+    "session.start",
+    changed=lambda record, result: [record["sessionId"]] if result["answer"] == Answer.OK else [],
+    attempted=lambda record: [record["sessionId"]],
+)
+# With the person's name, so that the log still says whose sessions they were.
+_ENDED = Audited("session.end", changed=lambda person, ended: [person, *ended] if ended else [])
+
+
+class StoreSessions(Operations):
+    """The operations on sessions. The API decides whose sessions a caller may see and end."""
+
+    @changes(_STARTED, None)
+    def start_session(self, record: Document, seconds: int, token_digest: str, token_seconds: int, by: str) -> Document:
+        """Store a session, unless its ID token was used before. Returns the `answer` and the `session`."""
+        if not person_id(record["person"]):
+            raise Rejected("a session needs the name of a person")
+        answer, stored = SessionStore(self._store).start(record, seconds, token_digest, token_seconds)
+        return {"answer": str(answer), "session": _public(stored)}
+
+    @reads(Role.VIEWER)
+    def session_by_hash(self, digest: str) -> Document | None:
+        """Return the session whose secret has this hash, or None if it has ended."""
+        found = SessionStore(self._store).get([session_id(digest)])
+        return _public(found[0]) if found and hmac.compare_digest(found[0].get("digest", ""), digest) else None
+
+    @reads(Role.VIEWER)
+    def get_session(self, session: str) -> Document | None:
+        """Return the session with this id, or None if it has ended."""
+        return next(map(_public, SessionStore(self._store).get([session])), None)
+
+    @reads(Role.VIEWER)
+    def list_sessions(self, person: str) -> Document:
+        """Return the newest `sessions` of the person with this id ('' for all), and whether there are `more`."""
+        found = SessionStore(self._store).newest(person)
+        return {"sessions": [_public(record) for record in found[:MAX_LISTED]], "more": len(found) > MAX_LISTED}
+
+    @changes(_ENDED, Role.VIEWER)
+    def end_sessions(self, person: str, session: str, by: str) -> list[str]:
+        """End one session of the person with this name, or all if `session` is ''. Returns their ids."""
+        return SessionStore(self._store).end(person_id(person), session)
+
+
+OPERATIONS = [StoreSessions]
+
+
+def _public(record: Document) -> Document:
+    return {field: value for field, value in record.items() if field != "digest"}

@@ -1,0 +1,152 @@
+"""Internal. LoginService: turns the provider's answer into a session. The code flow and the device flow both use it."""
+
+import logging
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from common.clock import Clock
+from common.domain.errors import BadSetting, Unavailable
+from common.domain.status import Answer
+from common.domain.tracing import caller
+from common.process.settings import Settings
+from common.process.tokens import Token, hash_secret
+from common.service.operations import Document, retry_once
+from stage5_ops.console.sessions import Signer
+from stage5_ops.login.config import LoginConfig, read_config
+from stage5_ops.login.errors import LoginRefused, ProviderUnavailable, printable, problem_of
+from stage5_ops.login.identity import person_name
+from stage5_ops.login.oidc.provider import LEEWAY, Provider
+from stage5_ops.login.operations import StoreSessions
+from stage5_ops.login.sessions.check import PREFIX, TOO_OLD, SessionCheck
+from stage5_ops.login.sessions.store import session_id
+
+log = logging.getLogger("dts.login")
+
+_MAX_SHOWN = 30
+"""How many groups a refusal names."""
+
+
+@dataclass(frozen=True, slots=True)
+class NewSession:
+    """A session with its secret, which is a bearer token and is stored nowhere."""
+
+    secret: str = field(repr=False)
+    session: Document
+
+
+class LoginService:
+    """The Logins of stage4_api.api.access. Thread-safe. Creating it contacts nobody, but can raise BadSetting."""
+
+    def __init__(
+        self, path: Path, service: object, settings: Settings, clock: Clock, refused: Callable[[str, str], object]
+    ) -> None:
+        """`refused` writes to the audit log, and merges equal entries: it gets a problem's code and the person."""
+        self._path, self._settings, self._clock, self.refused = path, settings, clock, refused
+        self._store = StoreSessions.on(service)
+        self._provider = Provider(read_config(path), settings.oidc_client_secret, clock)
+        self.sessions = SessionCheck(service, Signer(settings.rpc_secret), clock)
+
+    @property
+    def provider(self) -> Provider:
+        """The provider, by the login file as it is now. Raises ProviderUnavailable if that has become invalid."""
+        try:
+            config = read_config(self._path)
+        except BadSetting as error:
+            log.error("nobody can log in with the provider: %s", error)  # noqa: TRY400  # the text says all
+            raise ProviderUnavailable("the login file of dts is invalid; the API's log says why") from None
+        if config != self._provider.config:
+            self._provider = Provider(config, self._settings.oidc_client_secret, self._clock)
+        return self._provider
+
+    @property
+    def config(self) -> LoginConfig:
+        return self.provider.config
+
+    def is_session(self, secret: str) -> bool:
+        return secret.startswith(PREFIX)
+
+    def whose(self, secret: str) -> Token | None:
+        return self.sessions.whose(secret)
+
+    def start_session(self, answer: Mapping[str, Any], nonce: str | None = None, via: str = "cli") -> NewSession:
+        """Check an answer of the token endpoint, and start a session. `via` is `console` or `cli`.
+
+        Raises LoginRefused, which is audited; ProviderUnavailable; and Unavailable if the session can't be stored.
+        """
+        try:
+            return self._start(self.provider, answer, nonce, via)
+        except LoginRefused as error:
+            log.warning("a login was refused: %s", error)
+            self.refused(problem_of(error).kind.code, error.person)
+            raise
+
+    def _start(self, provider: Provider, answer: Mapping[str, Any], nonce: str | None, via: str) -> NewSession:
+        config, checked = provider.config, provider.checked_claims(answer, nonce)
+        claims = checked
+        if _claim(claims, config.groups_claim) is None:
+            claims = {**_user_info(provider, answer, checked["sub"]), **checked}
+        names = (_claim(claims, name) for name in (config.name_claim, "name", "email"))
+        readable = next((name for name in names if name and isinstance(name, str)), "")
+        person, groups = person_name(config.issuer, checked["sub"], readable), _groups(claims, config.groups_claim)
+        grant = config.grant_for(groups)
+        if grant is None:
+            raise _no_group(person, groups, config.groups_claim)
+        secret = self.sessions.new_secret()
+        record = {
+            "sessionId": session_id(hash_secret(secret)),
+            "digest": hash_secret(secret),
+            "person": person,
+            "subject": printable(str(checked["sub"]), 255),
+            "role": str(grant.role),
+            "jobs": list(grant.jobs) or None,
+            "groups": [group for group in config.groups if group in groups],
+            "via": via,
+            "address": caller.get().address or None,
+        }
+        return NewSession(secret, self._save(record, config.session_length, answer["id_token"], checked["exp"]))
+
+    def _save(self, record: Document, seconds: int, id_token: str, expiry: float) -> Document:
+        # Without the signature, which can be written in more than one way.
+        used = hash_secret(id_token.rpartition(".")[0])
+        valid = int(min(max(expiry - self._clock.time(), 0), 365 * 86_400)) + 2 * LEEWAY
+        by = f"{self._settings.api}/{record['person']}"
+        try:
+            result = retry_once(lambda: self._store.start_session(record, seconds, used, valid, by))
+        except BadSetting as error:
+            raise Unavailable(TOO_OLD if "unknown method" in str(error) else str(error)) from error
+        if result["answer"] == Answer.CONFLICT:
+            raise LoginRefused("replayed", "the provider's ID token was used before; log in again", record["person"])
+        session: Document = result["session"]
+        return session
+
+
+def _user_info(provider: Provider, answer: Mapping[str, Any], subject: str) -> Mapping[str, Any]:
+    """Some providers leave the groups out of the ID token. Others leave out an empty list, so this may add nothing."""
+    try:
+        return provider.user_info(answer, subject)
+    except ProviderUnavailable as error:
+        raise ProviderUnavailable(f"the ID token has no claim {provider.config.groups_claim!r}, and {error}") from None
+
+
+def _claim(claims: Mapping[str, Any], name: str) -> Any:
+    """Return a claim by its name, which may contain dots, or else by a path like realm_access.roles; or None."""
+    if name in claims:
+        return claims[name]
+    found: Any = claims
+    for part in name.split("."):
+        found = found.get(part) if isinstance(found, Mapping) else None
+    return found
+
+
+def _groups(claims: Mapping[str, Any], name: str) -> list[str]:
+    found = _claim(claims, name)
+    return [group for group in (found if isinstance(found, list) else [found]) if isinstance(group, str)]
+
+
+def _no_group(person: str, groups: list[str], claim: str) -> LoginRefused:
+    shown = [printable(group, 100) for group in groups[:_MAX_SHOWN]] + ["…"] * (len(groups) > _MAX_SHOWN)
+    sent = f"the groups {', '.join(shown)}" if shown else f"no groups in the claim {claim!r}"
+    why = f"{person} is in no group that has a role in dts; the provider sent {sent}"
+    return LoginRefused("no-group", f"{why}. Ask an admin to add you to a group, then log in again", person, shown)

@@ -1,0 +1,1 @@
+"""Internal. Sessions: how they are stored, checked, listed and ended."""

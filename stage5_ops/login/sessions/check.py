@@ -1,0 +1,71 @@
+"""Internal. SessionCheck: how an API checks the secret of a session. It never asks the provider."""
+
+import hmac
+import secrets
+import threading
+from functools import partial
+
+from common.clock import Clock
+from common.domain.errors import BadSetting, Unavailable
+from common.process.tokens import Role, Token, hash_secret
+from common.service.operations import Document
+from stage5_ops.console.sessions import Signer
+from stage5_ops.login.calls import BoundedCalls
+from stage5_ops.login.operations import StoreSessions
+from stage5_ops.tokens.access import MAX_AGE, MAX_WAITING, TIMEOUT
+
+PREFIX = "dts_ss_"
+_SIGNATURE = 22
+"""How many characters at the end of a secret are its signature."""
+_MAX_KNOWN = 10_000
+TOO_OLD = "a task-manager is too old for logins; upgrade all of them"
+
+
+class SessionCheck:
+    """Asks a task-manager, and reuses the answer for a second. Thread-safe.
+
+    Secrets are random, and also signed with the key that all APIs share. So a made-up one causes no call.
+    """
+
+    def __init__(self, service: object, seal: Signer, clock: Clock) -> None:
+        self._service, self._seal, self._clock = StoreSessions.on(service), seal, clock
+        self._calls = BoundedCalls("a task-manager", MAX_WAITING, TIMEOUT)
+        self._lock = threading.Lock()
+        self._known: dict[str, tuple[float, Token | None]] = {}
+        """By the hash of the secret: when the call began, and its result."""
+
+    def new_secret(self) -> str:
+        """Return a secret with 256 random bits."""
+        return self._signed(PREFIX + secrets.token_urlsafe(32))
+
+    def whose(self, secret: str) -> Token | None:
+        """Return the session's person and role as a Token, or None if it has ended. Raises Unavailable."""
+        if not (secret.isascii() and hmac.compare_digest(secret, self._signed(secret[:-_SIGNATURE]))):
+            return None
+        digest, now = hash_secret(secret), self._clock.monotonic()
+        asked, token = self._known.get(digest, (float("-inf"), None))
+        if now - asked < MAX_AGE:
+            return token
+        try:
+            token = _token(self._calls.call(partial(self._service.session_by_hash, digest)), digest)
+        except BadSetting as error:
+            raise Unavailable(TOO_OLD if "unknown method" in str(error) else str(error)) from error
+        with self._lock:
+            if len(self._known) >= _MAX_KNOWN:
+                self._known.clear()
+            self._known[digest] = (now, token)
+        return token
+
+    def forget(self) -> None:
+        """Forget all answers, because this API has just ended a session."""
+        with self._lock:
+            self._known.clear()
+
+    def _signed(self, text: str) -> str:
+        return text + self._seal.proof("login", text)[:_SIGNATURE]
+
+
+def _token(session: Document | None, digest: str) -> Token | None:
+    if session is None or session.get("role") not in list(Role):
+        return None
+    return Token(session["person"], Role(session["role"]), digest, jobs=tuple(session["jobs"] or ()))
