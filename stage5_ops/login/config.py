@@ -168,7 +168,7 @@ def _groups(groups: object) -> dict[str, Grant]:
 
 
 def _grant(group: str, value: object) -> Grant:
-    fields = value if isinstance(value, dict) else {"role": value}
+    fields: dict[str, Any] = value if isinstance(value, dict) else {"role": value}
     if fields.keys() - {"role", "jobs"} or fields.get("role") not in list(Role):
         raise ValueError(f"{group}: write viewer, operator, admin or {{role: runner, jobs: [report*]}}")
     jobs = _words(fields.get("jobs", []), f"{group}: jobs")
