@@ -8,6 +8,7 @@ from pydantic import BaseModel, ConfigDict, ValidationError
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails, to_json
 
+from common.domain.approval import ONLY_JOBS
 from common.domain.coercion import coerce, first_valid, parse_json
 from common.domain.errors import BadText, Rejected
 from common.domain.names import WORKFLOW_FIELDS, error_message
@@ -115,6 +116,8 @@ class DocumentReader:
         path, _, name = where.rpartition(".")
         if name in WORKFLOW_FIELDS:
             return phrase("document.in-workflow", "; tasks in a `workflow` have it")
+        if name == "approval":
+            return ONLY_JOBS
         part = self._other_parts.get(path.partition(".")[0], self._parts) if path else model
         known = [info.alias or field for field, info in part.model_fields.items()]
         near = get_close_matches(name, known, n=1)

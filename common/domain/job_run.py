@@ -21,6 +21,8 @@ class JobRun:
     started_by: str
     request: str = field(default="", compare=False)
     """A digest of the request if it may be repeated. Stored, but not shown."""
+    approval: Mapping[str, Any] | None = None
+    """If a task needs an approval: its rule and, once stored, how it stands (common.domain.approval)."""
 
     def document(self) -> dict[str, Any]:
         return {
@@ -28,12 +30,14 @@ class JobRun:
             "revision": self.revision,
             "params": dict(self.params),
             "startedBy": self.started_by,
+            **({"approval": dict(self.approval)} if self.approval else {}),
         }
 
     @classmethod
     def of(cls, document: Mapping[str, Any]) -> Self:
         """Read what `document` returned."""
-        return cls(document["jobId"], document["revision"], document["params"], document["startedBy"])
+        job_id, revision, params = document["jobId"], document["revision"], document["params"]
+        return cls(job_id, revision, params, document["startedBy"], approval=document.get("approval"))
 
 
 def with_job(request: M, run: JobRun) -> M:

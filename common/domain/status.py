@@ -47,6 +47,10 @@ class Verb(StrEnum):
     EXPIRE = "expire"
     JUDGE = "judge"
     """All tasks that it needs have ended: it becomes ready, or is skipped."""
+    ASK = "ask"
+    """It begins to wait for an approval. Only stage 5 has this verb, APPROVE and REJECT."""
+    APPROVE = "approve"
+    REJECT = "reject"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +80,9 @@ TRANSITIONS = MappingProxyType(
         # Tasks at an agent expire at the start gate, or after they were taken back, because they may have started.
         Verb.EXPIRE: _transition("PENDING SCHEDULED DISPATCHED", "FAILED"),
         Verb.JUDGE: _transition("PENDING", "PENDING CANCELLED"),
+        Verb.ASK: _transition("PENDING", "PENDING"),
+        Verb.APPROVE: _transition("PENDING", "PENDING"),
+        Verb.REJECT: _transition("PENDING", "CANCELLED"),
     }
 )
 

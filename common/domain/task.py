@@ -9,6 +9,7 @@ from pydantic import ValidationError, field_validator
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
+from common.domain.approval import ONLY_JOBS
 from common.domain.coercion import coerce, first_valid, parse_json
 from common.domain.errors import BadText, InvalidTask
 from common.domain.job_run import JobRun
@@ -176,6 +177,8 @@ def _error_message(detail: ErrorDetails) -> str:
         where = f"{where}.{cause.number}"
     if where in WORKFLOW_FIELDS:
         return f"{where!r} is a field of tasks in workflows: submit a workflow with this task"
+    if where == "approval":
+        return f"{where!r} is not a field of a task{ONLY_JOBS}"
     if detail["type"] == "extra_forbidden":
         known = [to_camel(name) for name in Submission.model_fields]
         near = get_close_matches(where, known, n=1)

@@ -33,8 +33,11 @@ LATE_AFTER = "lateAfter"
 SERVER_FIELDS = {LATE_AFTER: "late_after"}
 """The fields of tasks, workflows, schedules and jobs that only stage 5 has, but that agents need not know."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
+APPROVAL, HOOK = "approval", "hook"
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
-STAGE_5_FEATURES = frozenset({*STAGE_5_FIELDS, *SERVER_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS, ARCHIVE})
+STAGE_5_FEATURES = frozenset(
+    {*STAGE_5_FIELDS, *SERVER_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS, ARCHIVE, APPROVAL, HOOK}
+)
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
 FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS})
 """The fields of a task that all agents of this version understand."""

@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, Any
 from pydantic.alias_generators import to_camel
 
 from common.clock import Clock
+from common.domain.approval import approval_decision, expired_text
 from common.domain.errors import Unanswered
 from common.domain.job_run import JobRun
 from common.domain.notify_headers import hide_headers
-from common.domain.phrases import Phrase, phrase, values_of, with_phrases
+from common.domain.phrases import phrase, values_of, with_phrases
 from common.domain.result import Reason, Result
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
@@ -118,9 +119,12 @@ def task_from_document(document: Mapping[str, Any]) -> Task:
 def latest_decision(task: Task, history: Sequence[Mapping[str, Any]], waiting: str) -> dict[str, Any]:
     """Return the latest decision on the task. `waiting` is the text from TaskReader.waiting."""
     stored: dict[str, Any] = with_phrases(_parsed(waiting), values_of(waiting))
+    if task.job and task.job.approval and (held := approval_decision(task.task_id, task.job.approval, task.status)):
+        return held
     if task.status is Status.PENDING:
         expires = {"expires": task.expires_at} if task.expires_at and not task.started_at else {}
         return (stored or {"because": NO_DECISION}) | expires
+    because: str
     if task.unreachable_since:
         because = phrase(
             "unreachable",
@@ -131,7 +135,7 @@ def latest_decision(task: Task, history: Sequence[Mapping[str, Any]], waiting: s
         times = {"unreachableSince": task.unreachable_since, "until": task.wait_until}
         return {"because": because, "chosen": task.agent, **times}
     if task.result and task.result.reason is Reason.EXPIRED:
-        because = Phrase(task.result.error, "expired", task.expires_at)
+        because = expired_text(task.result.error, task.expires_at)
         if "because" in stored:
             because = phrase("expired-after", "{}; before that, {}", because, stored["because"])
         return stored | {"because": because}

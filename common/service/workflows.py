@@ -130,6 +130,8 @@ class StoreWorkflows(Operations):
         (stored,) = self._store.workflows([workflow_id])
         if stored is None:
             return ""
+        if (run := stored.job) and any(task.approval for task in self._store.members(stored)):
+            raise InvalidWorkflow(f"a copy would run without its approval; start the job again: `dts run {run.job_id}`")
         workflow = stored.workflow
         # The copy of a job's run is a plain workflow, so it does not have the job's secrets.
         require_secrets(self._store, workflow.tasks.values(), InvalidWorkflow)
@@ -182,6 +184,7 @@ def _task_document(workflow_id: str, task: WorkflowTaskState) -> Document:
         "error": task.error or None,
         "skipped": bool(task.cause),
         "waitsFor": task.waits_for or None,
+        **({"approval": task.approval} if task.approval else {}),
     }
 
 

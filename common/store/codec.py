@@ -9,6 +9,7 @@ from typing import Any
 from pydantic.alias_generators import to_camel
 from pydantic_core import from_json
 
+from common.domain.approval import decode_approval, waiting_text
 from common.domain.errors import CorruptTask
 from common.domain.job_run import JobRun, job_of
 from common.domain.output import as_bytes, is_complete
@@ -59,13 +60,16 @@ def encode_submission(submission: Submission) -> list[str]:
 def encode_job(run: JobRun) -> list[str]:
     """Return the fields and values with which a task or workflow records its job."""
     flat = ["job", run.job_id, "jobRevision", str(run.revision), "jobParams", _json(run.params)]
+    if run.approval:
+        flat += ["approval", _json(run.approval), "unapproved", "1", "linked", "1", "stage5", "1"]
     return [*flat, "jobStartedBy", run.started_by, *(("jobRequest", run.request) if run.request else ())]
 
 
 def decode_job(fields: Mapping[str, str]) -> JobRun:
     """Read what `encode_job` wrote. Raises KeyError, ValueError and TypeError."""
     params = dict(json.loads(fields["jobParams"]))
-    return JobRun(fields["job"], int(fields["jobRevision"]), params, fields["jobStartedBy"])
+    approval = decode_approval(fields["approval"], fields["status"]) if "approval" in fields else None
+    return JobRun(fields["job"], int(fields["jobRevision"]), params, fields["jobStartedBy"], approval=approval)
 
 
 def _unusual(values: Sequence[Any]) -> list[str]:
@@ -139,9 +143,11 @@ def _excerpt(text: str, *, is_json: bool) -> str:
 
 
 def _waiting_reason(fields: dict[str, str]) -> str:
-    """Return why a task waits: what it needs, its limit, or the reason in the leading scheduler's note."""
+    """Return why a task waits: what it needs, its approval, its limit, or the leading scheduler's reason."""
     if "waitsFor" in fields:
         return needs_text(fields["waitsFor"], fields.get("workflow", ""))
+    if "unapproved" in fields:
+        return waiting_text(fields["taskId"], json.loads(fields["approval"])["role"])
     if "limitedBy" in fields:
         return limit_text(fields["limitedBy"])
     try:
@@ -201,7 +207,7 @@ _KINDS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter"), float),
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
     **dict.fromkeys(("secrets", "secretFiles", "reuse"), json.loads),
-    "jobParams": json.loads,
+    **dict.fromkeys(("jobParams", "approval"), json.loads),
     "status": Status,
     "reason": Reason,
 }

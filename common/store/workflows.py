@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from common.domain.approval import decode_approval, expired_text
 from common.domain.errors import CorruptTask
 from common.domain.job_run import JobRun, job_of
 from common.domain.phrases import Phrase, phrase
@@ -19,7 +20,7 @@ from dts_client.status import Submitted
 
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
-    *("error", "reason", "exitCode", "expiresAt"),
+    *("error", "reason", "exitCode", "expiresAt", "approval"),
 )
 """The fields of its tasks that a workflow shows."""
 
@@ -205,6 +206,7 @@ def _task_state(name: str, workflow_id: str, fields: Mapping[str, str]) -> Workf
     try:
         needs = [name_of(str(need), workflow_id) for need in json.loads(known["needs"] or "[]")]
         status, attempt = Status(known["status"]), int(known["attempt"] or 0)
+        approval = known["approval"] and decode_approval(known["approval"], status)["state"]
     except (ValueError, TypeError) as error:
         raise CorruptTask(f"task {task_id_of(workflow_id, name)!r} can't be read back: {error}") from error
     return WorkflowTaskState(
@@ -219,6 +221,7 @@ def _task_state(name: str, workflow_id: str, fields: Mapping[str, str]) -> Workf
         known["finishedAt"],
         _error(known),
         name_of(known["waitsFor"], workflow_id) if status is Status.PENDING else "",
+        approval,
     )
 
 
@@ -229,6 +232,6 @@ def _error(fields: Mapping[str, str]) -> str:
         how, _, cause = fields["cause"].partition(" ")
         return Phrase(error, f"skipped.{how}", cause)
     if reason == "EXPIRED":
-        return Phrase(error, "expired", fields["expiresAt"])
+        return expired_text(error, fields["expiresAt"])
     exit_code = phrase("exit-code", "exit code {}", fields["exitCode"])
     return exit_code if error == exit_code else error

@@ -52,6 +52,27 @@ class Logs(ApiModel):
     next_offset: int | None = None
 
 
+ApprovalState = Literal["later", "waiting", "approved", "rejected", "expired", "withdrawn"]
+
+
+class TaskApproval(ApiModel):
+    """The approval that a task of a job needs. It is asked for `later` while the task waits for others, and `withdrawn`
+    if the task has ended without a decision. One decision is for all tasks in its `scope`. `within` is in seconds.
+    """
+
+    state: ApprovalState
+    role: Literal["operator", "admin"]
+    within: float
+    scope: Literal["task", "shards", "workflow"]
+    asked_at: str | None
+    until: str | None
+    decided_by: str | None
+    decided_at: str | None
+    comment: str | None
+    retried_by: str | None
+    scheduled_by: list[str]
+
+
 class JobRun(ApiModel):
     """The job that a task or workflow is a run of. Only the server sets it."""
 
@@ -59,6 +80,7 @@ class JobRun(ApiModel):
     revision: int
     params: dict[str, str | int | bool]
     started_by: str
+    approval: TaskApproval | None = None
 
 
 class TaskDocument(TaskSpec):

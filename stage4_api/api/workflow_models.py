@@ -7,7 +7,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from common.domain.names import TaskId
 from common.domain.status import Status
 from common.domain.workflows.workflow import WorkflowId
-from stage4_api.api.models import JobRun
+from stage4_api.api.models import ApprovalState, JobRun
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 
@@ -73,6 +73,7 @@ class WorkflowTask(ApiModel):
     skipped: bool
     waits_for: str | None
     """The name of a task that it needs and that has not ended."""
+    approval: ApprovalState | None = None
 
 
 class WorkflowSummary(ApiModel):

@@ -157,9 +157,10 @@ class Jobs(Kind):
         job = Job.of(step["definition"]) if step["definition"] else None
         if not caller.admin:
             old = _readable(JobStore(caller.store).get(step["id"]), "job")
-            if any(one and one.has_secrets for one in (old, job)):
+            if any(one and one.needs_admin for one in (old, job)):
                 raise NeedsAdmin(
-                    "only an admin may write or delete a job that has or had secrets; use an admin's token"
+                    "only an admin may write or delete a job that has or had secrets, an approval or a hook; "
+                    "use an admin's token"
                 )
         if job:
             check_secrets(caller.store, job.tasks.values(), step["id"])

@@ -43,5 +43,5 @@ def is_editable(visit: PageRequest, job: Document) -> bool:
     if job.get("source") or not visit.may("operator"):
         return False
     with suppress(InvalidJob):
-        return visit.may("admin") or not Job.of_document(job).has_secrets
+        return visit.may("admin") or not Job.of_document(job).needs_admin
     return False

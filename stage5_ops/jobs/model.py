@@ -20,6 +20,7 @@ from common.domain.syntax.json_reader import load_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.approvals.model import Approval
 from stage5_ops.jobs.errors import InvalidJob
 from stage5_ops.jobs.parameters import Parameter
 from stage5_ops.jobs.patterns import MAX_SIZE, size_of
@@ -44,6 +45,7 @@ _NOT_IN_TASKS = {
     "startAt": phrase("job.start-at", "it would fit only one run; give the job a `schedule`"),
     "startBy": phrase("job.start-by", "it would fit only one run; write startWithin"),
     "needs": phrase("job.needs", "it would fit only one run; write a `workflow` instead of `task`"),
+    "approval": phrase("job.approval", "write it beside `task`, not inside it"),
 }
 
 
@@ -57,6 +59,7 @@ class JobWorkflowTask(WorkflowTaskSpec):
     """A task in the workflow of a job. By default it keeps running while its agent is unreachable."""
 
     on_agent_lost: Literal["requeue", "fail", "wait"] = "wait"
+    approval: Approval | None = Field(None, description="a second person must approve it, once its needs are met")
 
 
 class JobWorkflow(Workflow):
@@ -87,6 +90,7 @@ class Job(BaseModel):
     workflow: JobWorkflow | None = Field(None, description="instead of task: the workflow of each run")
     schedule: JobSchedule | None = Field(None, description="when it runs by itself")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
+    approval: Approval | None = Field(None, description="a second person must approve each run")
     keep: str | None = Field(
         None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
     )
@@ -186,8 +190,18 @@ class Job(BaseModel):
 
     @property
     def has_secrets(self) -> bool:
-        """Whether one of its tasks gets a secret. Only admins may write such a job."""
+        """Whether one of its tasks gets a secret."""
         return any(names for task in self.tasks.values() for names in _secrets_of(task).values())
+
+    @property
+    def has_approval(self) -> bool:
+        """Whether it, or one of its tasks, needs an approval."""
+        return bool(self.approval or (self.workflow and any(task.approval for task in self.workflow.tasks.values())))
+
+    @property
+    def needs_admin(self) -> bool:
+        """Whether only admins may write or delete it."""
+        return self.has_secrets or self.has_approval
 
     @property
     def timezone(self) -> str:
@@ -242,7 +256,9 @@ class Job(BaseModel):
         return hashlib.blake2b(text.encode(), digest_size=12).hexdigest()
 
 
-_READER = DocumentReader("job", InvalidJob, TaskSpec, LARGEST, {"params": Parameter, "schedule": JobSchedule})
+_READER = DocumentReader(
+    "job", InvalidJob, TaskSpec, LARGEST, {"params": Parameter, "schedule": JobSchedule, "approval": Approval}
+)
 
 
 def check_id(job_id: str) -> str:

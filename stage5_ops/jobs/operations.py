@@ -8,7 +8,7 @@ from common.domain.job_patterns import matches
 from common.domain.notify_headers import hide_headers, restore_headers
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
-from common.domain.versions import JOBS, features_used
+from common.domain.versions import APPROVAL, JOBS, features_used
 from common.process.tokens import Role
 from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import ANSWER, CHANGED, Codec
@@ -37,8 +37,9 @@ def check_job(store: TaskStore, job_id: str, job: Job, *_: object) -> None:
     job.check_size()
     tasks = job.tasks.values()
     notify = [part.notify for part in (*tasks, job.workflow, job.schedule) if part]
+    own = [JOBS, APPROVAL] if job.has_approval else [JOBS]
     # Features stay in use for ever, so runs need not check them again.
-    store.require([JOBS, *features_used(notify, tasks, [job, job.workflow, job.schedule])], InvalidJob)
+    store.require([*own, *features_used(notify, tasks, [job, job.workflow, job.schedule])], InvalidJob)
 
 
 def _has_id(arguments: Document) -> bool:
@@ -114,7 +115,7 @@ class StoreJobs(Operations):
         """Create or replace a job. If it has changed, it gets a new revision.
 
         With `revision`, the job is changed only if it still has that one; "0" means that it must not exist. Without
-        `source`, that stays as it is. Raises InvalidJob; and NeedsAdmin if the old or the new revision has secrets.
+        `source`, that stays as it is. Raises InvalidJob; and NeedsAdmin if the old or the new revision needs one.
         """
         job = _with_stored_headers(job, self._jobs.get(job_id))
         check_job_change(self._store, job_id, job)
@@ -125,7 +126,7 @@ class StoreJobs(Operations):
     def delete_job(self, job_id: str, by: str, revision: str = "", admin: bool = False) -> Answer:
         """Delete a job. Its runs stay, and running ones continue.
 
-        Returns OK, NOT_FOUND, or CONFLICT if it has another `revision`. Raises NeedsAdmin if it has secrets, and
+        Returns OK, NOT_FOUND, or CONFLICT if it has another `revision`. Raises NeedsAdmin, and
         InvalidJob if a schedule or another job names it.
         """
         check_job_change(self._store, job_id, None)

@@ -39,7 +39,7 @@ def get_job_schema(context: Context, request: Request) -> Reply:
 
 def put_job(context: Context, request: Request) -> Reply:
     """Create or replace a job. If it has changed, it gets a new revision; runs that exist keep theirs. Only admins may
-    write a job that has secrets, or had them so far.
+    write a job that has secrets, an approval or a hook, or had one so far.
     """
     job_id, jobs = request.path["jobId"], StoreJobs.on(context.service)
     if request.body.job_id not in (None, job_id):
@@ -54,7 +54,9 @@ def put_job(context: Context, request: Request) -> Reply:
 
 
 def delete_job(context: Context, request: Request) -> Reply:
-    """Delete a job. Its runs stay, and running ones continue. Only admins may delete a job that has secrets."""
+    """Delete a job. Its runs stay, and running ones continue. Only admins may delete a job that has secrets, an
+    approval or a hook.
+    """
     job_id, jobs = request.path["jobId"], StoreJobs.on(context.service)
     answer = retry_once(lambda: jobs.delete_job(job_id, request.by, _seen(request), admin=request.admin))
     if answer is Answer.OK:

@@ -133,7 +133,7 @@ class JobStore:
 
         Raises NeedsAdmin, and InvalidJob if another schedule has its id.
         """
-        args: list[str | int] = [_json(job.document()), job.digest(), "1" if job.has_secrets else ""]
+        args: list[str | int] = [_json(job.document()), job.digest(), "1" if job.needs_admin else ""]
         args += [int(source is not None), source or "", KEPT_REVISIONS, _json(summary_of(job))]
         for _ in range(TRIES):
             schedule = schedule_args(self._store, job_id, self._readable(job_id), job) if job.schedule else []
@@ -181,8 +181,8 @@ def _permitted(answer: str, job_id: str) -> Answer:
     if answer == Answer.FENCED:
         raise NeedsAdmin(
             Phrase(
-                f"the job {job_id!r} has secrets, or would get some: only an admin may write or delete it, "
-                "because whoever edits a job can read its secrets",
+                f"the job {job_id!r} has secrets, an approval or a hook, or would get one: "
+                "only an admin may write or delete it",
                 "job.needs-admin",
                 job_id,
             )

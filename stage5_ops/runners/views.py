@@ -23,10 +23,11 @@ _TASK = frozenset({
     "due_at", "expires_at", "started_at", "finished_at", "wait_until", "unreachable_since",
 })  # fmt: skip
 _HISTORY = ("at", "verb", "from", "to", "attempt", "by", "agent", "reason", "exitCode")
-_DECISION = ("chosen", "at", "until", "expires", "unreachableSince")
+_DECISION = ("chosen", "at", "until", "expires", "unreachableSince", "comment")
 _WORKFLOW = ("workflowId", "status", "cancelled", "createdAt", "createdBy", "startedAt", "finishedAt", "counts", "job")
 _WORKFLOW_TASK = (
     "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",
+    "approval",
 )  # fmt: skip
 _JOB = frozenset({
     "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",
@@ -34,7 +35,15 @@ _JOB = frozenset({
 })  # fmt: skip
 _OWN_FAULTS = (Reason.EXIT_CODE, Reason.SIGNAL, Reason.TIMEOUT, Reason.CANCELLED, Reason.EXPIRED)
 """The errors of other reasons can name secrets, paths, accounts and other tasks."""
-_OWN_WAITS = ("next-attempt", "delayed", "undecided")
+_OWN_WAITS = (
+    "next-attempt",
+    "delayed",
+    "undecided",
+    "approval.operator",
+    "approval.admin",
+    "approval.rejected",
+    "approval.expired",
+)
 """Other reasons to wait name agents, limits or other tasks."""
 
 _HIDDEN_ERROR = phrase("runner.error", "an operator can see the details")
@@ -106,7 +115,8 @@ def _why_waiting(why: str, *, own_workflow: bool) -> str:
 
 
 def _is_plain(task: Document) -> bool:
-    return bool(task["skipped"] or re.fullmatch(r"exit code \d+", task["error"] or ""))
+    closed = task.get("approval") in ("rejected", "expired")
+    return bool(task["skipped"] or closed or re.fullmatch(r"exit code \d+", task["error"] or ""))
 
 
 def _only(document: Mapping[str, Any], names: Iterable[str]) -> Document:

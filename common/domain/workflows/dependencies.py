@@ -35,6 +35,8 @@ class WorkflowTaskState:
     error: str = ""
     waits_for: str = ""
     """The name of a task that it needs and that has not ended."""
+    approval: str = ""
+    """The state of its approval, if it needs one (common.domain.approval)."""
 
     @property
     def how(self) -> How:

@@ -31,8 +31,8 @@ _NOT_IN_TASKS = {
     "taskId": "the id of a task is made of the workflow's id and the task's name",
     "requestId": "give the workflow a workflowId: repeating the request is safe then",
 }
-_BESIDE_JOB = frozenset({"job", "params", "needs", "when"})
-"""The only fields of a task that names a job. Any other would change what the job runs."""
+_BESIDE_JOB = frozenset({"job", "params", "needs", "when", "approval"})
+"""The only fields of a task that names a job. Any other would change what the job runs. Only jobs take `approval`."""
 
 
 class WorkflowTaskSpec(TaskSpec):

@@ -31,9 +31,9 @@ SHARED = {
     "begun": ["wait"],
     "requeue": ["wait"],
 }
-"""What scripts share with others, in addition to the prelude and dependencies.lua."""
+"""What scripts share with others, in addition to the prelude, dependencies.lua and approval.lua."""
 FOR_PLUGINS = ("write_schedule", "retention")
-"""What the scripts of plug-ins can use, in addition to the prelude, dependencies.lua and their own shared.lua."""
+"""What the scripts of plug-ins can use, in addition to those three and their own shared.lua."""
 CALLED = {"exchange": ["report", "claim"]}
 """Whole scripts that others call as functions."""
 
@@ -56,7 +56,7 @@ def source(name: str, folder: str = __name__) -> str:
         text = f"local function {called}(KEYS, ARGV)\n{_HEADER.sub('', _read(called))}end\n\n{text}"
     included, used = [text], _words(text)
     shared = SHARED.get(name, ()) if own else FOR_PLUGINS
-    parts = [part for file in ("prelude", "dependencies", *shared) for part in _parts(file)]
+    parts = [part for file in ("prelude", "dependencies", "approval", *shared) for part in _parts(file)]
     if not own and files(folder).joinpath("shared.lua").is_file():
         parts += _parts("shared", folder)
     # From the last part to the first, because a part can only use those before it.

@@ -4,7 +4,7 @@
 
 -- Returns those fields of a request that decide when the task can start. The fields are ARGV[from] to ARGV[to].
 local TURN = { startAt = true, delay = true, startBy = true, startWithin = true, priority = true, needs = true,
-  workflow = true }
+  workflow = true, unapproved = true }
 local function turn_of(from, to)
   local asked = {}
   for i = from, to, 2 do
@@ -42,9 +42,25 @@ local function index_run(job, id, workflow)
   end
 end
 
+-- Records who has written the schedule of a run that needs an approval, or has asked it for runs. They can't approve it.
+local function note_schedulers(task)
+  local started_by, text = unpack(fields(task, 'jobStartedBy', 'approval'), 1, 2)
+  local schedule = string.match(started_by, '^schedule:(.+)$')
+  local found = schedule and fields(space .. 'schedule:' .. schedule, 'ownedByJob', 'writtenBy', 'updatedBy', 'askedBy')
+  local people = decoded(found and found[4])
+  if found and not found[1] then
+    people[#people + 1] = found[2] or found[3] or nil
+  end
+  if people[1] then
+    local approval = decoded(text)
+    approval.scheduledBy = people
+    redis.call('HSET', task, 'approval', cjson.encode(approval))
+  end
+end
+
 local created = entry('submit', '', 'PENDING', '0', '')
 
--- Creates a PENDING task. It is ready, or waits until it is due or the tasks that it needs have ended.
+-- Creates a PENDING task. It is ready, or waits until it is due, the tasks that it needs have ended, or it is approved.
 -- Its fields are ARGV[from] to ARGV[to]: field, value, ...
 local function create(task, history, id, digest, request_id, from, to)
   redis.call('HSET', task, 'taskId', id, 'status', 'PENDING', 'attempt', '0', 'digest', digest,
@@ -57,8 +73,13 @@ local function create(task, history, id, digest, request_id, from, to)
     index_run(ARGV[from + 1], id, asked.workflow)
   end
   local due = set_times(task, id, asked)
+  if asked.unapproved then
+    note_schedulers(task)
+  end
   if asked.needs then
     wait_for_needs(KEYS[11], task, id, asked.needs, asked.workflow)
+  elseif asked.unapproved then
+    await_approval(id, task)
   else
     wait_in_turn(KEYS[11], KEYS[9], KEYS[10], id, due, asked.priority)
   end

@@ -116,7 +116,12 @@ end
 
 -- Called with each task that has the field `linked` when it leaves its agent, or ends.
 local function settle(task, id, after)
-  local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies')
+  local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies', 'approval')
+  if final[after] and found[5] then
+    -- An approval is used up by the task's end, so that no way back needs to remember it.
+    redis.call('HSET', task, 'unapproved', 1)
+    redis.call('ZREM', space .. 'approvals:waiting', id)
+  end
   if final[after] and (found[3] or found[4]) then
     note_end(task, id, after)
   end
@@ -137,9 +142,9 @@ local function settle(task, id, after)
 end
 
 -- Sets a task to FAILED that missed its start deadline. Called by every script that finds one.
-local function expire(id, task, history, before, attempt, expires_at)
+local function expire(id, task, history, before, attempt, expires_at, why)
   move(id, task, before, 'FAILED', 'reason', 'EXPIRED', 'finishedAt', stamp,
-    'error', 'it had not started by ' .. expires_at)
+    'error', (why or 'it had not started by ') .. expires_at)
   redis.call('RPUSH', history, entry('expire', before, 'FAILED', attempt, ',"reason":"EXPIRED"'))
   local found = fields(task, 'linked', 'watches')
   if found[1] then

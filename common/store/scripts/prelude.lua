@@ -180,21 +180,21 @@ local function wait_in_turn(delayed, pending, bell, id, due, priority)
   end
 end
 
--- Returns when a task is due, and its priority, as arguments for `wait_in_turn`. A task that waits for others, or for a
--- place under a limit, is checked again after LOOK_AGAIN ms.
+-- Returns when a task is due, and its priority, as arguments for `wait_in_turn`. A task that waits for others, for a
+-- place under a limit or for an approval, is checked again after LOOK_AGAIN ms.
 local LOOK_AGAIN = 5000
 local function turn(task)
-  local found = fields(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy')
-  return (found[3] or found[4]) and iso(now + LOOK_AGAIN) or found[1], found[2]
+  local found = fields(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy', 'unapproved')
+  return (found[3] or found[4] or found[5]) and iso(now + LOOK_AGAIN) or found[1], found[2]
 end
 
 -- Stores the start deadline of a task, if its request has one: `startBy` is a time, `startWithin` counts seconds from
--- when the task is due. With `again`, for a task that was retried, a `startBy` in the past no longer applies.
+-- when the task is due and approved. With `again`, for a retried task, a `startBy` in the past no longer applies.
 local function set_deadline(expiring, task, id, again)
-  local asked = fields(task, 'startBy', 'startWithin', 'dueAt')
+  local asked = fields(task, 'startBy', 'startWithin', 'dueAt', 'unapproved')
   local at = asked[1] and instant(asked[1])
   local within = tonumber(asked[2])
-  if within then
+  if within and not asked[4] then
     at = math.max(now, asked[3] and instant(asked[3]) or 0) + math.floor(within * 1000)
   end
   if at and not (again and at <= now) then

@@ -122,7 +122,8 @@ end
 -- Judge a task once all that it needs has ended. `hint` is the task whose end led here: it waits for one at a time.
 local function judge(id, hint)
   local task = KEYS[11] .. id
-  local found = fields(task, 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow', 'watches')
+  local found = fields(task, 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow', 'watches',
+    'unapproved')
   if found[1] ~= 'PENDING' or not found[2] or hint and found[2] ~= hint then
     return
   end
@@ -155,6 +156,9 @@ local function judge(id, hint)
   redis.call('ZREM', KEYS[8], id)
   if RUNS[found[4] or 'success'](causes) then
     redis.call('RPUSH', task .. ':history', entry('judge', 'PENDING', 'PENDING', found[5], ''))
+    if found[9] then
+      return await_approval(id, task)
+    end
     set_deadline(KEYS[12], task, id)
     wait_in_turn(KEYS[8], KEYS[9], KEYS[10], id, turn(task))
   else

@@ -1,4 +1,5 @@
--- retry: runs a FAILED or CANCELLED task again, with all its retries. Attempt numbers continue.
+-- retry: runs a FAILED or CANCELLED task again, with all its retries. Attempt numbers continue. It needs a new approval
+-- if it had one.
 -- Its followers wait for their needs again: tasks that need it and were skipped, or have `when: always` or
 -- `when: failure`, and the followers of those. No other SUCCESS becomes PENDING.
 -- KEYS    8 queue:pending  9 bell:pending  10 queue:delayed  11 tasks:expiring
@@ -100,7 +101,7 @@ local function reopen(id, follows)
   reopened[id] = true
   local task = key_of(id)
   local found = fields(task, 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'needs', 'workflow',
-    'returned')
+    'returned', 'approval')
   local status, needs, workflow = found[1], found[7], found[8]
   -- The old result leaves the hash; the history keeps it.
   local detail = ',"was":{"reason":' .. cjson.encode(found[3] or '') .. ',"exitCode":' .. cjson.encode(found[4] or '')
@@ -111,6 +112,11 @@ local function reopen(id, follows)
   redis.call('HDEL', task, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy')
   move(id, task, status, 'PENDING', 'failures', 0, 'lost', 0)
   redis.call('RPUSH', task .. ':history', entry('retry', status, 'PENDING', found[2], detail))
+  if found[10] then
+    local old = decoded(found[10])
+    redis.call('HSET', task, 'unapproved', 1, 'approval', cjson.encode({ role = old.role, within = old.within,
+      scope = old.scope, scheduledBy = old.scheduledBy, retriedBy = by }))
+  end
   set_deadline(KEYS[11], task, id, true)
   if workflow then
     -- The next cancel is a first one again, and spares the clean-up.
@@ -118,6 +124,8 @@ local function reopen(id, follows)
   end
   if needs then
     wait_for_needs(KEYS[10], task, id, needs, workflow)
+  elseif found[10] then
+    await_approval(id, task)
   else
     -- One that was cancelled before its time waits for it still.
     wait_in_turn(KEYS[10], KEYS[8], KEYS[9], id, turn(task))
@@ -150,12 +158,19 @@ local function retry(ids)
   return 'OK'
 end
 
+-- Returns whether nothing has happened to a task since a retry, except that it has asked for an approval.
+local function just_retried(history)
+  local last = redis.call('LINDEX', history, -1) or ''
+  last = string.find(last, '"verb":"ask"', 1, true) and redis.call('LINDEX', history, -2) or last
+  return string.find(last, '"verb":"retry"', 1, true)
+end
+
 -- Returns OK if the task's own status allows a retry.
 local function check(task, history)
   local status, deleted = unpack(fields(task, 'status', 'deleted'), 1, 2)
   if not status or deleted then
     return 'NOT_FOUND'
-  elseif status == 'PENDING' and string.find(redis.call('LINDEX', history, -1) or '', '"verb":"retry"', 1, true) then
+  elseif status == 'PENDING' and just_retried(history) then
     return 'SAME'
   elseif not final[status] then
     return 'STALE_STATE'

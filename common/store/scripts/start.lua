@@ -6,8 +6,8 @@
 --         then per task: id, attempt
 -- Returns per task {answer, hash as a flat list}; the hash only with OK and SAME
 --         OK; SAME: granted to this boot before; FENCED: another boot has the lease or the task; STALE_ATTEMPT;
---         STALE_STATE: also while the system is on hold; TERMINAL: it has ended, or has just missed its start deadline;
---         NOT_FOUND
+--         STALE_STATE: also while the system is on hold, or the task is not approved; TERMINAL: it has ended, or has just
+--         missed its start deadline; NOT_FOUND
 local agent, boot = ARGV[3], ARGV[4]
 local leased = redis.call('HGET', KEYS[8], 'boot') == boot
 local stopped = on_hold()
@@ -15,7 +15,8 @@ local answers = {}
 local k = 10
 
 local function start(task, history, id, attempt)
-  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost', 'watches')
+  local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost', 'watches',
+    'unapproved')
   local status = found[1]
   if not status then
     return 'NOT_FOUND'
@@ -27,7 +28,7 @@ local function start(task, history, id, attempt)
     return 'FENCED'
   elseif status == 'RUNNING' then
     return 'SAME', found[7]
-  elseif stopped or status ~= 'SCHEDULED' and status ~= 'DISPATCHED' then
+  elseif stopped or found[9] or status ~= 'SCHEDULED' and status ~= 'DISPATCHED' then
     return 'STALE_STATE'
   elseif too_late(found[5], found[6]) then
     let_go(KEYS[9], id)

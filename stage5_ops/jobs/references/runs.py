@@ -14,6 +14,7 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time
 from common.domain.task import Submission, TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.approvals.model import combined
 from stage5_ops.jobs.errors import InvalidParams
 from stage5_ops.jobs.runs import Revision, RunRequest, build_run
 
@@ -132,6 +133,8 @@ def _filled_in(params: Mapping[str, Any], outer: Mapping[str, Any]) -> dict[str,
 
 def _task_of(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -> WorkflowTaskSpec:
     run = build_run(revision, request)
+    if (outer := job_of(named)) and outer.approval and (own := job_of(run)):
+        run = with_job(run, replace(own, approval=combined(own.approval, outer.approval)))
     fields = {name: value for name, value in run.__dict__.items() if name not in ("task_id", "request_id")}
     # A copy, because the fields include the record of the job, which is not a field of the model.
     return WorkflowTaskSpec.model_construct().model_copy(update=fields | {"needs": named.needs, "when": named.when})

@@ -1,0 +1,113 @@
+-- Included after dependencies.lua: tasks that wait for an approval, which only stage 5 has (stage5_ops/approvals).
+-- No script gives a task to an agent while it has the field `unapproved`. Its field `approval` is JSON with the rule
+-- (role, within, scope) and the `state` of the current request.
+
+-- Returns the prefix that the ids of a request's tasks have. Without one, the request is for this task alone.
+local function approval_prefix(id, workflow, scope)
+  return workflow and (scope == 'workflow' and workflow .. '.' or scope == 'shards' and string.match(id, '^(.*%.)%d+$'))
+end
+
+-- Returns the unapproved PENDING tasks that share a request with this one, each as {id, key, approval, whether it still
+-- waits for other tasks}.
+local function approval_members(id, scope)
+  local workflow = fields(space .. 'task:' .. id, 'workflow')[1]
+  local prefix, ids, members = approval_prefix(id, workflow, scope), { id }, {}
+  for name in string.gmatch(prefix and fields(space .. 'workflow:' .. workflow, 'tasks')[1] or '', '%S+') do
+    local other = workflow .. '.' .. name
+    if other ~= id and string.sub(other, 1, #prefix) == prefix then
+      ids[#ids + 1] = other
+    end
+  end
+  for _, one in ipairs(ids) do
+    local task = space .. 'task:' .. one
+    local found = fields(task, 'status', 'unapproved', 'approval', 'waitsFor')
+    local approval = decoded(found[3])
+    if found[1] == 'PENDING' and found[2] and approval.scope == scope then
+      members[#members + 1] = { id = one, task = task, approval = approval, needs = found[4] }
+    end
+  end
+  return members
+end
+
+-- Stores a task's approval with a history entry, and wakes those who watch the task.
+local function note_approval(id, task, approval, verb, detail)
+  local attempt, watches = unpack(fields(task, 'attempt', 'watches'), 1, 2)
+  redis.call('HSET', task, 'approval', cjson.encode(approval), 'updatedAt', stamp)
+  redis.call('RPUSH', task .. ':history', entry(verb, 'PENDING', 'PENDING', attempt, detail))
+  if watches then
+    wake(id, task, watches)
+  end
+end
+
+-- Ends a PENDING task whose request was rejected or has expired.
+local function end_unapproved(id, task, approval)
+  local attempt, watches = unpack(fields(task, 'attempt', 'watches'), 1, 2)
+  redis.call('ZREM', space .. 'queue:pending', id)
+  redis.call('ZREM', space .. 'queue:delayed', id)
+  if approval.state == 'expired' then
+    redis.call('HSET', task, 'expiresAt', approval['until'])
+    expire(id, task, task .. ':history', 'PENDING', attempt, approval['until'], 'nobody approved it by ')
+    return
+  end
+  local comment = approval.comment
+  move(id, task, 'PENDING', 'CANCELLED', 'reason', 'CANCELLED', 'finishedAt', stamp,
+    'error', 'rejected by ' .. approval.decidedBy .. (comment and ': ' .. comment or ''))
+  redis.call('RPUSH', task .. ':history', entry('reject', 'PENDING', 'CANCELLED', attempt, ',"reason":"CANCELLED"'
+    .. ',"decidedBy":' .. cjson.encode(approval.decidedBy) .. (comment and ',"comment":' .. cjson.encode(comment) or '')))
+  settle(task, id, 'CANCELLED')
+  if watches then
+    wake(id, task, watches, true)
+  end
+end
+
+-- Closes a request as 'rejected' or 'expired'; `outcome` has the new members of each approval. Tasks that still wait
+-- for others are only marked: most are skipped, and a retry brings them back like any skipped task.
+local function close_request(members, outcome)
+  for _, member in ipairs(members) do
+    for name, value in pairs(outcome) do
+      member.approval[name] = value
+    end
+    redis.call('HSET', member.task, 'approval', cjson.encode(member.approval))
+    if not member.needs then
+      end_unapproved(member.id, member.task, member.approval)
+    end
+  end
+end
+
+-- Opens a request for a task, or adds the task to the open one of its workflow or shards.
+local function ask_approval(id, task, approval)
+  local workflow = fields(task, 'workflow')[1]
+  local prefix = approval_prefix(id, workflow, approval.scope)
+  local first = prefix and fields(space .. 'workflow:' .. workflow, 'approval:' .. prefix)[1]
+  local found = first and fields(space .. 'task:' .. first, 'status', 'approval') or {}
+  local open = found[1] == 'PENDING' and decoded(found[2]) or {}
+  if open.state ~= 'waiting' then
+    open = { askedAt = stamp, ['until'] = iso(now + math.floor((tonumber(approval.within) or 0) * 1000)) }
+    notable({ event = 'approval', taskId = id,
+      data = { role = approval.role, expiresAt = open['until'], scope = approval.scope } })
+    if prefix then
+      redis.call('HSET', space .. 'workflow:' .. workflow, 'approval:' .. prefix, id)
+    end
+  end
+  approval.state, approval.askedAt, approval['until'] = 'waiting', open.askedAt, open['until']
+  approval.decidedBy, approval.decidedAt, approval.comment = nil, nil, nil
+  note_approval(id, task, approval, 'ask', ',"role":' .. cjson.encode(approval.role or 'admin')
+    .. ',"until":' .. cjson.encode(open['until']))
+end
+
+-- Takes the place of the queue for an unapproved PENDING task whose needs are met: asks for the approval once, and lets
+-- the task wait among the delayed ones. `promote` calls it again each minute, which also repairs approvals:waiting.
+local function await_approval(id, task)
+  local approval = decoded(fields(task, 'approval')[1])
+  if approval.state == 'rejected' or approval.state == 'expired' then
+    return end_unapproved(id, task, approval)
+  elseif approval.state ~= 'waiting' then
+    ask_approval(id, task, approval)
+  end
+  local ends = instant(approval['until'] or '') or now
+  if ends <= now then
+    return close_request(approval_members(id, approval.scope), { state = 'expired', ['until'] = iso(ends) })
+  end
+  redis.call('ZADD', space .. 'approvals:waiting', ends, id)
+  wait_in_turn(space .. 'queue:delayed', nil, nil, id, iso(math.min(ends, now + 60000)))
+end
