@@ -13,6 +13,7 @@ from dts_client.api import Api, path_of
 from dts_client.apply import Apply
 from dts_client.artifacts import Artifacts
 from dts_client.audit import Audit
+from dts_client.calendars import Calendars
 from dts_client.clock import Clock, SystemClock
 from dts_client.environment import api_ca, api_token, api_url
 from dts_client.errors import InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
@@ -213,7 +214,9 @@ class Tasks(Api[T]):
                 return found
 
 
-class Client(Tasks[Task], Artifacts, Jobs, Apply, Schedules, Workflows, Notifications, Audit, Agents, Secrets, Tokens):
+class Client(
+    Tasks[Task], Artifacts, Jobs, Apply, Schedules, Calendars, Workflows, Notifications, Audit, Agents, Secrets, Tokens
+):
     """A client of the API at `url`, or of several, like "http://a:8080,http://b:8080". Also a context manager.
 
     `ca` is a PEM file of the CAs to trust. The defaults are DTS_API_URL, DTS_API_TOKEN and DTS_API_CA, and then what

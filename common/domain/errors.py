@@ -6,6 +6,7 @@
     │   ├── InvalidSchedule   the schedule has missing or invalid fields
     │   ├── InvalidWorkflow   the workflow has missing or invalid fields, or its tasks wait for each other
     │   ├── InvalidJob        the job has missing or invalid fields
+    │   ├── InvalidCalendar   the calendar has missing or invalid fields
     │   ├── BadText           a text is not encoded as UTF-8
     │   ├── BadMessage        a message from a queue can't be read
     │   ├── UnsafeServer       a server's configuration could lose data
@@ -44,6 +45,7 @@ __all__ = [
     "CorruptTask",
     "DtsError",
     "DuplicateAgent",
+    "InvalidCalendar",
     "InvalidJob",
     "InvalidSchedule",
     "InvalidTask",
@@ -75,6 +77,10 @@ class InvalidWorkflow(Rejected):
 
 class InvalidJob(Rejected):
     """A job has missing or invalid fields. The message names each one and says what to write instead."""
+
+
+class InvalidCalendar(Rejected):
+    """A calendar has missing or invalid fields. The message names each one and says what to write instead."""
 
 
 class NeedsAdmin(NotAllowed):

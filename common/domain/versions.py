@@ -29,8 +29,8 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     DEPENDENCIES: lambda spec: spec.dependencies,
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
-LATE_AFTER = "lateAfter"
-SERVER_FIELDS = {LATE_AFTER: "late_after"}
+LATE_AFTER, CALENDAR = "lateAfter", "calendar"
+SERVER_FIELDS = {LATE_AFTER: "late_after", CALENDAR: "calendar"}
 """The fields of tasks, workflows, schedules and jobs that only stage 5 has, but that agents need not know."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
 APPROVAL, HOOK = "approval", "hook"

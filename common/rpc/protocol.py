@@ -46,6 +46,7 @@ REMOTE_ERRORS: tuple[type[DtsError], ...] = (
     errors.InvalidSchedule,
     errors.InvalidWorkflow,
     errors.InvalidJob,
+    errors.InvalidCalendar,
     errors.NeedsAdmin,
     errors.QueueFull,
     errors.BadMessage,

@@ -5,14 +5,15 @@ from collections.abc import Sequence
 from datetime import datetime
 from functools import lru_cache
 from itertools import islice
-from typing import Any
+from typing import Any, Protocol, cast
 
 from common.domain.errors import InvalidSchedule
 from common.domain.notify_headers import hide_headers
 from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.schedules.summary import command_of as command_of  # noqa: PLC0414  released here
-from common.domain.schedules.timing import Timing, format_time, parse_time
+from common.domain.schedules.timing import Timing, WorkingDays, format_time, parse_time
 from common.domain.status import Answer
+from common.service.calendars import CalendarLookup
 from common.store.results import RunState
 from common.store.scheduling import OUTCOMES, ScheduleWrite, StoredSchedule
 
@@ -21,8 +22,14 @@ SHOWN = 5
 LONGEST_CACHED = 2000
 """The longest definition that is cached, in characters."""
 _TIMES = ("createdAt", "updatedAt", "updatedBy")
-_OF_JOBS = {"job", "params"}
-"""Fields that a document has only if it names a job, because older versions refuse them."""
+_OF_JOBS = {"job", "params", "calendar", "workday"}
+"""Fields that a document has only if it uses them, because older versions refuse them."""
+RECENT = 7 * 86_400
+"""For how many seconds a schedule shows a day that its calendar has skipped."""
+
+
+class _Previews(Protocol):
+    def calendar_preview(self, fields: dict[str, Any], after: int, count: int) -> dict[str, Any]: ...
 
 
 def next_times(timetable: Timetable, after: int, count: int = SHOWN) -> list[dict[str, str]]:
@@ -38,16 +45,29 @@ def _next_times(timing: Timing, after: int, count: int = SHOWN) -> list[dict[str
     ]
 
 
-def schedule_document(kept: StoredSchedule, now: float) -> dict[str, Any]:
-    """Convert a schedule to a document. If its definition is invalid, `problem` says why."""
+def schedule_document(
+    kept: StoredSchedule, now: float, calendars: CalendarLookup | None = None, *, explained: bool = False
+) -> dict[str, Any]:
+    """Convert a schedule to a document. If its definition or its calendar is invalid, `trouble` says why.
+
+    One with a calendar needs `calendars` for its times. `explained` then adds `skippedDays` and `warnings`.
+    """
     fields = kept.fields
     spec, state = fields.get("spec", ""), kept.due.state
+    calendar, problem = None, ""
     try:
-        read = _cached_definition(spec) if len(spec) <= LONGEST_CACHED else _Definition(spec)
-        definition, problem = json.loads(read.text), ""
+        calendar = calendars(fields["calendar"]) if calendars and "calendar" in fields else None
+    except InvalidSchedule as error:
+        problem = str(error)
+    try:
+        read = (_cached_definition if len(spec) <= LONGEST_CACHED else _Definition)(spec, calendar)
+        definition = json.loads(read.text)
     except InvalidSchedule as error:
         definition, read, problem = dict.fromkeys(_NAMES), None, f"it can't be read back: {error}"
     following = read.next_times(max(int(now), state.last)) if read and fields.get("next") else []
+    if explained and read and calendar and calendar is read.timing.calendar:
+        since = max(int(now) - RECENT, parse_time(fields.get("since") or format_time(0)))
+        definition |= _explained(read.timing, since if fields.get("next") else None, following, int(now))
     waiting = [turn.run_of(fields.get("scheduleId", "")) for turn in state.waiting]
     return {
         "scheduleId": fields.get("scheduleId", ""),
@@ -74,7 +94,17 @@ def written_document(write: ScheduleWrite, before: StoredSchedule | None, answer
         if before:
             last, runs = before.due.state.last, bool(before.fields.get("next"))
     following = next_times(write.schedule, max(int(now), last)) if runs else []
-    return {"scheduleId": write.schedule_id, "answer": word, "paused": write.schedule.paused, "next": following}
+    done = {"scheduleId": write.schedule_id, "answer": word, "paused": write.schedule.paused, "next": following}
+    return done | _explained(write.schedule.timing, None, following, int(now))
+
+
+def _explained(timing: Timing, after: int | None, following: Sequence[dict[str, str]], now: int) -> dict[str, Any]:
+    """Return the `warnings` of a calendar, and the `skippedDays` from `after` to the last of the `following` times."""
+    if timing.calendar is None or isinstance(timing.calendar, str):
+        return {}
+    times = [parse_time(one["utc"]) for one in following]
+    skipped = [] if after is None else timing.calendar.skipped_days(timing, after, max(times, default=None))
+    return {"skippedDays": skipped, "warnings": timing.calendar.warnings(timing, now, times)}
 
 
 def run_document(entry: dict[str, Any], state: RunState) -> dict[str, Any]:
@@ -90,12 +120,24 @@ def run_document(entry: dict[str, Any], state: RunState) -> dict[str, Any]:
 def _created(schedule: Schedule) -> dict[str, Any]:
     definition = schedule.document()
     named = {"job": schedule.job, "params": definition.get("params", {})} if schedule.job else {}
+    named |= {name: definition[name] for name in ("calendar", "workday") if name in definition}
     return {name: definition.get(name) for name in ("task", "workflow")} | named
 
 
 def preview_document(timetable: Timetable, after: int, count: int = SHOWN) -> dict[str, Any]:
-    """Return when such a schedule would run."""
-    return {"words": timetable.timing.words, "next": next_times(timetable, after, count)}
+    """Return when such a schedule would run. Its calendar must be loaded."""
+    following = next_times(timetable, after, count)
+    return {"words": timetable.timing.words, "next": following} | _explained(timetable.timing, after, following, after)
+
+
+def preview_of(service: object, timetable: Timetable, after: int, count: int = SHOWN) -> dict[str, Any]:
+    """Like `preview_document`. For a timetable with a calendar it calls the service. Raises InvalidSchedule."""
+    if not timetable.calendar:
+        return preview_document(timetable, after, count)
+    fields = timetable.model_dump(
+        mode="json", by_alias=True, exclude_defaults=True, include=set(Timetable.model_fields)
+    )
+    return cast(_Previews, service).calendar_preview(fields, after, count)
 
 
 def outcomes(history: Sequence[dict[str, Any]], limit: int) -> list[dict[str, Any]]:
@@ -109,8 +151,9 @@ _NAMES = [info.alias or name for name, info in Schedule.model_fields.items() if 
 class _Definition:
     """A stored definition as documents show it. Raises InvalidSchedule. Thread-safe; callers get copies."""
 
-    def __init__(self, spec: str) -> None:
+    def __init__(self, spec: str, calendar: WorkingDays | None = None) -> None:
         schedule = Schedule.parse(spec)
+        schedule = schedule.loaded(lambda _: calendar) if calendar else schedule
         # The task as it was written, so that the document can be applied again.
         fields = schedule.model_dump(mode="json", by_alias=True, exclude=_OF_JOBS) | _created(schedule)
         self.text, self.timing = json.dumps(hide_headers(fields)), schedule.timing
@@ -119,6 +162,8 @@ class _Definition:
     def next_times(self, after: int) -> list[dict[str, str]]:
         """Return the next times. They are computed again when the first has passed."""
         valid, times = self._next
+        if isinstance(self.timing.calendar, str):
+            return []
         if after not in valid:
             times = _next_times(self.timing, after)
             self._next = range(after, parse_time(times[0]["utc"]) if times else after), times

@@ -18,6 +18,7 @@ from common.domain.versions import features_used
 from common.domain.workflows.workflow import Workflow
 from common.process.tokens import Role
 from common.service.audit import Audited, is_new
+from common.service.calendars import stored_calendars, with_calendar
 from common.service.codecs import ANSWER, CHANGED, SCHEDULE, SCHEDULES, TUPLE, many
 from common.service.documents import task_document
 from common.service.job_references import job_references, run_for
@@ -95,7 +96,7 @@ class StoreSchedules(Operations):
             answer = self._put(schedule_id, wanted, by, seen)
             if answer is Answer.FENCED:
                 raise _owned(schedule_id, "changed", "Change")
-            if answer.done or revision:
+            if answer.done or (revision and answer is not Answer.STALE_STATE):
                 return ChangeResult(answer, self.schedule(schedule_id), created=answer is Answer.OK and record is None)
         return ChangeResult(Answer.CONFLICT, self.schedule(schedule_id))
 
@@ -107,12 +108,13 @@ class StoreSchedules(Operations):
         """
         records, now = self._store.schedules([schedule_id for schedule_id, _ in schedules]), self._store.now()
         writes, problem = list[ScheduleWrite](), None
+        calendars = stored_calendars(self._store.redis, self._store.keys)
         for (schedule_id, schedule), record in zip(schedules, records, strict=True):
             try:
                 check_schedule(self._store, schedule_id, schedule)
                 if schedule.jobs:
                     job_references(self._store).accept_schedule(schedule_id, schedule)
-                wanted = _merged(schedule, record)
+                wanted = _merged(schedule, record).loaded(calendars)
             except Rejected as error:
                 problem = f"{schedule_id}: {error}"
                 break
@@ -141,7 +143,7 @@ class StoreSchedules(Operations):
         states = self._store.run_states(map(run_id_of, runs))
         runs = [run_document(run, last_known_state(states[run_id_of(run)], run, record.fields)) for run in runs]
         # It has no `lastResult`, because 0.2.0 reads this document back as a definition and refuses unknown fields.
-        return self._documents([record])[0] | {"runs": runs}
+        return self._documents([record], explained=True)[0] | {"runs": runs}
 
     @reads(Role.VIEWER, "GET /api/v1/schedules", result=TUPLE)
     def schedules(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
@@ -247,7 +249,7 @@ class StoreSchedules(Operations):
         # Times in the future are not missing.
         following = record.due.state.next
         end = min(parse_time(last), int(self._store.now()) if following is None else following - 1)
-        turns = backfill_runs(record.schedule, parse_time(first), end, MOST_FILLED)
+        turns = backfill_runs(with_calendar(self._store, record.schedule), parse_time(first), end, MOST_FILLED)
         if len(turns) > MOST_FILLED:
             raise InvalidSchedule(
                 phrase(
@@ -272,11 +274,13 @@ class StoreSchedules(Operations):
             return isinstance(run_for(self._store, schedule, record.due.schedule_id, turn), Workflow)
         return schedule.workflow is not None
 
-    def _documents(self, stored: Sequence[StoredSchedule]) -> list[Document]:
+    def _documents(self, stored: Sequence[StoredSchedule], *, explained: bool = False) -> list[Document]:
         # A schedule lists a run until the leader checks it again, which may be long after the run's end.
         now, states = self._store.now(), self._store.run_states(run_id for record in stored for run_id in record.runs)
+        calendars = stored_calendars(self._store.redis, self._store.keys)
         return [
-            schedule_document(record, now) | {"running": [one for one in record.runs if not states[one].ended]}
+            schedule_document(record, now, calendars, explained=explained)
+            | {"running": [one for one in record.runs if not states[one].ended]}
             for record in stored
         ]
 
@@ -293,7 +297,7 @@ class StoreSchedules(Operations):
         due, schedule = record.due, record.schedule
         first = next(iter([*due.state.waiting, *turns]))
         run = (first, run_for(self._store, schedule, due.schedule_id, first))
-        act = ScheduleChange(due.schedule_id, due.revision, schedule.overlap, asked=turns, how=how, run=run)
+        act = ScheduleChange(due.schedule_id, due.revisions, schedule.overlap, asked=turns, how=how, run=run)
         (done,) = self._store.act_on_schedules([act], by)
         if done.cancel:
             self._store.cancel_runs(done.cancel, by)
@@ -311,6 +315,7 @@ class StoreSchedules(Operations):
         return ChangeResult(Answer.CONFLICT)
 
     def _put(self, schedule_id: str, schedule: Schedule, by: str, revision: str) -> Answer:
+        schedule = with_calendar(self._store, schedule)
         decision = initial_decision(schedule, schedule_id, self._store.now())
         return self._store.put_schedule(schedule_id, schedule, decision, by, revision)[0]
 

@@ -15,6 +15,7 @@ from common.process.plugins import plugin_modules
 from common.process.tokens import Role
 from common.service import codecs
 from common.service.audit import Audited, AuditRecorder, audit_entry
+from common.service.calendars import expiring_calendars, stored_calendars
 from common.service.codecs import many
 from common.service.documents import agent_documents
 from common.service.operations import Document, Operation, Operations, changes, operations_of, reads
@@ -160,7 +161,8 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
         updates by answer; `agents`, with the `load` from their heartbeats; `leader`, `schedulers`, `managers`, `apis`;
         `traffic` on the bus; dead `letters`; `health` of store, registry and bus; and the `manager` that answers. Parts
         that can't be read now are null. So is `hold`, unless the system was restored and starts nothing.
-        `unreachable` lists the agents for which tasks with `onAgentLost: wait` are waiting.
+        `unreachable` lists the agents for which tasks with `onAgentLost: wait` are waiting, and `calendars`
+        those that are about to expire.
         """
         store, cluster = self._store, self._cluster() if self._cluster else dict.fromkeys(CLUSTER)
         loads: Mapping[str, Any] = cluster.pop("loads", None) or {}
@@ -176,6 +178,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
             "unplaceable": dict(zip(("count", "seconds"), store.unplaceable_waits(), strict=True)),
             "refused": store.refused(),
             "unreachable": unreachable_agents(store.redis, store.keys),
+            "calendars": expiring_calendars(store),
             "hold": hold.document() if (hold := store.hold()) else None,
             "agents": [{**agent, "load": loads.get(agent["agent"])} for agent in self.agents()],
             **cluster,
@@ -191,7 +194,8 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
         """
         # Schedules are sorted by when the leader checks them next.
         now, soon = self._store.now(), self._store.schedules(self._store.schedule_ids()[:SOON])
-        documents = [schedule_document(one, now) for one in soon if one]
+        calendars = stored_calendars(self._store.redis, self._store.keys)
+        documents = [schedule_document(one, now, calendars) for one in soon if one]
         runs = [{"scheduleId": one["scheduleId"], "at": one["next"][0]["utc"]} for one in documents if one["next"]]
         return {"minutes": self._store.minutes(), "upcoming": sorted(runs, key=lambda run: run["at"])}
 

@@ -36,8 +36,8 @@ class StoredSchedule:
     @property
     def due(self) -> "DueSchedule":
         """The state of its times."""
-        found = (self.fields.get(name, "") for name in ("scheduleId", "revision", "next", "last", "waiting"))
-        return decode_due(*found)
+        names = ("scheduleId", "revision", "next", "last", "waiting", "calendarRevision")
+        return decode_due(*(self.fields.get(name, "") for name in names))
 
     @property
     def paused(self) -> bool | str:
@@ -75,6 +75,12 @@ class DueSchedule:
     revision: str
     next: str
     state: ScheduleState
+    calendar_revision: str = ""
+
+    @property
+    def revisions(self) -> str:
+        """Its revision and that of its calendar, as the script `fire` compares them."""
+        return f"{self.revision}/{self.calendar_revision}" if self.calendar_revision else self.revision
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +89,7 @@ class ScheduleChange:
 
     schedule_id: str
     revision: str
+    """See DueSchedule.revisions."""
     overlap: str
     seen: str = ""
     """The next time as the caller saw it; '' leaves the times unchanged."""
@@ -125,7 +132,7 @@ class ScheduleOperations(ResultReader):
 
         SAME means that nothing changed; CONFLICT or NOT_FOUND that it does not have the given `revision`. With the
         revision "0" it must not exist yet. `source` is stored even if the answer is SAME; '' keeps the stored one.
-        FENCED means that a job owns it.
+        FENCED means that a job owns it, and STALE_STATE that its calendar was changed since it was loaded.
         """
         args = self.schedule_args(schedule_id, schedule, decision, revision, source)
         answer, now = self._scripts.call("schedule", by, self.schedule_keys(schedule_id), args)
@@ -151,11 +158,11 @@ class ScheduleOperations(ResultReader):
         self, schedule_id: str, schedule: Schedule, decision: Decision, revision: str, source: str = ""
     ) -> list[str]:
         """Return the arguments that go with `schedule_keys`."""
-        document = schedule.document()
+        document, calendar = schedule.document(), schedule.timing.calendar
         return [
             *(schedule_id, revision, json.dumps(document, ensure_ascii=False), schedule.digest(), schedule.overlap),
             *(json.dumps(document.get("paused", False)), format_time(decision.last), _stamp(decision.next)),
-            *(_ms(decision.looks_at), source),
+            *(_ms(decision.looks_at), source, schedule.calendar or "", getattr(calendar, "revision", "")),
         ]
 
     def delete_schedules(self, schedule_ids: Sequence[str], by: str, revision: str = "") -> list[Answer]:
@@ -260,14 +267,14 @@ class ScheduleOperations(ResultReader):
         return run.task_id or "", run.digest(), list(self._fields(run))
 
 
-def decode_due(schedule_id: str, revision: str, following: str, last: str, waiting: str) -> DueSchedule:
-    """Create a DueSchedule from the stored texts."""
+def decode_due(schedule_id: str, revision: str, following: str, last: str, waiting: str, *calendar: str) -> DueSchedule:
+    """Create a DueSchedule from the stored texts. `calendar` is the revision of its calendar."""
     state = ScheduleState(
         parse_time(last) if last else 0,
         parse_time(following) if following else None,
         [PendingRun.parse(text) for text in waiting.split()],
     )
-    return DueSchedule(schedule_id, revision, following, state)
+    return DueSchedule(schedule_id, revision, following, state, *calendar)
 
 
 def _members(missed: MissedRange | None) -> str:

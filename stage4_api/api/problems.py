@@ -7,6 +7,7 @@ from typing import Any
 from common.domain.errors import (
     CorruptTask,
     DtsError,
+    InvalidCalendar,
     InvalidJob,
     InvalidSchedule,
     InvalidTask,
@@ -62,6 +63,8 @@ STILL_UPLOADING = _kind("STILL_UPLOADING", 409, "The file is still being uploade
 SUCCEEDED = _kind("SUCCEEDED", 409, "The task succeeded; submit a new task to run it again")
 SCHEDULE_CHANGED = _kind("SCHEDULE_CHANGED", 409, "The schedule was changed since it was looked at")
 JOB_CHANGED = _kind("JOB_CHANGED", 409, "The job has another revision")
+CALENDAR_CHANGED = _kind("CALENDAR_CHANGED", 409, "The calendar has another revision")
+CALENDAR_IN_USE = _kind("CALENDAR_IN_USE", 409, "Schedules use the calendar")
 RUN_UNDER_WAY = _kind("RUN_UNDER_WAY", 409, "The run before it has not ended")
 TOKEN_REFUSED = _kind("TOKEN_REFUSED", 409, "The token's name is taken, or there are too many tokens")
 NAME_TAKEN = _kind("NAME_TAKEN", 409, "The agent can't join with this name")
@@ -77,6 +80,7 @@ INVALID_TASK = _kind("INVALID_TASK", 422, "What was submitted is not a task")
 INVALID_SCHEDULE = _kind("INVALID_SCHEDULE", 422, "What was given is not a schedule")
 INVALID_WORKFLOW = _kind("INVALID_WORKFLOW", 422, "The workflow is invalid")
 INVALID_JOB = _kind("INVALID_JOB", 422, "The job is invalid")
+INVALID_CALENDAR = _kind("INVALID_CALENDAR", 422, "The calendar is invalid")
 INVALID_PARAMS = _kind("INVALID_PARAMS", 422, "A parameter of the job is missing or invalid")
 INVALID_FILES = _kind("INVALID_FILES", 422, "The files have errors; nothing was changed")
 UNKNOWN_NEED = _kind("UNKNOWN_NEED", 422, "The task needs another one that does not exist")
@@ -146,6 +150,7 @@ _REFUSALS: Mapping[type[DtsError], ProblemType] = {
     InvalidSchedule: INVALID_SCHEDULE,
     InvalidWorkflow: INVALID_WORKFLOW,
     InvalidJob: INVALID_JOB,
+    InvalidCalendar: INVALID_CALENDAR,
     NeedsAdmin: FORBIDDEN,
     QueueFull: QUEUE_FULL,
 }

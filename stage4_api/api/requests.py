@@ -18,7 +18,7 @@ from werkzeug.datastructures import MultiDict
 from werkzeug.exceptions import ClientDisconnected, RequestEntityTooLarge
 
 from common.domain.coercion import EXTENSION, parse_json, validate_json
-from common.domain.errors import BadText, InvalidJob, InvalidSchedule, InvalidTask, InvalidWorkflow
+from common.domain.errors import BadText, InvalidCalendar, InvalidJob, InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.fields import Instant, text_encoding
 from common.domain.job_patterns import MAX_PATTERNS, PATTERN
 from common.domain.names import TagAsked, TaskId, error_message
@@ -105,7 +105,7 @@ def parse_body(body: Body | None, raw: bytes) -> Any:
         return None
     try:
         return body.parse(raw)
-    except (InvalidTask, InvalidSchedule, InvalidWorkflow, InvalidJob):
+    except (InvalidTask, InvalidSchedule, InvalidWorkflow, InvalidJob, InvalidCalendar):
         _check_json(raw)
         raise
     except ValidationError as error:

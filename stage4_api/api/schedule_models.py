@@ -39,6 +39,7 @@ class SchedulePreview(Timetable):
     task: Any = None
     workflow: Any = None
     notify: Any = None
+    late_after: Any = None
     after: Instant | None = Field(None, description="show times after this one; by default after now")
     count: int = Field(5, ge=1, le=100, description="how many times to show")
 
@@ -77,11 +78,21 @@ class NextTime(ApiModel):
     local: str
 
 
+class SkippedDays(ApiModel):
+    """A day on which the schedule's calendar prevents runs, or several in a row up to `until`."""
+
+    day: str
+    until: str | None = None
+    reason: str
+
+
 class Previewed(ApiModel):
-    """The next times of a schedule."""
+    """The next times of a schedule. With a calendar also the days that it skips before them, and warnings."""
 
     words: str
     next: list[NextTime]
+    skipped_days: list[SkippedDays] = Field(default_factory=list)
+    warnings: list[str] = Field(default_factory=list)
 
 
 class ScheduleRun(BaseModel):
@@ -119,6 +130,8 @@ class ScheduleShown(ScheduleDocument):
     """A schedule with its last runs, newest first."""
 
     runs: list[ScheduleRun]
+    skippedDays: list[SkippedDays] = Field(default_factory=list)  # noqa: N815  the name in JSON
+    warnings: list[str] = Field(default_factory=list)
 
 
 class ScheduleListed(ScheduleDocument):
@@ -141,6 +154,8 @@ class ScheduleWritten(ApiModel):
     answer: Literal["created", "changed", "unchanged"]
     paused: bool | str
     next: list[NextTime]
+    skipped_days: list[SkippedDays] = Field(default_factory=list)
+    warnings: list[str] = Field(default_factory=list)
 
 
 class SchedulesWritten(ApiModel):

@@ -6,7 +6,7 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import parse_time
 from common.domain.status import Answer
 from common.process.tokens import Role
-from common.service.schedule_documents import preview_document
+from common.service.schedule_documents import preview_of
 from common.service.schedules import Document
 from common.service.store_service import StoreService
 from stage4_api.api import schedule_models as models
@@ -52,7 +52,7 @@ def delete_schedules(context: Context, request: Request) -> Reply:
 def preview_schedule(context: Context, request: Request) -> Reply:
     """Show when a schedule would run, without creating it."""
     after = parse_time(request.body.after) if request.body.after else int(context.clock.time())
-    return Reply(preview_document(request.body, after, request.body.count))
+    return Reply(preview_of(context.service, request.body, after, request.body.count))
 
 
 def run_schedule(context: Context, request: Request) -> Reply:

@@ -12,6 +12,7 @@ from common.domain.errors import DtsError, Unanswered, Unavailable
 from common.service.operations import Document
 from stage4_api.api.problems import APPLY_CONFLICT, INVALID_FILES, Problem
 from stage4_api.api.routes import Context
+from stage5_ops.apply.calendar_uses import check_calendar_uses
 from stage5_ops.apply.kinds import KINDS, Key, Stored
 from stage5_ops.apply.models import ApplyRequest
 from stage5_ops.apply.operations import LOCK_SECONDS, StoreApply
@@ -67,7 +68,9 @@ class Applying:
         }
         doubtful |= {one.id for one in wanted.values()}
         doubtful -= {one.id for one in wanted.values() if one.model}
-        plan = make_plan(self._request, wanted, self._stored() if wanted else {}, doubtful)
+        stored = self._stored() if wanted else {}
+        plan = make_plan(self._request, wanted, stored, doubtful)
+        check_calendar_uses(plan, wanted, stored, doubtful, self._context.clock.time())
         for start in range(0, len(plan.changes), BATCH):
             batch = plan.changes[start : start + BATCH]
             self._service.renew_apply(self._id)

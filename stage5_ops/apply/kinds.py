@@ -15,11 +15,16 @@ from common.domain.schedules.cron_syntax import dialect_warning
 from common.domain.schedules.decision import initial_decision
 from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.status import Answer
+from common.service.calendars import stored_calendars
 from common.service.operations import Document
 from common.service.schedules import check_schedule
 from common.service.secrets import require_receivers
 from common.store.scheduling import ScheduleWrite
 from common.store.tasks import TaskStore
+from stage5_ops.calendars import model as calendar
+from stage5_ops.calendars.model import Calendar
+from stage5_ops.calendars.operations import check_calendar
+from stage5_ops.calendars.store import CalendarStore
 from stage5_ops.jobs import model
 from stage5_ops.jobs.errors import NeedsAdmin
 from stage5_ops.jobs.model import Job
@@ -221,17 +226,55 @@ class Schedules(Kind):
         return put_schedules(caller, [step])[0]
 
 
+class Calendars(Kind):
+    """Calendars. calendar_uses.py checks that they fit their schedules."""
+
+    name, model, response_fields = "calendar", Calendar, calendar.RESPONSE_FIELDS
+
+    def parse(self, object_id: str, values: Mapping[str, Any]) -> Calendar:
+        calendar.check_name(object_id)
+        return Calendar.of(values)
+
+    def compared(self, definition: Document, other: Document) -> Document:
+        # By day, so that a diff has only the days that change.
+        lists = {name: days for name in ("holidays", "workdays") if isinstance(days := definition.get(name), list)}
+        return definition | {name: dict.fromkeys(days, True) for name, days in lists.items()}
+
+    def ranks(self, definition: Document) -> tuple[int, int]:
+        return 0, 6
+
+    def ids(self, store: TaskStore) -> list[str]:
+        return CalendarStore(store).names()
+
+    def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
+        return [
+            self._stored(one.name, one.fields["revision"], one.fields.get("source", ""), _readable(one, "calendar"))
+            for one in CalendarStore(store).read(ids)
+        ]
+
+    def check(self, caller: Caller, step: Step) -> None:
+        if step["definition"] is not None:
+            check_calendar(caller.store, step["id"], step["definition"])
+
+    def write(self, caller: Caller, step: Step) -> Answer:
+        calendars, name, revision = CalendarStore(caller.store), step["id"], step["revision"]
+        if step["definition"] is None:
+            return calendars.delete(name, caller.by, revision)[0]
+        return calendars.put(name, Calendar.of(step["definition"]), caller.by, revision, step["source"])[0]
+
+
 def put_schedules(caller: Caller, steps: Sequence[Step]) -> list[Answer]:
     """Store the schedules of these steps in one script. The answers end with the first that was not stored."""
     now, writes = caller.store.now(), []
+    calendars = stored_calendars(caller.store.redis, caller.store.keys)
     for step in steps:
-        wanted = Schedule.of(step["definition"] or {})
+        wanted = Schedule.of(step["definition"] or {}).loaded(calendars)
         times = initial_decision(wanted, step["id"], now)
         writes.append(ScheduleWrite(step["id"], wanted, times, step["revision"], step["source"]))
     return caller.store.put_schedules(writes, caller.by)
 
 
-KINDS: Mapping[str, Kind] = {kind.name: kind for kind in (Jobs(), Schedules())}
+KINDS: Mapping[str, Kind] = {kind.name: kind for kind in (Jobs(), Schedules(), Calendars())}
 
 
 def reference_problems(store: TaskStore, steps: Sequence[Step]) -> list[str]:

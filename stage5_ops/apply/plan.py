@@ -109,7 +109,8 @@ def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) 
     fields = changed_fields(kind.compared(before, after), kind.compared(after, before))
     if old and old["source"] != mark:
         fields.append({"field": "source", "old": old["source"] or None, "new": mark})
-    if not fields:
+    # A new calendar may have nothing but defaults.
+    if old and not fields:
         plan.unchanged += 1
         return
     step = Step(

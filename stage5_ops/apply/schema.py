@@ -22,7 +22,8 @@ def file_schema() -> Schema:
         name = {"type": ["string", "number"], "pattern": f"^{ID}$", "description": f"the name of the {kind.name}"}
         fields = defined[kind.model.__name__]
         fields["properties"] |= {kind.id_field: name, "$schema": {"type": "string"}}
-        fields["allOf"] = [{"anyOf": [{"required": [field]} for field in group]} for group in kind.one_of]
+        if kind.one_of:
+            fields["allOf"] = [{"anyOf": [{"required": [field]} for field in group]} for group in kind.one_of]
     lists = {
         "type": "object",
         "properties": {"$schema": {"type": "string"}} | {kind.plural: _many(kind) for kind in KINDS.values()},

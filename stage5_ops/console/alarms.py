@@ -14,6 +14,7 @@ LOST_FOR = 3600.0
 """For how many seconds a lost agent is reported. After that, it was probably removed on purpose."""
 MOST_UNREACHABLE = 3
 """How many unreachable agents get a banner of their own. The others are reported as lost."""
+MOST_CALENDARS = 3
 ARCHIVE_LATE = 300.0
 """After how many seconds a task that waits for the archive is reported, as by the alert ArchiveBacklog."""
 
@@ -36,7 +37,7 @@ def alarms(seen: Mapping[str, Any], stale: Stale | None, now: float) -> Sequence
     """Return what is wrong, according to an overview; the most important first."""
     if stale:
         return [outage(stale.why)]
-    return [*_hold(seen), *_servers(seen), *_scheduling(seen), *_agents(seen, now), *_archive(seen)]
+    return [*_hold(seen), *_servers(seen), *_scheduling(seen), *_agents(seen, now), *_archive(seen), *_calendars(seen)]
 
 
 def outage(why: str) -> Alarm:
@@ -96,6 +97,12 @@ def _archive(seen: Mapping[str, Any]) -> Iterator[Alarm]:
         yield Alarm("archive-late", "archivebacklog", waiting, "/system")
     if archive["failed"]:
         yield Alarm("archive-failed", "archivebacklog", {"n": archive["failed"]}, "/system")
+
+
+def _calendars(seen: Mapping[str, Any]) -> Iterator[Alarm]:
+    for one in seen.get("calendars", ())[:MOST_CALENDARS]:
+        name = "calendar-expired" if one["expired"] else "calendar-expires"
+        yield Alarm(name, "calendarexpires", {**one, "n": one["schedules"]}, f"/calendars/{one['name']}")
 
 
 def _abbreviate(names: Sequence[str]) -> str:

@@ -1,27 +1,29 @@
 """The form to create and edit schedules, and its preview of the next times."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 from zoneinfo import available_timezones
 
 from flask import Response, request
 
-from common.domain.errors import InvalidSchedule, InvalidTask
+from common.domain.errors import DtsError, InvalidSchedule, InvalidTask
 from common.domain.phrases import phrase
 from common.domain.schedules.files import schedule_from_document
 from common.domain.schedules.schedule import Schedule, Timetable, check_id
 from common.domain.text import trimmed, with_unix_lines
 from common.process.tokens import Role
 from common.service.operations import role_of
-from common.service.schedule_documents import preview_document
+from common.service.schedule_documents import preview_of
 from common.service.store_service import StoreService
 from stage4_api.api.routes import retry_once
+from stage5_ops.calendars.operations import StoreCalendars
 from stage5_ops.console.fields import BY_NAME
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.schedules import id_of, unknown
 from stage5_ops.console.sources import refuse_if_from_git
 
-TIMES = ("cron", "every", "timezone", "except", "from", "until")
+TIMES = ("cron", "every", "timezone", "except", "calendar", "workday", "from", "until")
 CHOICES = ("overlap", "catchUp", "jitter")
 OF_TASK = ("content", "timeout", "retries", "startWithin")
 
@@ -75,7 +77,7 @@ def preview(visit: PageRequest) -> Response:
     if not (given["cron"].strip() or given["every"].strip()):
         return visit.page("preview.html", wrong="", found=None)
     try:
-        found = preview_document(Timetable.of(_times(given)), int(visit.context.clock.time()))
+        found = preview_of(visit.context.service, Timetable.of(_times(given)), int(visit.context.clock.time()))
     except InvalidSchedule as error:
         return visit.page("preview.html", wrong=str(error), found=None)
     return visit.page("preview.html", wrong="", found=found)
@@ -92,8 +94,17 @@ def _form(
     # The form can't edit these; they are kept.
     listed = "listed" if isinstance(task.get("content"), list) else ""
     kept = next((name for name in ("workflow", "job") if (stored or {}).get(name)), listed)
-    zones = sorted(available_timezones())
-    return visit.page("schedule-form.html", status, live=False, given=given, wrong=wrong, kept=kept, zones=zones)
+    choices = {"zones": sorted(available_timezones()), "calendars": _calendars(visit, given["calendar"])}
+    return visit.page("schedule-form.html", status, live=False, given=given, wrong=wrong, kept=kept, **choices)
+
+
+def _calendars(visit: PageRequest, chosen: str) -> list[str]:
+    """Return the names to choose from. The chosen one is always among them, so that saving never drops it."""
+    names = {chosen}
+    # Task-managers before 0.5.0 have no calendars.
+    with suppress(DtsError):
+        names.update(one["calendarId"] for one in StoreCalendars.on(visit.context.service).calendars())
+    return sorted(names - {""})
 
 
 def _times(given: Mapping[str, str]) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from common.process.service import UNTIL_WOKEN, Service, interrupt_of
 from common.rpc.server import Methods
 from common.store.tasks import TaskStore
 from common.store.unreachable import unreachable_agents
+from stage5_ops.calendars.metrics import CalendarMetrics
 from stage5_ops.metrics.base import SECONDS
 
 DEAD = (":dead", ".dlq")
@@ -69,6 +70,7 @@ class SystemCollector(Service):
             ["outcome"],
             registry=own,
         )
+        self._calendars = CalendarMetrics(own, store)
         self._known: set[str] = set()
         self._looked = Gauge("dts_survey_timestamp_seconds", "When the manager last read these values.", registry=own)
 
@@ -84,6 +86,7 @@ class SystemCollector(Service):
         shut = Count(self._store.shut().values())
         for why in ("drained", "quarantined"):
             self._shut.labels(why).set(shut[why])
+        self._calendars.read()
         self._read_bus()
         self._looked.set(self._clock.time())
         with self._lock:

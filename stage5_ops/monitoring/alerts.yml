@@ -190,6 +190,14 @@ groups:
           description: The previous run had not ended, and the overlap policy of the schedule skips the next one in that case.
           runbook_url: docs/runbooks.md#schedulerunsskipped
 
+      - alert: CalendarExpires
+        expr: min by (calendar) (dts_calendar_days_left) <= 30
+        labels: {severity: warning}
+        annotations:
+          summary: "Days until the calendar {{ $labels.calendar }} expires: {{ $value }}"
+          description: After its validUntil, schedules still run, but may do so on holidays and miss swapped working days.
+          runbook_url: docs/runbooks.md#calendarexpires
+
       - alert: LeaseMarginLow
         expr: dts_agent_lease_margin_seconds < 0.3 * dts_agent_lease_seconds
         for: 30s

@@ -450,6 +450,22 @@ tests:
         eval_time: 22m
         exp_samples: []
 
+  - name: A calendar comes within 30 days of its end, and is renewed
+    interval: 15s
+    input_series:
+      - {series: 'dts_calendar_days_left{calendar="cn", member="manager-1"}', values: '31x16 30x16 395x16'}
+      - {series: 'dts_calendar_days_left{calendar="cn", member="manager-2"}', values: '31x17 30x16 395x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="CalendarExpires", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="CalendarExpires", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="CalendarExpires"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname="CalendarExpires", alertstate="firing"})
+        eval_time: 11m
+        exp_samples: []
+
   - name: An agent renews its lease late
     interval: 15s
     input_series:

@@ -67,6 +67,12 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "run_schedule": lambda dts: dts.run_schedule("s"),
     "backfill_schedule": lambda dts: dts.backfill_schedule("s", EARLIER, EARLIER + timedelta(days=2)),
     "delete_schedule": lambda dts: dts.delete_schedule("s"),
+    "put_calendar": lambda dts: dts.put_calendar("c", holidays={date(2099, 1, 1): "New Year"})["holidays"],
+    "calendar": lambda dts: (
+        dts.put_calendar("c", weekend=["SUN"]) and (dts.calendar("c")["weekend"], dts.calendar("d"))
+    ),
+    "calendars": lambda dts: dts.put_calendar("c") and [one["calendarId"] for one in dts.calendars()],
+    "delete_calendar": lambda dts: dts.put_calendar("c") and (dts.delete_calendar("c"), dts.calendars()),
     "submit_workflow": lambda dts: dts.submit_workflow(TASKS, "other", notify=HOOK),
     "workflow": lambda dts: (dts.workflow("w")["counts"], dts.workflow("none")),
     "workflows": lambda dts: dts.workflows(),

@@ -99,7 +99,7 @@ def test_the_page_lists_every_metric_of_the_code() -> None:
 
 def test_no_metric_has_a_label_with_unlimited_values() -> None:
     bounded = {"type", "status", "reason", "method", "route", "code", "outcome", "verb", "answer", "level"}
-    few = {"destination", "why", "part", "role", "member", "version"}
+    few = {"destination", "why", "part", "role", "member", "version", "calendar"}
     assert {label for one in all_metrics() for label in one.labels if one.name.startswith("dts_")} <= bounded | few
 
 

@@ -15,7 +15,7 @@ from common.domain.yaml_files import parse_typed_documents, yaml_text
 RESPONSE_FIELDS = frozenset(
     (
         *("revision", "createdAt", "updatedAt", "updatedBy", "words", "next", "fired", "skipped", "missed"),
-        *("running", "waiting", "trouble", "runs", "lastResult", "source", "ownedByJob"),
+        *("running", "waiting", "trouble", "runs", "lastResult", "source", "ownedByJob", "skippedDays", "warnings"),
     )
 )
 """Fields that the API adds. They are ignored, so that the output of `dts schedule show --json` can be applied."""

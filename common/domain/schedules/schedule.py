@@ -3,7 +3,8 @@
 import hashlib
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 from datetime import date
 from functools import cached_property, lru_cache
 from typing import Annotated, Any, Literal, Self
@@ -28,7 +29,8 @@ from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, phrase
 from common.domain.schedules.cron import Cron, Zone
 from common.domain.schedules.cron_syntax import split_zone
-from common.domain.schedules.timing import Interval, Timing, parse_interval, parse_time, stored_span
+from common.domain.schedules.timing import LAST_DAY as LAST_DAY  # noqa: PLC0414  released here
+from common.domain.schedules.timing import Interval, Timing, WorkingDays, parse_interval, parse_time, stored_span
 from common.domain.schedules.zones import zone_name
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import Workflow
@@ -37,7 +39,6 @@ MOST_EXPRESSIONS, MOST_EXCEPTIONS = 20, 400
 LARGEST = 2_500_000
 """The largest schedule, including its task or workflow, in bytes."""
 _READER = DocumentReader("schedule", InvalidSchedule, TaskSpec, LARGEST)
-LAST_DAY = date(2199, 12, 31)
 ID = r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}"
 ScheduleId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
 """The length is limited, because the id is a part of the runs' task ids and a tag."""
@@ -97,6 +98,10 @@ class Timetable(BaseModel):
     jitter: int = Field(0, ge=0, le=86_400, description="seconds over which schedules are spread")
     excepted: list[Days] = Field(
         default_factory=list, alias="except", max_length=MOST_EXCEPTIONS, description="dates and ranges without runs"
+    )
+    calendar: ScheduleId | None = Field(None, description="runs only on the working days of this calendar (stage 5)")
+    workday: int | None = Field(
+        None, ge=-31, le=31, description="with calendar: only on this working day of each month; -1 is the last"
     )
     start: Instant | None = Field(None, alias="from", description="no run before that time")
     end: Instant | None = Field(None, alias="until", description="no run after that time")
@@ -167,6 +172,12 @@ class Timetable(BaseModel):
                     "offset: it can only be used with `every`; with `cron`, write the minutes themselves",
                 )
             )
+        if self.workday == 0:
+            raise ValueError(phrase("calendar.zero", "workday: 1 is the first working day of a month, and -1 the last"))
+        if self.workday and not self.calendar:
+            raise ValueError(
+                phrase("calendar.needed", "workday: it needs `calendar`, which says what the days off are")
+            )
         if self.start and self.end and self.end < self.start:
             raise ValueError(phrase("schedule.until", "until: it is before `from`, so there would be no run"))
         if max(self.start or "", self.end or "")[:10] > LAST_DAY.isoformat():
@@ -194,7 +205,17 @@ class Timetable(BaseModel):
             [(date.fromisoformat(first), date.fromisoformat(last or first)) for first, _, last in ranges],
             parse_time(self.start) if self.start else None,
             parse_time(self.end) if self.end else None,
+            self.calendar,
+            self.workday,
         )
+
+    def loaded(self, calendars: Callable[[str], WorkingDays]) -> Self:
+        """Return it with the days of its calendar. Until then, a timetable with a calendar has no times."""
+        if not self.calendar:
+            return self
+        copy = self.model_copy()
+        vars(copy)["timing"] = replace(self.timing, calendar=calendars(self.calendar))
+        return copy
 
     @property
     def expressions(self) -> list[str]:

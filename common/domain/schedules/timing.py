@@ -2,7 +2,7 @@
 
 import re
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
 from datetime import time as clock
@@ -10,13 +10,33 @@ from hashlib import blake2b
 from heapq import merge
 from itertools import islice
 from operator import itemgetter
+from typing import Protocol
 
 from common.domain.durations import parse_duration
 from common.domain.phrases import Phrase
 from common.domain.schedules.cron import Cron, Zone
 
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
+LAST_DAY = date(2199, 12, 31)
+MOST_DAYS_OFF = 400
+"""If so many times in a row fall on days off, the schedule has no more times: `0 9 * * SUN` may never run."""
 _ONE_UNIT = r"[0-9]{1,9}[smhd]"
+
+
+class WorkingDays(Hashable, Protocol):
+    """A calendar of stage 5. `workday` selects one working day of each month. Thread-safe."""
+
+    @property
+    def revision(self) -> str: ...
+
+    def first_day(self, day: date, workday: int | None) -> date | None:
+        """Return the first day with runs from `day` on; None if there is none until LAST_DAY."""
+
+    def skipped_days(self, timing: "Timing", after: int, last: int | None) -> list[dict[str, str]]:
+        """Return the first days between these times on which it prevents runs, each with the reason."""
+
+    def warnings(self, timing: "Timing", now: int, following: Sequence[int]) -> list[str]:
+        """Return what may surprise the owner of a schedule with these `following` times."""
 
 
 @dataclass(frozen=True)
@@ -53,6 +73,9 @@ class Timing:
     start: int | None = None
     end: int | None = None
     """The first and the last possible time."""
+    calendar: WorkingDays | str | None = None
+    """A name means that it is not loaded yet."""
+    workday: int | None = None
 
     @property
     def words(self) -> str:
@@ -61,6 +84,25 @@ class Timing:
 
     def times(self, after: int) -> Iterator[int]:
         """Yield the times after `after` in order and without duplicates, in seconds since 1970."""
+        if isinstance(self.calendar, str):
+            # Otherwise a caller that forgot it would get times on holidays.
+            raise TypeError(f"the calendar {self.calendar!r} is not loaded; see Timetable.loaded")
+        return self._on_working_days(self.calendar, after) if self.calendar else self._on_all_days(after)
+
+    def _on_working_days(self, calendar: WorkingDays, after: int) -> Iterator[int]:
+        times, days_off = self._on_all_days(after), 0
+        while days_off < MOST_DAYS_OFF and (time := next(times, None)) is not None:
+            day = self.day_of(time)
+            following = calendar.first_day(day, self.workday)
+            if following is None:
+                return
+            if following == day:
+                days_off = 0
+                yield time
+            else:
+                times, days_off = self._on_all_days(max(time, self.start_of(following) - 1)), days_off + 1
+
+    def _on_all_days(self, after: int) -> Iterator[int]:
         last = after if self.start is None else max(after, self.start - 1)
         while True:
             for time in merge(*(source.times(last) for source in self.sources)):
@@ -78,17 +120,25 @@ class Timing:
         """Return the first time after `after`, or None if there are no more."""
         return next(self.times(after), None)
 
+    def day_of(self, time: float) -> date:
+        """Return the day of a time in the schedule's zone."""
+        return datetime.fromtimestamp(time, self.zone.info).date()
+
+    def start_of(self, day: date) -> int:
+        """Return the first second of a day in the schedule's zone."""
+        return int(datetime.combine(day, clock(), self.zone.info).timestamp())
+
     def _exception(self, time: int) -> int | None:
         """Return the last second of the exception that contains `time`, or None."""
         if not self.excepted:
             return None
-        day = datetime.fromtimestamp(time, self.zone.info).date()
+        day = self.day_of(time)
         # Check all ranges that begin by that day, because an earlier one may be longer.
         before = self.excepted[: bisect_right(self.excepted, day, key=itemgetter(0))]
         last = max((last for _, last in before), default=date.min)
         if last < day:
             return None
-        return max(time, int(datetime.combine(last + timedelta(days=1), clock(), self.zone.info).timestamp()) - 1)
+        return max(time, self.start_of(last + timedelta(days=1)) - 1)
 
 
 def jitter_delay(schedule_id: str, jitter: int, time: int, following: int | None) -> float:

@@ -17,6 +17,7 @@ from common.service.client.tasks import ApiTasks
 from dts_client.agents import Agents
 from dts_client.apply import Apply
 from dts_client.artifacts import Artifacts
+from dts_client.calendars import Calendars
 from dts_client.client import LOOK, PATIENCE, Tasks
 from dts_client.clock import Clock, SystemClock
 from dts_client.http import Document, Http
@@ -41,7 +42,7 @@ _LIKE_A_TIME = re.compile(
 """Text that is meant as a time, valid or not, and not as a caller's name."""
 
 
-class Client(ApiTasks, Tasks[Task], Artifacts, Jobs, Apply, Agents, Secrets, Tokens):
+class Client(ApiTasks, Tasks[Task], Artifacts, Jobs, Apply, Calendars, Agents, Secrets, Tokens):
     """Like dts_client.Client, but tasks are those of common.domain.task, and are validated before they are sent.
 
     Each call of dts_client.Client has the same effect here. This class also implements common.service.tasks.Tasks, so

@@ -23,6 +23,7 @@ SHARED = {
     "fire": ["create_task", "create_workflow", "run_state"],
     "schedule": ["write_schedule"],
     "schedule_many": ["write_schedule"],
+    "unschedule": ["write_schedule"],
     "due": ["run_state"],
     "workflow": ["create_task", "create_workflow"],
     "promote": ["resolve_dependencies"],

@@ -6,7 +6,8 @@
 --         The schedule's hash has its current runs, so the script builds their keys.
 -- ARGV    3 epoch, or '' if a person calls  4 the most tasks that may wait
 --         then per schedule:
---          0 id  1 revision  2 its next time as the caller saw it, or '' to leave its times as they are
+--          0 id  1 revision, with a calendar followed by '/' and the calendar's
+--          2 its next time as the caller saw it, or '' to leave its times as they are
 --          3 its next and 4 its last time from now on  5 when to check it for its next time (ms, '' for never)
 --          6 overlap policy  7 times that were missed, as JSON members ('' for none), and 8 their number
 --          9 times that are due now, and 10 how: 'due'; 'late': wait whatever the overlap policy; 'asked': by a person
@@ -163,10 +164,11 @@ local function fire(schedule, history, task, task_history)
     return { 'SHUT', 0, 0, 0, '', '' }
   end
   local id, revision, seen, following, last, look, overlap = unpack(ARGV, at, at + 6)
-  local found = fields(schedule, 'revision', 'next', 'waiting', 'runs', 'looksAt', 'waitsSince', 'replacing')
+  local found = fields(schedule, 'revision', 'next', 'waiting', 'runs', 'looksAt', 'waitsSince', 'replacing',
+    'calendarRevision')
   if not found[1] then
     return { 'NOT_FOUND', 0, 0, 0, '', '' }
-  elseif found[1] ~= revision then
+  elseif found[1] .. (found[8] and '/' .. found[8] or '') ~= revision then
     return { 'STALE_STATE', 0, 0, 0, '', '' }
   elseif seen ~= '' and found[2] ~= seen then
     return { 'SAME', 0, 0, 0, '', '' }

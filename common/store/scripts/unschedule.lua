@@ -7,14 +7,16 @@ local answers = {}
 for at = 3, #ARGV, 2 do
   local k, seen = at + 6, ARGV[at + 1]
   local exists = redis.call('EXISTS', KEYS[k]) == 1
+  local owned, calendar = unpack(fields(KEYS[k], 'ownedByJob', 'calendar'), 1, 2)
   if exists and seen ~= '' and redis.call('HGET', KEYS[k], 'revision') ~= seen then
     answers[#answers + 1] = 'CONFLICT'
-  elseif fields(KEYS[k], 'ownedByJob')[1] then
+  elseif owned then
     answers[#answers + 1] = 'FENCED'
   else
     answers[#answers + 1] = exists and 'OK' or 'NOT_FOUND'
     redis.call('UNLINK', KEYS[k], KEYS[k + 1])
     redis.call('ZREM', KEYS[8], ARGV[at])
+    leave_calendar(calendar, ARGV[at])
   end
 end
 return answers

@@ -1,5 +1,5 @@
--- Included in scripts that write schedules: schedule, and those of plug-ins.
--- Defines write_schedule, drop_own_schedule
+-- Included in scripts that write schedules: schedule, unschedule, and those of plug-ins.
+-- Defines leave_calendar, write_schedule, drop_own_schedule
 
 -- Notes the waiting runs of a schedule as skipped.
 local function drop_waiting(outcomes, schedule, history, waiting)
@@ -15,18 +15,28 @@ local function drop_waiting(outcomes, schedule, history, waiting)
   end
 end
 
+-- Removes a schedule from those that use a calendar, if it has one (stage5_ops/calendars/keys.py).
+local function leave_calendar(calendar, id)
+  if calendar then
+    redis.call('SREM', space .. 'calendar:' .. calendar .. ':schedules', id)
+  end
+end
+
 -- Creates or replaces a schedule. Its keys begin at KEYS[k] and its arguments at ARGV[at], as in schedule.lua.
 -- Only its job may change more than `paused` in a schedule that has the field ownedByJob.
 local function write_schedule(k, at, for_job)
   local all, outcomes, schedule, history = unpack(KEYS, k, k + 3)
   local id, seen, spec, digest, overlap, paused, since, following, look, source = unpack(ARGV, at, at + 9)
-  local found = fields(schedule, 'revision', 'digest', 'paused', 'waiting', 'ownedByJob')
+  local calendar, calendar_revision = ARGV[at + 10], ARGV[at + 11]
+  local found = fields(schedule, 'revision', 'digest', 'paused', 'waiting', 'ownedByJob', 'calendar')
   if seen ~= '' and seen ~= '0' and not found[1] then
     return { 'NOT_FOUND', '' }
   elseif seen ~= '' and (found[1] or '0') ~= seen then
     return { 'CONFLICT', found[1] }
   elseif found[5] and not for_job and (found[2] ~= digest or source ~= '') then
     return { 'FENCED', found[1] }
+  elseif calendar ~= '' and fields(space .. 'calendar:' .. calendar, 'revision')[1] ~= calendar_revision then
+    return { 'STALE_STATE', found[1] or '' }
   end
   if source ~= '' then
     redis.call('HSET', schedule, 'source', source)
@@ -35,6 +45,13 @@ local function write_schedule(k, at, for_job)
     return { 'SAME', found[1] }
   end
   drop_waiting(outcomes, schedule, history, found[4])
+  leave_calendar(found[6], id)
+  if calendar ~= '' then
+    redis.call('HSET', schedule, 'calendar', calendar, 'calendarRevision', calendar_revision)
+    redis.call('SADD', space .. 'calendar:' .. calendar .. ':schedules', id)
+  elseif found[6] then
+    redis.call('HDEL', schedule, 'calendar', 'calendarRevision')
+  end
   -- Larger than all earlier revisions, even those of a deleted schedule with this id.
   local revision = string.format('%.0f', math.max(now, (tonumber(found[1]) or 0) + 1))
   if not found[1] then
@@ -52,7 +69,9 @@ end
 
 -- Deletes a schedule if its job owns it. Its keys begin at KEYS[k], as in schedule.lua.
 local function drop_own_schedule(k, id)
-  if fields(KEYS[k + 2], 'ownedByJob')[1] then
+  local owned, calendar = unpack(fields(KEYS[k + 2], 'ownedByJob', 'calendar'), 1, 2)
+  if owned then
+    leave_calendar(calendar, id)
     redis.call('UNLINK', KEYS[k + 2], KEYS[k + 3])
     redis.call('ZREM', KEYS[k], id)
   end

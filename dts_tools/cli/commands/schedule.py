@@ -1,6 +1,5 @@
 """`dts schedule`: runs tasks again and again, at given times."""
 
-import json
 import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, cast
@@ -10,7 +9,7 @@ import click
 from dts_tools.cli.commands.schedule_add import add
 from dts_tools.cli.commands.schedule_files import apply
 from dts_tools.cli.commands.schedule_import import import_crontab
-from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, warn_of_days
+from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, calendar_options, warn_of_days
 from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.options import json_option, tasks_option
 
@@ -55,46 +54,36 @@ schedule.add_command(import_crontab)
 @click.option("--every", metavar="SPAN", help="A fixed interval instead of CRON, like 90s, 15m, 1h30m, 1d.")
 @click.option("--offset", metavar="SPAN", help="Shift the times of --every by this much.")
 @click.option("--timezone", metavar="ZONE", help="An IANA name, like Europe/Berlin.  [default: UTC]")
+@calendar_options
 @click.option("--after", metavar="TIME", help="Show the times after this one.  [default: now]")
 @click.option("--count", type=click.IntRange(1, MOST), default=5, show_default=True, help="How many times to show.")
 @click.option("--json", "as_json", is_flag=True, help="Print them as a JSON list, in UTC.")
+@click.pass_context
 def next(  # noqa: A001  the command's name
-    cron: Sequence[str],
-    every: str | None,
-    offset: str | None,
-    timezone: str | None,
-    after: str | None,
-    count: int,
-    as_json: bool,
+    ctx: click.Context, /, cron: Sequence[str], after: str | None, count: int, as_json: bool, **given: Any
 ) -> None:
-    """Show the next times of CRON expressions, as the scheduler computes them. It needs no server.
+    """Show the next times of CRON expressions, as the scheduler computes them. Only --calendar needs a server.
 
     \b
     Examples:
       dts schedule next '30 2 * * *' --timezone Europe/Berlin
       dts schedule next '0 9 * * MON-FRI' '0 12 * * SAT'
       dts schedule next --every 90s --count 3 --json
+      dts schedule next '0 9 * * *' --timezone Asia/Shanghai --calendar cn
 
-    In a pipe the columns are: UTC, local time.
+    In a pipe the columns are: UTC, local time. Days that a calendar skips are listed on stderr, with the reason.
 
     \b
-    Exit codes: 0 shown · 2 the expression is invalid; the message says what to write
+    Exit codes: 0 shown · 2 the expression is invalid; the message says what to write · 5 no server
     """
     from common.domain.schedules.schedule import Timetable, to_utc
     from common.domain.schedules.timing import parse_time
-    from common.service.schedule_documents import next_times
-    from dts_tools.cli.views.console import on_terminal, print_note, print_table
+    from dts_tools.cli.commands.schedule_preview import print_preview
 
-    given = {"cron": list(cron) or None, "every": every, "offset": offset, "timezone": timezone}
-    timetable = Timetable.of({name: value for name, value in given.items() if value is not None})
+    fields = {name: value for name, value in {"cron": list(cron) or None, **given}.items() if value is not None}
+    timetable = Timetable.of(fields)
     warn_of_days([timetable])
-    times = next_times(timetable, parse_time(to_utc(after)) if after else int(time.time()), count)
-    if as_json:
-        click.echo(json.dumps([one["utc"] for one in times]))
-        return
-    if on_terminal():
-        print_note(f"{timetable.timing.words} ({timetable.timezone})")
-    print_table(("utc", "local"), ((one["utc"], one["local"]) for one in times))
+    print_preview(ctx, timetable, parse_time(to_utc(after)) if after else int(time.time()), count, as_json=as_json)
 
 
 @schedule.command("list", short_help="List the schedules.")
@@ -146,7 +135,7 @@ def show(ctx: click.Context, schedule_id: str, as_json: bool, redis_url: str | N
     """
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.views.console import on_terminal, print_details, print_json, print_line, print_table
-    from dts_tools.cli.views.schedule import run_of, schedule_details
+    from dts_tools.cli.views.schedule import print_warnings, run_of, schedule_details
 
     with open_connection(ctx, redis_url) as place:
         found = _require_schedule(place.tasks.schedule(schedule_id), schedule_id)
@@ -159,6 +148,7 @@ def show(ctx: click.Context, schedule_id: str, as_json: bool, redis_url: str | N
             print_line("")
         columns = ("time", "outcome", "status", "task or reason")
         print_table(columns, map(run_of, found["runs"]), elastic=["task or reason"])
+    print_warnings(found)
 
 
 @schedule.command(short_help="Pause a schedule.")

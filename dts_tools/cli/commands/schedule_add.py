@@ -6,6 +6,7 @@ from typing import Any
 import click
 
 from dts_tools.cli.commands.schedule_storing import (
+    calendar_options,
     changed_fields,
     label_option,
     put,
@@ -25,6 +26,7 @@ from dts_tools.cli.options import SECONDS, PairType, tasks_option
 @click.option("--cron", metavar="EXPRESSION", multiple=True, help="When it runs, like '30 2 * * *' (repeatable).")
 @click.option("--every", metavar="SPAN", help="A fixed interval instead of --cron, like 90s, 15m, 1h30m, 1d.")
 @click.option("--timezone", metavar="ZONE", help="An IANA name, like Europe/Berlin.  [default: UTC]")
+@calendar_options
 @click.option("--timeout", type=SECONDS, help="Stop a run that takes longer than this.")
 @click.option("--retries", type=int, metavar="N", help="Run it again up to N times if it fails.")
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
@@ -44,6 +46,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
       dts schedule add nightly --cron '30 2 * * *' --timezone Europe/Berlin '/usr/local/bin/backup'
       dts schedule add poll --every 15m --timeout 60 --retries 2 'curl -fsS http://127.0.0.1:9000/health'
       dts schedule add vacuum --cron @weekly --label dts.agent=db1 'vacuumdb --all'
+      dts schedule add pay --cron '0 9 * * *' --calendar office --workday -1 ./payroll
       dts schedule add sales --cron '0 6 * * *' --job report -p day=yesterday
 
     \b
@@ -87,7 +90,7 @@ def _fields(
         raise click.UsageError("a parameter is given twice: give each only once")
     notify = notify_from(given.pop("notify"), given.pop("notify_on"), given.pop("notify_header"))
     fields = {"cron": list(cron), **given, "params": dict(params), "notify": notify, "task": task}
-    return {name: value for name, value in fields.items() if value}
+    return {name: value for name, value in fields.items() if value or value == 0}
 
 
 def _typed(tasks: Any, job_id: str, texts: dict[str, str]) -> dict[str, Any]:

@@ -23,6 +23,15 @@ Done = tuple[str, str, dict[str, Any]]
 label_option = click.option(
     "--label", "labels", type=PairType(), multiple=True, help="Run only on agents with this label (repeatable)."
 )
+_calendar_option = click.option("--calendar", metavar="NAME", help="Only on this calendar's working days (stage 5).")
+_workday_option = click.option(
+    "--workday", type=int, metavar="N", help="With --calendar: only on this working day of a month; -1 is the last."
+)
+
+
+def calendar_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Add --calendar and --workday."""
+    return _calendar_option(_workday_option(command))
 
 
 def changed_fields(schedule: "Schedule", stored: dict[str, Any]) -> list[str]:
@@ -175,13 +184,16 @@ def reporting(schedule_ids: Sequence[str], *, as_json: bool) -> Iterator[Report]
 def show(done: Iterable[Done], *, as_json: bool) -> None:
     """Print what was done with each schedule."""
     from dts_tools.cli.views.console import print_json, print_table
-    from dts_tools.cli.views.schedule import next_of
+    from dts_tools.cli.views.schedule import next_of, print_warnings
 
+    done = list(done)
     if as_json:
         rows = [{"scheduleId": name, "answer": word, "next": now.get("next")} for name, word, now in done]
         print_json({"schedules": rows})
     elif cells := [(name, word, next_of(now)) for name, word, now in done]:
         print_table(("schedule", "answer", "next"), cells, elastic=["answer"])
+    for name, _, now in done:
+        print_warnings(now, f"{name}: ")
 
 
 def warn_of_days(timetables: Iterable["Timetable"]) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from common.domain.schedules.summary import command_of
-from dts_tools.cli.views.console import Cell, on_terminal, print_table, status_cell
+from dts_tools.cli.views.console import Cell, on_terminal, print_note, print_table, status_cell
 
 COUNTS = ("fired", "skipped", "missed")
 _OUTCOMES = {"fired": "green", "skipped": "yellow", "missed": "bold red"}
@@ -21,7 +21,28 @@ def when_of(schedule: Mapping[str, Any]) -> str:
     """Return the schedule's expression and time zone, as the user wrote them."""
     cron = schedule.get("cron")
     text = " | ".join(cron) if isinstance(cron, list) else cron or f"every {schedule.get('every')}"
-    return f"{text} ({schedule.get('timezone')})"
+    return f"{text} ({schedule.get('timezone')}){_days_of(schedule)}"
+
+
+def _days_of(schedule: Mapping[str, Any]) -> str:
+    if not schedule.get("calendar"):
+        return ""
+    days = f"working day {schedule['workday']}" if schedule.get("workday") else "working days"
+    return f" on {days} of {schedule['calendar']}"
+
+
+def skipped_days(schedule: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Return the days or ranges that the schedule's calendar skips, each with the reason."""
+    return [
+        (f"{one['day']} to {one['until']}" if one.get("until") else one["day"], one["reason"])
+        for one in schedule.get("skippedDays", ())
+    ]
+
+
+def print_warnings(schedule: Mapping[str, Any], prefix: str = "") -> None:
+    """Print the warnings about the schedule's calendar on stderr."""
+    for warning in schedule.get("warnings", ()):
+        print_note(f"warning: {prefix}{warning}")
 
 
 def result_of(schedule: Mapping[str, Any]) -> Cell:
@@ -57,8 +78,7 @@ def schedule_details(schedule: Mapping[str, Any]) -> Iterator[tuple[str, Cell | 
         yield "defined in", f"the field `schedule` of the job {schedule['scheduleId']}"
     if schedule["paused"]:
         yield "paused", "until it is resumed" if schedule["paused"] is True else f"until {schedule['paused']}"
-    for number, one in enumerate(schedule["next"]):
-        yield "" if number else "next", f"{one['utc']}  {one['local']}"
+    yield from _times(schedule)
     yield "overlap", str(schedule["overlap"])
     yield "catch up", str(schedule["catchUp"])
     yield "runs", "  ".join(f"{schedule[name]} {name}" for name in COUNTS)
@@ -69,6 +89,13 @@ def schedule_details(schedule: Mapping[str, Any]) -> Iterator[tuple[str, Cell | 
     if schedule["waiting"]:
         yield "waiting", " ".join(schedule["waiting"])
     yield "changed", f"{schedule['updatedAt']} by {schedule['updatedBy']}"
+
+
+def _times(schedule: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    for number, one in enumerate(schedule["next"]):
+        yield "" if number else "next", f"{one['utc']}  {one['local']}"
+    for number, (days, reason) in enumerate(skipped_days(schedule)):
+        yield "" if number else "days off", f"{days}  {reason}"
 
 
 def run_of(run: Mapping[str, Any]) -> tuple[Cell | str, ...]:

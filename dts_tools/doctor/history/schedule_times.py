@@ -3,6 +3,7 @@
 import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice, takewhile
 from typing import Any
@@ -11,7 +12,8 @@ from redis import Redis
 
 from common.domain.errors import InvalidSchedule
 from common.domain.schedules.schedule import Schedule
-from common.domain.schedules.timing import format_time, parse_time
+from common.domain.schedules.timing import WorkingDays, format_time, parse_time
+from common.service.calendars import stored_calendars
 from common.store.keys import Keys
 from common.store.scheduling import StoredSchedule
 from common.transports.redis.client import redis_errors
@@ -30,6 +32,8 @@ class ScheduleHistory:
 
     kept: StoredSchedule
     history: Sequence[Mapping[str, Any]]
+    calendar: WorkingDays | None = None
+    """None if it has none, or that can't be read."""
 
 
 def read_schedules(redis: Redis, keys: Keys) -> Iterator[ScheduleHistory]:
@@ -37,12 +41,30 @@ def read_schedules(redis: Redis, keys: Keys) -> Iterator[ScheduleHistory]:
     with redis_errors():
         names = [str(name) for name in redis.zrange(keys.schedules, 0, -1)]
     for name in names:
-        with redis_errors(), redis.pipeline(transaction=True) as pipe:
-            pipe.hgetall(keys.schedule(name))
-            pipe.lrange(keys.schedule_history(name), 0, -1)
-            fields, entries = pipe.execute()
-        if fields:
-            yield ScheduleHistory(StoredSchedule(fields), [json.loads(entry) for entry in entries])
+        plan = _read(redis, keys, name)
+        # Its calendar may have been changed between the two reads.
+        while plan and _lacks_calendar(plan):
+            before, plan = plan, _read(redis, keys, name)
+            if plan and plan.kept.due.revisions == before.kept.due.revisions:
+                break
+        if plan:
+            yield plan
+
+
+def _read(redis: Redis, keys: Keys, name: str) -> ScheduleHistory | None:
+    with redis_errors(), redis.pipeline(transaction=True) as pipe:
+        pipe.hgetall(keys.schedule(name))
+        pipe.lrange(keys.schedule_history(name), 0, -1)
+        fields, entries = pipe.execute()
+    calendar = None
+    with suppress(InvalidSchedule):
+        calendar = stored_calendars(redis, keys)(fields["calendar"]) if "calendar" in fields else None
+    history = [json.loads(entry) for entry in entries]
+    return ScheduleHistory(StoredSchedule(fields), history, calendar) if fields else None
+
+
+def _lacks_calendar(plan: ScheduleHistory) -> bool:
+    return (plan.calendar.revision if plan.calendar else "") != plan.kept.due.calendar_revision
 
 
 def check_schedule_times(plan: ScheduleHistory, *, now: float, quiet: FaultPeriods) -> Iterator[Violation]:
@@ -55,10 +77,21 @@ def check_schedule_times(plan: ScheduleHistory, *, now: float, quiet: FaultPerio
         yield Violation(I16, "", f"schedule {name} is invalid: {error}")
         return
     since, entries = _since_change(fields, plan.history)
+    waiting = [turn.time for turn in plan.kept.due.state.waiting if not turn.how]
+    if schedule.calendar:
+        calendar = plan.calendar
+        if calendar is None or _lacks_calendar(plan):
+            yield Violation(I16, "", f"schedule {name}: its calendar is missing, damaged, or has another revision")
+            return
+        schedule = schedule.loaded(lambda _: calendar)
+        # Runs that waited when the calendar was changed keep their turn. Their times are those of the old calendar.
+        since = max(since, parse_time(fields["since"]))
+        waiting = [time for time in waiting if time > since]
+        entries = [entry for entry in entries if "time" in entry and parse_time(entry["time"]) > since]
     last = parse_time(fields["last"])
     expected = Counter(takewhile(lambda time: time <= last, schedule.timing.times(since)))
     found = Counter(_noted(schedule, entries))
-    found.update(turn.time for turn in plan.kept.due.state.waiting if not turn.how)
+    found.update(waiting)
     yield from _violations(name, "has no outcome", expected - found)
     yield from _violations(name, "has an outcome too many", found - expected)
     if fields.get("next") and now > quiet.later(float(fields.get("looksAt") or 0) / 1000, WITHIN):

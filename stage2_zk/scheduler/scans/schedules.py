@@ -12,6 +12,7 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
+from common.service.calendars import stored_calendars, with_calendar
 from common.service.job_references import run_for
 from common.store.scheduling import DueSchedule, ScheduleChange, ScheduleChangeResult, StoredSchedule
 from common.store.tasks import TaskStore
@@ -70,11 +71,11 @@ class ScheduleScan(Service):
             _log(due, one, act.run[0] if act.run else None)
 
     def _decided(self, due: DueSchedule, now: float) -> ScheduleChange:
-        schedule = self._known.get((due.schedule_id, due.revision))
+        schedule = self._known.get((due.schedule_id, due.revisions))
         if schedule is None:
             problem = "this scheduler can't read it: `dts schedule show` says why"
             log.error("schedule %s does not run: %s", due.schedule_id, problem)
-            return ScheduleChange(due.schedule_id, due.revision, "skip", trouble=problem)
+            return ScheduleChange(due.schedule_id, due.revisions, "skip", trouble=problem)
         decision = decide(schedule, due.schedule_id, due.state, now)
         turn = next((one for one in [*due.state.waiting, *decision.due] if one not in decision.given_up), None)
         if schedule.overlap == "replace" and decision.due and not decision.late:
@@ -85,18 +86,20 @@ class ScheduleScan(Service):
             # The time waits, and runs when its job can be started again.
             log.error("schedule %s does not run: %s", due.schedule_id, error)  # noqa: TRY400
             return ScheduleChange(
-                due.schedule_id, due.revision, schedule.overlap, due.next, decision, trouble=str(error)
+                due.schedule_id, due.revisions, schedule.overlap, due.next, decision, trouble=str(error)
             )
-        return ScheduleChange(due.schedule_id, due.revision, schedule.overlap, due.next, decision, run=run)
+        return ScheduleChange(due.schedule_id, due.revisions, schedule.overlap, due.next, decision, run=run)
 
     def _learn(self, all_due: Sequence[DueSchedule]) -> None:
         """Read new and changed definitions."""
-        new = [due for due in all_due if (due.schedule_id, due.revision) not in self._known]
+        new = [due for due in all_due if (due.schedule_id, due.revisions) not in self._known]
+        # A calendar may be newer than `due` says. Then the script refuses what is decided with it.
+        calendars = stored_calendars(self._store.redis, self._store.keys)
         for due, stored in zip(new, self._store.schedules([due.schedule_id for due in new]), strict=True):
             if stored is None or stored.fields.get("revision") != due.revision:
                 continue
             try:
-                self._known[due.schedule_id, due.revision] = stored.schedule
+                self._known[due.schedule_id, due.revisions] = stored.schedule.loaded(calendars)
             except InvalidSchedule as error:
                 log.warning("schedule %s can't be read: %s", due.schedule_id, error)
         while len(self._known) > max(REMEMBERED, len(all_due)):
@@ -118,7 +121,9 @@ class ScheduleScan(Service):
             # UTC has no rules. Reading all definitions would delay the start of a term.
             return False
         try:
-            return stored.schedule.timing.next(stored.due.state.last) != stored.due.state.next
+            return (
+                with_calendar(self._store, stored.schedule).timing.next(stored.due.state.last) != stored.due.state.next
+            )
         except InvalidSchedule:
             # This is reported when the schedule is due.
             return False

@@ -1,7 +1,9 @@
 """A job's own schedule. It has the job's id, and the script that stores the job stores it, too. Internal."""
 
+from common.domain.errors import InvalidJob, InvalidSchedule
 from common.domain.schedules.decision import initial_decision
 from common.domain.schedules.schedule import Schedule
+from common.service.calendars import with_calendar
 from common.store.tasks import TaskStore
 from stage5_ops.jobs.model import Job
 
@@ -27,7 +29,7 @@ def why_id_is_taken(store: TaskStore, job_id: str, job: Job) -> str:
 def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> list[str]:
     """Return the arguments with which a job's script stores its schedule; none if it has no schedule.
 
-    A pause by hand stays, unless the job's own `paused` changes.
+    A pause by hand stays, unless the job's own `paused` changes. Raises InvalidJob if its calendar is missing.
     """
     schedule = own_schedule(job_id, new)
     if schedule is None:
@@ -36,6 +38,10 @@ def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> l
     before, after = _paused(old), _paused(new)
     if stored and (before == after or (after is None and not before)):
         schedule = schedule.model_copy(update={"paused": stored.paused})
+    try:
+        schedule = with_calendar(store, schedule)
+    except InvalidSchedule as error:
+        raise InvalidJob(f"schedule.{error}") from None
     decision = initial_decision(schedule, job_id, store.now())
     return store.schedule_args(job_id, schedule, decision, stored.due.revision if stored else "0")
 

@@ -7,7 +7,7 @@
 -- Returns {answer, '1' if the job is new}
 --         OK; SAME: it has this definition and source already; CONFLICT: it has another revision; NOT_FOUND: it was
 --         deleted; FENCED: the old or the new revision has secrets, and the caller is not an admin;
---         STALE_STATE: the schedule with its id was changed meanwhile, or is not the job's
+--         STALE_STATE: the schedule with its id was changed meanwhile, or is not the job's, or its calendar was changed
 local job, revisions = KEYS[8], KEYS[9]
 local id, seen, admin, spec, digest, secrets = unpack(ARGV, 3, 8)
 local revision, old_digest, old_secrets, old_source = unpack(fields(job, 'revision', 'digest', 'secrets', 'source'), 1, 4)
@@ -24,10 +24,9 @@ end
 
 if old_digest ~= digest and ARGV[13] then
   local found, owned = unpack(fields(KEYS[14], 'revision', 'ownedByJob'), 1, 2)
-  if found and not owned or (found or '0') ~= ARGV[14] then
+  if found and not owned or (found or '0') ~= ARGV[14] or write_schedule(12, 13, true)[1] == 'STALE_STATE' then
     return { 'STALE_STATE', '' }
   end
-  write_schedule(12, 13, true)
   redis.call('HSET', KEYS[14], 'ownedByJob', '1')
 elseif old_digest ~= digest then
   drop_own_schedule(12, id)

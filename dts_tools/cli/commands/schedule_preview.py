@@ -1,0 +1,46 @@
+"""Computes and prints the times for `dts schedule next`. Internal."""
+
+import json
+from typing import Any
+
+import click
+
+from common.domain.schedules.schedule import Timetable
+from common.domain.schedules.timing import format_time
+from common.service.schedule_documents import preview_document, preview_of
+from dts_tools.cli.views.console import on_terminal, print_note, print_table
+from dts_tools.cli.views.schedule import print_warnings, skipped_days
+
+MOST_BY_API = 100
+
+
+def print_preview(ctx: click.Context, timetable: Timetable, after: int, count: int, *, as_json: bool) -> None:
+    """Print the next times on stdout; and on stderr the days that a calendar skips, and warnings."""
+    found = _asked(ctx, timetable, after, count) if timetable.calendar else preview_document(timetable, after, count)
+    if as_json:
+        click.echo(json.dumps([one["utc"] for one in found["next"]]))
+    else:
+        if on_terminal():
+            print_note(f"{found['words']} ({timetable.timezone})")
+        print_table(("utc", "local"), ((one["utc"], one["local"]) for one in found["next"]))
+        for days, reason in skipped_days(found):
+            print_note(f"skips {days}: {reason}")
+    print_warnings(found)
+
+
+def _asked(ctx: click.Context, timetable: Timetable, after: int, count: int) -> dict[str, Any]:
+    from common.domain.errors import InvalidSchedule
+    from dts_client.http import Refused
+    from dts_client.schedules import PATH
+    from dts_tools.cli.connection import open_connection
+
+    if count > MOST_BY_API:
+        raise click.UsageError(f"with --calendar, --count can be at most {MOST_BY_API}; continue with --after")
+    with open_connection(ctx, None) as place:
+        if place.api is None:
+            return preview_of(place.tasks, timetable, after, count)
+        fields = timetable.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+        try:
+            return place.api.ask("POST", f"{PATH}:preview", fields | {"after": format_time(after), "count": count})
+        except Refused as refused:
+            raise InvalidSchedule(str(refused)) from refused
