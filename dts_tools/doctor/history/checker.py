@@ -7,17 +7,21 @@ from dataclasses import dataclass, field, replace
 from redis import Redis
 
 from common.store.keys import Keys
+from dts_tools.doctor.history.approvals import check_approvals
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.cancellations import check_cancellations
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.concurrency_limits import ConcurrencyLimitCheck
 from dts_tools.doctor.history.cross_task import AgentConcurrency, Assignments, Requests, TaskIds
+from dts_tools.doctor.history.days_off import check_days_off
 from dts_tools.doctor.history.dependencies import DependencyCheck
 from dts_tools.doctor.history.durability import check_durability
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.holds import HoldPeriod, check_held_schedule, check_held_task
+from dts_tools.doctor.history.hook_runs import Deliveries
 from dts_tools.doctor.history.invariants import I24, INVARIANTS, Invariant, RecordKind, Violation
 from dts_tools.doctor.history.job_runs import check_job_runs, job_run_check
+from dts_tools.doctor.history.lateness import check_lateness
 from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers
 from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
 from dts_tools.doctor.history.reader import archived_records
@@ -99,7 +103,7 @@ class HistoryChecker:
         self._terms, self._journal, self._client_log = terms, journal, client_log
         self._assignments, self._needs = Assignments(terms.holds), DependencyCheck()
         self._requests, self._ids = Requests(STUBS if terms.archived else math.inf), TaskIds()
-        self._places = ConcurrencyLimitCheck()
+        self._places, self._deliveries = ConcurrencyLimitCheck(), Deliveries()
         self._crowds = AgentConcurrency(terms.agents.slots)
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
@@ -139,6 +143,10 @@ class HistoryChecker:
         """Check the outcomes of a schedule's times."""
         self._note(check_schedule_times(plan, now=self._terms.now, quiet=self._terms.quiet))
         self._note(check_held_schedule(plan.history, plan.kept.fields.get("scheduleId", "?"), self._terms.holds))
+
+    def look_at_calendar(self, plan: ScheduleHistory, redis: Redis, keys: Keys) -> None:
+        """Check the runs of a schedule against its calendar, if it has one. Raises Unavailable."""
+        self._note(check_days_off(plan, redis, keys))
 
     def look_at_jobs(self, redis: Redis, keys: Keys, archive: ArchiveRecords | None = None) -> None:
         """Check the runs of jobs and the uses of secrets in a store. Raises Unavailable."""
@@ -183,6 +191,7 @@ class HistoryChecker:
         self._needs.forget(before - STUBS)
         self._requests.forget(before)
         self._ids.forget(before)
+        self._deliveries.forget(before)
 
     def _whole(self, life: TaskRecords) -> TaskRecords:
         lines = self._journal.get(life.task_id, ()) if self._journal is not None else ()
@@ -199,6 +208,9 @@ class HistoryChecker:
         yield from check_transitions(life, terms.holds)
         yield from check_held_task(life, terms.holds)
         yield from check_waiting(life)
+        yield from check_approvals(life)
+        yield from check_lateness(life, now=terms.now, quiet=terms.quiet)
+        yield from self._deliveries.note(life)
         yield from check_revocations(life, terms.revocations, terms.quiet)
         yield from check_runs(life, gate=terms.gate)
         yield from check_results(life, max_lost=terms.max_lost, journaled_until=terms.now if journaled else 0.0)

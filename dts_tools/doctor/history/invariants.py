@@ -1,4 +1,4 @@
-"""The invariants I1 to I24, and violations of them."""
+"""The invariants I1 to I28, and violations of them."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -56,10 +56,15 @@ I21 = Invariant("I21", "a revoked agent starts and reports nothing")
 I22 = Invariant("I22", "a run of a job records the newest revision, and has its content and parameters")
 I23 = Invariant("I23", "by the audit log, a secret was given only to a task and an agent that may have it")
 I24 = Invariant("I24", "a confirmed task is in Redis or in the archive, once, with all its output and files")
+I25 = Invariant("I25", "a task that needs an approval starts only after somebody else has given one in time")
+I26 = Invariant("I26", "a task that has not ended in time is marked as late once, and no other task is")
+I27 = Invariant("I27", "a schedule runs on no day that its calendar skips")
+I28 = Invariant("I28", "one delivery of a webhook starts one run")
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
     *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
+    *(I25, I26, I27, I28),
 )
 """All invariants, in the order of the report."""
 

@@ -22,7 +22,7 @@ Fields = Mapping[str, str]
 _TEXTS, _JSON = ("cwd", "user"), ("args", "secrets", "secretFiles")
 _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
-    *(*_TEXTS, *_JSON),
+    *(*_TEXTS, *_JSON, "approval"),
 )
 _CONTENT = _READ.index("content")
 """A task that has just left Redis for the archive has none."""
@@ -92,6 +92,9 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
     if spec is None:
         yield f"its workflow has no task {name}"
         return
+    # I25 checks only tasks that record an approval.
+    if (job.get("approval") is not None or spec.get("approval") is not None) and "approval" not in task:
+        yield "the run lacks the job's approval"
     actual, expected = _actual(task), _expected(spec, params)
     # Only names, because the values may be long or private.
     if names := [name for name in expected if (expected[name] or None) != (actual[name] or None)]:

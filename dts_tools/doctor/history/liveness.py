@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
 
 from common.domain.status import Status
+from dts_tools.doctor.history.approvals import open_until
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I2, Violation
-from dts_tools.doctor.history.records import StoredTask, TaskRecords
+from dts_tools.doctor.history.records import StoredTask, TaskRecords, moment
 
 WITHIN = 30.0
 """Within how many seconds a task must change, unless it waits for a time."""
@@ -33,12 +33,14 @@ def check_liveness(
     if stored is None or stored.status.final or not life.entries:
         return
     last = life.entries[-1]
-    since = max(last.at, *map(_moment, (stored.due_at, str(last.more.get("retryAt", "")))))
+    since = max(last.at, *map(moment, (stored.due_at, str(last.more.get("retryAt", "")))))
     if stored.status is Status.RUNNING:
         since = max(since, stored.wait_until)
+    if expires := open_until(life.entries):
+        since = expires
     if now <= quiet.later(since, WITHIN):
         return
-    why = _stuck(stored, agents)
+    why = "its request for an approval has not expired" if expires else _stuck(stored, agents)
     if why:
         yield Violation(I2, life.task_id, f"{stored.status} for {now - since:.0f} s: {why}", (last.raw,))
 
@@ -51,10 +53,3 @@ def _stuck(stored: StoredTask, agents: AvailableAgents) -> str:
     if stored.status is not Status.PENDING:
         return f"{stored.agent} has not started it, and it was not taken back"
     return f"{agents.room} slots are free" if agents.room > 0 and not (stored.waiting or stored.waits_for) else ""
-
-
-def _moment(text: str) -> float:
-    try:
-        return datetime.fromisoformat(text).timestamp()
-    except ValueError:
-        return 0.0

@@ -2,8 +2,8 @@
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 from datetime import datetime
+from itertools import zip_longest
 from typing import Any
 
 from redis import Redis
@@ -15,7 +15,7 @@ from common.store.reading import TaskReader
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.archived import ArchivedTask, ArchiveRecords
 from dts_tools.doctor.history.liveness import AvailableAgents
-from dts_tools.doctor.history.records import StoredTask, TaskRecords, entries_of
+from dts_tools.doctor.history.records import StoredApproval, StoredTask, TaskRecords, entries_of, late_marks_of
 from dts_tools.doctor.scanning import scan_members
 from dts_tools.doctor.tasks import batches
 
@@ -38,10 +38,19 @@ _FIELDS = (
     "onAgentLost",
     "timeout",
     "waitUntil",
+    *("job", "jobStartedBy", "jobRequest", "approval", "lateAfter", "lateAt"),
 )
-_TEXTS = ("request_id", "agent", "boot", "due_at", "waiting", "waits_for")
-"""What a StoredTask calls those of them that are text."""
-_WAIT = _FIELDS.index("onAgentLost")
+_TEXTS = {
+    "request_id": "requestId",
+    "agent": "agent",
+    "boot": "boot",
+    "due_at": "dueAt",
+    "waiting": "waiting",
+    "waits_for": "waitsFor",
+    "workflow": "workflow",
+    "started_by": "jobStartedBy",
+}
+"""The fields of a StoredTask that are text, and their names in the hash."""
 
 
 class TaskRecordsReader:
@@ -114,7 +123,7 @@ def archived_records(task: ArchivedTask) -> TaskRecords:
 def records_of(task_id: str, fields: Sequence[str | None] | Exception, texts: Sequence[str] | Exception) -> TaskRecords:
     """Create TaskRecords from a task's _FIELDS and its history."""
     try:
-        return TaskRecords(task_id, _stored(fields), entries_of(texts))
+        return TaskRecords(task_id, _stored(fields), entries_of(texts), late_marks=late_marks_of(texts))
     except ValueError as error:
         return TaskRecords(task_id, None, unreadable=str(error))
 
@@ -122,17 +131,39 @@ def records_of(task_id: str, fields: Sequence[str | None] | Exception, texts: Se
 def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
     if isinstance(fields, Exception):
         raise ValueError("its key is not a hash")  # noqa: TRY004
-    status, attempt, retries, *texts, needs, linked, workflow, limits = fields[:_WAIT]
-    if status is None:
+    if fields[0] is None:
         return None
-    values: dict[str, Any] = dict(zip(_TEXTS, (text or "" for text in texts), strict=True))
-    stored = StoredTask(Status(status), int(attempt or 0), int(retries or 0), **values)
-    if fields[_WAIT:] and fields[_WAIT] == "wait":
-        _, timeout, until = fields[_WAIT:]
-        limit = float(timeout or 0) + TO_START + (TO_FILL_NEEDS if needs else 0)
-        bound = datetime.fromisoformat(until).timestamp() if until else 0.0
-        stored = replace(stored, waits_at_least=limit, wait_until=bound)
-    return replace(stored, needs=_needs(needs), linked=bool(linked or workflow), limits=_limits(limits))
+    found = {name: text or "" for name, text in zip_longest(_FIELDS, fields)}
+    values: dict[str, Any] = {name: found[stored_as] for name, stored_as in _TEXTS.items()}
+    if found["onAgentLost"] == "wait":
+        values["waits_at_least"] = float(found["timeout"] or 0) + TO_START + (TO_FILL_NEEDS if found["needs"] else 0)
+        values["wait_until"] = _time(found["waitUntil"])
+    if "/hook:" in found["jobStartedBy"] and found["jobRequest"]:
+        values["delivery"] = (found["job"], found["jobRequest"])
+    return StoredTask(
+        Status(found["status"]),
+        int(found["attempt"] or 0),
+        int(found["retries"] or 0),
+        needs=_needs(found["needs"]),
+        linked=bool(found["linked"] or found["workflow"]),
+        limits=_limits(found["limits"]),
+        approval=_approval(found["approval"]) if found["approval"] else None,
+        late_after=float(found["lateAfter"] or 0),
+        late_at=_time(found["lateAt"]),
+        **values,
+    )
+
+
+def _time(text: str) -> float:
+    return datetime.fromisoformat(text).timestamp() if text else 0.0
+
+
+def _approval(text: str) -> StoredApproval:
+    try:
+        rule = json.loads(text)
+        return StoredApproval(float(rule["within"]), tuple(map(str, rule.get("scheduledBy", ()))))
+    except (KeyError, TypeError) as error:
+        raise ValueError(f"its approval is invalid: {error!r}") from error
 
 
 def _needs(text: str | None) -> tuple[str, ...]:

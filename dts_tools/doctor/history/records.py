@@ -8,6 +8,8 @@ from typing import Any
 
 from common.domain.status import Status, Verb
 
+_LATE = '"verb":"late"'
+
 
 @dataclass(frozen=True, slots=True)
 class Entry:
@@ -48,6 +50,24 @@ class Entry:
 
 
 @dataclass(frozen=True, slots=True)
+class LateMark:
+    """The entry of a history that says that the task is late. It is no change, and can come in any status."""
+
+    at: float
+    raw: str
+
+
+@dataclass(frozen=True, slots=True)
+class StoredApproval:
+    """The rule of a task that needs an approval."""
+
+    within: float
+    """After how many seconds a request expires."""
+    scheduled_by: tuple[str, ...] = ()
+    """Who has written its schedule, or has asked that for runs."""
+
+
+@dataclass(frozen=True, slots=True)
 class StoredTask:
     """The state of a task according to its hash."""
 
@@ -71,6 +91,15 @@ class StoredTask:
     """With `onAgentLost: wait`: for how many seconds an attempt may run on any agent. Otherwise None."""
     wait_until: float = 0.0
     """With `onAgentLost: wait`: the bound of its last attempt, in seconds since 1970. Otherwise 0."""
+    workflow: str = ""
+    started_by: str = ""
+    """Who started the run of a job that it belongs to."""
+    approval: StoredApproval | None = None
+    delivery: tuple[str, str] | None = None
+    """If a webhook started it: the job, and the digest of the delivery."""
+    late_after: float = 0.0
+    late_at: float = 0.0
+    """When it is late unless it has ended, in seconds since 1970; 0 if never."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +155,7 @@ class TaskRecords:
     lines: Sequence[JournalLine] = ()
     """The lines of its journal, in order."""
     calls: Sequence[ClientCall] = field(default_factory=tuple)
+    late_marks: Sequence[LateMark] = ()
 
     @property
     def created(self) -> float:
@@ -142,8 +172,22 @@ class TaskRecords:
         return next((entry for entry in self.entries if (entry.verb, entry.attempt) == (verb, attempt)), None)
 
 
+def moment(text: object) -> float:
+    """Convert an ISO 8601 time to seconds since 1970; anything else to 0."""
+    try:
+        return datetime.fromisoformat(str(text)).timestamp()
+    except ValueError:
+        return 0.0
+
+
 def entries_of(texts: Sequence[str] | Exception) -> list[Entry]:
-    """Read the entries of a history. Raises ValueError if one is invalid."""
+    """Read the entries of a history, except its late marks. Raises ValueError if one is invalid."""
     if isinstance(texts, Exception):
         raise ValueError("its key is not a list")  # noqa: TRY004
-    return [Entry.parse(text) for text in texts]
+    return [Entry.parse(text) for text in texts if _LATE not in text]
+
+
+def late_marks_of(texts: Sequence[str] | Exception) -> list[LateMark]:
+    """Read the late marks of a history. Raises ValueError if one is invalid."""
+    found = [] if isinstance(texts, Exception) else [text for text in texts if _LATE in text]
+    return [LateMark(moment(json.loads(text).get("at")), text) for text in found]

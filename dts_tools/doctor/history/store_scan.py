@@ -86,6 +86,7 @@ def check_all_histories(
         checker.look_at_archive(archive, place, progress)
     for plan in read_schedules(*place):
         checker.look_at_schedule(plan)
+        checker.look_at_calendar(plan, *place)
     checker.look_at_jobs(*place, archive)
     told("looking for what is left over …")
     return HistoryReport(checker.finish(left()), checker.looked, time.monotonic() - begun)

@@ -68,7 +68,7 @@ def outcomes(*lives: TaskRecords, left: Leftovers | None = None, **terms: Any) -
         journal.setdefault(one.task_id, []).extend(one.lines)
     checker = HistoryChecker(CheckSettings(**{"now": NOW, "all_journaled": True, **terms}), journal, log)
     for one in lives:
-        checker.look(TaskRecords(one.task_id, one.stored, one.entries))
+        checker.look(TaskRecords(one.task_id, one.stored, one.entries, late_marks=one.late_marks))
     return checker.finish(left)
 
 

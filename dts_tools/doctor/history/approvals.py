@@ -1,0 +1,68 @@
+"""Checks that a task which needs an approval starts only with one: I25. Internal."""
+
+import math
+from collections.abc import Iterator, Sequence
+
+from common.domain.status import Verb
+from dts_tools.doctor.history.invariants import I25, Violation
+from dts_tools.doctor.history.records import Entry, StoredApproval, TaskRecords, moment
+
+ROUNDING = 0.002
+"""Stored times have milliseconds."""
+
+
+def check_approvals(life: TaskRecords) -> Iterator[Violation]:
+    """Yield each attempt without an approval, and each approval that should have been refused."""
+    if life.stored is None or life.stored.approval is None:
+        return
+    retried: Entry | None = None
+    asked: Entry | None = None
+    approved = False
+    for entry in life.entries:
+        if entry.verb is Verb.RETRY:
+            retried, asked, approved = entry, None, False
+        elif entry.verb is Verb.ASK:
+            asked, approved = asked or entry, False
+        elif entry.verb is Verb.APPROVE:
+            approved = True
+            wrong = [*_wrong_person(entry, life.stored.approval, life.stored.started_by, retried)]
+            wrong += _wrong_time(entry, life.stored.approval, asked, life.stored.needs)
+            evidence = tuple(one.raw for one in (retried, asked, entry) if one)
+            yield from (Violation(I25, life.task_id, seen, evidence) for seen in wrong)
+        elif entry.verb is Verb.ASSIGN and not approved:
+            seen = f"attempt {entry.attempt} was assigned without {'a new' if retried else 'an'} approval"
+            yield Violation(I25, life.task_id, seen, tuple(one.raw for one in (retried, entry) if one))
+
+
+def open_until(entries: Sequence[Entry]) -> float:
+    """Return when the request for an approval expires that a task waits for; 0 if it waits for none."""
+    return moment(entries[-1].more.get("until")) if entries and entries[-1].verb is Verb.ASK else 0.0
+
+
+def _wrong_person(approve: Entry, rule: StoredApproval, started_by: str, retried: Entry | None) -> Iterator[str]:
+    approver = str(approve.more.get("by", ""))
+    if "/" not in approver:
+        yield f"it was approved by {approver!r}, a caller without a token"
+    requesters = {"started it": [started_by], "scheduled it": rule.scheduled_by}
+    requesters["retried it"] = [str(retried.more.get("by", ""))] if retried else []
+    for did, callers in requesters.items():
+        if _identity(approver) in map(_identity, callers):
+            yield f"it was approved by {approver}, who {did}"
+
+
+def _wrong_time(approve: Entry, rule: StoredApproval, asked: Entry | None, needs: Sequence[str]) -> Iterator[str]:
+    if asked is None:
+        # A task that still waits for others is approved together with its workflow.
+        if not needs:
+            yield "it was approved before anybody was asked"
+        return
+    # Also from the task's own rule, because the time in the entry could be wrong.
+    until = min(moment(asked.more.get("until")) or math.inf, asked.at + rule.within)
+    if approve.at > until + ROUNDING:
+        yield f"it was approved {approve.at - until:.1f} s after the request had expired"
+
+
+def _identity(caller: str) -> str:
+    """Return the token or person in "<api>/<token>" or "<api>/<name>~<hash>". A person's name can change."""
+    name = caller.partition("/")[2]
+    return f"~{name.rpartition('~')[2]}" if "~" in name else name
