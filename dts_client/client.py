@@ -19,6 +19,7 @@ from dts_client.environment import api_ca, api_token, api_url
 from dts_client.errors import InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
 from dts_client.http import Document, Http, repeat_with, rest_of
 from dts_client.jobs import Jobs
+from dts_client.late_runs import LateRuns
 from dts_client.login import Login, with_saved_login
 from dts_client.names import call_of
 from dts_client.notifications import Notifications
@@ -215,7 +216,19 @@ class Tasks(Api[T]):
 
 
 class Client(
-    Tasks[Task], Artifacts, Jobs, Apply, Schedules, Calendars, Workflows, Notifications, Audit, Agents, Secrets, Tokens
+    Tasks[Task],
+    Artifacts,
+    Jobs,
+    Apply,
+    Schedules,
+    Calendars,
+    Workflows,
+    Notifications,
+    LateRuns,
+    Audit,
+    Agents,
+    Secrets,
+    Tokens,
 ):
     """A client of the API at `url`, or of several, like "http://a:8080,http://b:8080". Also a context manager.
 

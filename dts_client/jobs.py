@@ -45,6 +45,8 @@ class Run:
     """From `run_job`: why no agent can take its task now."""
     deleted: bool = False
     """From `job_runs`: its tasks were deleted for their age. Only its id, status and times are left."""
+    late: bool = False
+    """From `job_runs`: it had not ended within its `lateAfter`."""
 
 
 class Jobs:
@@ -168,6 +170,7 @@ def _run(state: Document, job: Document) -> Run:
         started_at=state["startedAt"] or "",
         finished_at=state["finishedAt"] or "",
         deleted=bool(state.get("deleted")),
+        late=bool(state.get("late")),
     )
 
 

@@ -10,4 +10,10 @@ task:
     #!/bin/sh -eu
     if [ "$PARAM_DELETE" = true ]; then set -- -delete; fi
     find "$DUMPS" -type f -name '*.dump' -mmin "+$((PARAM_DAYS * 24 * 60))" -print "$@"
-schedule: {cron: '30 4 * * *', timezone: Europe/Berlin, params: {delete: true}}
+schedule:
+  cron: 30 4 * * *
+  timezone: Europe/Berlin
+  params: {delete: true}
+  notify: mailto:ops@example.com
+# Also sends a message if the run has not even started by 06:30.
+lateAfter: 2h

@@ -48,6 +48,7 @@ from stage5_ops.artifacts.agent.wiring import support_artifacts
 from stage5_ops.dependencies.wiring import support_dependencies
 from stage5_ops.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.gateway.scheduling.roster import Roster
+from stage5_ops.late_runs.overview import with_late_runs
 from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
 from stage5_ops.metrics.archive import ArchiveMonitor
 from stage5_ops.metrics.endpoint import process_metrics
@@ -121,7 +122,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
     cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)
     keyring = Keyring(store, settings.secret_keys, name)
     store.secret_gate = SecretGate(store, keyring)
-    state: Callable[[], Document] = cluster.latest
+    state: Callable[[], Document] = with_late_runs(cluster.latest, store, resources.used_features)
     if archive := archive_of(store):
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
         first, state = [*first, monitor], monitor.added_to(state)

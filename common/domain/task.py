@@ -148,6 +148,10 @@ class Task:
     """While dts waits for its agent: since when that is unreachable. Otherwise empty."""
     job: JobRun | None = None
     """Its job, if it is a run of one, or a task of such a run."""
+    late_at: str = field(default="", kw_only=True)
+    """With `lateAfter`: when it is late unless it has ended. Otherwise empty."""
+    late: bool = field(default=False, kw_only=True)
+    """Whether it was marked as late."""
     secret_values: SecretValues = field(default=NO_SECRETS, kw_only=True, repr=False, compare=False)
     """The values of its secrets, by their names. Only agents get this, with the permission to start."""
 

@@ -35,6 +35,8 @@ class FeatureAnnouncer(Service):
         self._logged: list[str] = []
         self.features = set(FEATURES)
         """The features of this process. Add to them before `admit`."""
+        self.used: set[str] = set()
+        """Gets the features that are in use."""
 
     def admit(self) -> None:
         """Raise Outdated if this process lacks a feature that is in use. If Redis is away, `step` checks it later.
@@ -64,6 +66,7 @@ class FeatureAnnouncer(Service):
         except Unavailable:
             silent = None
         used = self._store.announce(self._process, self.features, silent, VALID_FOR)
+        self.used.update(used)
         if used - self.features:
             self._lost.set()
         if used and silent and silent != self._logged:

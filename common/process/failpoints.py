@@ -35,6 +35,7 @@ POINTS = {
     "updates-received": "a task-manager has received reports of agents",
     "updates-stored": "a task-manager has stored them",
     "updates-acknowledged": "a task-manager has acknowledged them",
+    "run-marked-late": "a task-manager has marked a run as late, and its notification is not created yet",
     "notification-sent": "a receiver has answered a notification, and that is not stored",
     "apply-step-done": "a task-manager has made one of the changes of `dts apply`",
     "artifact-piece-written": "a piece of a task's files is in the object store, and Redis does not know it",

@@ -30,6 +30,7 @@ class RegisteredProcess:
             self._announcer = FeatureAnnouncer(
                 resources.store(), resources.registry, f"{role} {resources.member}", self.lost
             )
+            self._announcer.used = resources.used_features
             services = [self._announcer, *services]
         self.resources, self.host = resources, ServiceHost(services, resources.clock)
 

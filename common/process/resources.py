@@ -41,6 +41,8 @@ class Resources:
         self.clock, self.keys = SystemClock(), Keys(settings.namespace)
         self.ids = IdGenerator(self.clock)
         self.boot = self.ids.new()
+        self.used_features: set[str] = set()
+        """The features in use, as a scheduler or task-manager saw them last. Services can rest until theirs is."""
         self._client, self._opened = client, ExitStack()
 
     def redis(self, **options: Any) -> "Redis":

@@ -296,7 +296,7 @@ class Settings(BaseModel):
         description="who is notified of tasks, workflows and schedules without `notify`: URLs, comma-separated",
     )
     notify_on: tuple[str, ...] = Field(
-        (), description="the events for DTS_NOTIFY_URL: failed, recovered, missed, succeeded; the first three if unset"
+        (), description="the events for DTS_NOTIFY_URL, like failed,late; all but succeeded if unset"
     )
     notify_header: str = Field(
         "", repr=False, description="a header for the webhook in DTS_NOTIFY_URL, like Authorization: Bearer abc"

@@ -72,6 +72,8 @@ def task_document(task: Task) -> dict[str, Any]:
         "waiting": task.waiting or None,
         "waitUntil": task.wait_until or None,
         "unreachableSince": task.unreachable_since or None,
+        "lateAt": task.late_at or None,
+        "late": task.late,
     }
 
 
@@ -110,6 +112,8 @@ def task_from_document(document: Mapping[str, Any]) -> Task:
             waiting=document.get("waiting") or "",
             wait_until=document.get("waitUntil") or "",
             unreachable_since=document.get("unreachableSince") or "",
+            late_at=document.get("lateAt") or "",
+            late=bool(document.get("late")),
             job=JobRun.of(document["job"]) if document.get("job") else None,
         )
     except (KeyError, ValueError, TypeError) as error:

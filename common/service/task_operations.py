@@ -122,7 +122,12 @@ class StoreTaskOperations(Operations):
     def explain(self, task_id: str) -> Document | None:
         """Return why the task is with its agent, or why it waits; None if it does not exist."""
         task = self._store.get(task_id)
-        return latest_decision(task, self._store.history(task_id), self._store.waiting(task_id)) if task else None
+        if task is None:
+            return None
+        decision = latest_decision(task, self._store.history(task_id), self._store.waiting(task_id))
+        if task.late or (task.late_at and not task.status.final):
+            decision["lateSince" if task.late else "lateAt"] = task.late_at
+        return decision
 
     @changes(_each_task("task.cancel"), Role.OPERATOR, f"DELETE {PATH}", first="tasks", result=many(codecs.ANSWER))
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:

@@ -118,6 +118,8 @@ def decode_task(fields: dict[str, str]) -> Task:
             get("waitUntil", "") if running else "",
             get("unreachableSince", "") if running else "",
             decode_job(fields) if "job" in fields else None,
+            late_at=get("lateAt", ""),
+            late="late" in fields,
             secret_values=SecretValues(json.loads(fields[GRANTED])) if GRANTED in fields else NO_SECRETS,
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:

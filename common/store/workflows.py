@@ -90,6 +90,7 @@ class WorkflowOperations(TaskWriter):
         args: list[Any] = [workflow_id, workflow.digest(), json.dumps(workflow.document(), ensure_ascii=False)]
         args += [json.dumps(placement) if placement else "", " ".join(names), len(members)]
         own = encode_job(run) if (run := job_of(workflow)) else []
+        own += ["lateAfter", str(workflow.late_after)] if workflow.late_after else []
         args += [len(own), *own]
         noted = [*NOTIFIES, "workflow"] if workflow.notify or self._limits.notified else []
         for member in members:

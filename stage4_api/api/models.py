@@ -117,6 +117,9 @@ class TaskDocument(TaskSpec):
     expires_at: str | None
     wait_until: str | None = None
     unreachable_since: str | None = None
+    late_at: str | None = None
+    """With `lateAfter`: when it is late unless it has ended."""
+    late: bool = False
     job: JobRun | None = None
     started_at: str | None
     finished_at: str | None

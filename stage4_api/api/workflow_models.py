@@ -87,6 +87,9 @@ class WorkflowSummary(ApiModel):
     job: JobRun | None = None
     started_at: str | None
     finished_at: str | None
+    late_at: str | None = None
+    """With `lateAfter`: when it is late unless it has ended."""
+    late: bool = False
     counts: dict[Status, int]
 
 

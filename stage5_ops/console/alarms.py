@@ -37,7 +37,8 @@ def alarms(seen: Mapping[str, Any], stale: Stale | None, now: float) -> Sequence
     """Return what is wrong, according to an overview; the most important first."""
     if stale:
         return [outage(stale.why)]
-    return [*_hold(seen), *_servers(seen), *_scheduling(seen), *_agents(seen, now), *_archive(seen), *_calendars(seen)]
+    causes = [*_hold(seen), *_servers(seen), *_scheduling(seen), *_agents(seen, now)]
+    return [*causes, *late(seen.get("late")), *_archive(seen), *_calendars(seen)]
 
 
 def outage(why: str) -> Alarm:
@@ -46,6 +47,15 @@ def outage(why: str) -> Alarm:
         return Alarm("disk-full", "surveystale")
     name, runbook = ("no-store", "surveystale") if id_of(why) == STORE_ERROR else ("no-answer", "nomanagers")
     return Alarm(name, runbook, {"why": why})
+
+
+def late(found: Mapping[str, Any] | None) -> list[Alarm]:
+    """Return the alarm for an answer of the operation `late_runs`."""
+    if not (found and found["runs"]):
+        return []
+    names = ", ".join(dict.fromkeys(run["job"] or run["id"] for run in found["runs"]))
+    more = ", …" if found["open"] > len(found["runs"]) else ""
+    return [Alarm("late", "runslate", {"n": found["open"], "names": names + more}, "/late")]
 
 
 def _hold(seen: Mapping[str, Any]) -> Iterator[Alarm]:

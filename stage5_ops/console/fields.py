@@ -178,6 +178,7 @@ _LISTED = (
     Field("priority", "start", _count, hint="4"),
     Field("delay", "start", _seconds, hint="0", seconds=True),
     Field("startWithin", "start", _seconds, hint="–", seconds=True),
+    Field("lateAfter", "start", _seconds, hint="–", seconds=True),
     Field("startAt", "start", hint="2026-11-07T03:00+01:00"),
     Field("startBy", "start", hint="2026-11-07T05:00+01:00"),
     Field("needs", "start", _words, " ".join, hint="–"),

@@ -14,12 +14,14 @@ from stage4_api.api.access import AccessControl
 from stage4_api.api.routes import Context
 from stage4_api.api.task_watcher import TaskWatcher
 from stage4_api.manager.poller import Poller
-from stage5_ops.console.alarms import Alarm, alarms, outage
+from stage5_ops.console.alarms import Alarm, alarms, late, outage
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_versions import PageVersions
 from stage5_ops.console.render_cache import RenderCache
 from stage5_ops.console.sessions import Session, Signer
+from stage5_ops.late_runs.operations import StoreLateRuns
+from stage5_ops.late_runs.overview import NAMED
 
 LIVE = "X-Live"
 """The header of requests by which a page updates itself."""
@@ -104,13 +106,23 @@ class PageRequest:
         if self.unchecked:
             return [outage(self.unchecked)]
         if not self.may(Role.VIEWER):
-            # Alarms tell of agents and of other tasks. A runner learns only that its page is not up to date.
-            return [replace(outage(""), runbook="")] if self.role and stale() else ()
+            # Alarms tell of agents and of other tasks. A runner learns only of old data and its own late runs.
+            own = self._own_late_runs() if self.role and not stale() else []
+            return [replace(one, runbook="") for one in ([outage("")] if self.role and stale() else own)]
         try:
             return alarms(self.overview(), stale(), now)
         except DtsError:
             # There is no data at all, and the page says so.
             return ()
+
+    def _own_late_runs(self) -> list[Alarm]:
+        try:
+            # All visitors share the overview, so a runner causes a call only while some run is late.
+            if late(self.console.context.service.overview().get("late")):
+                return late(StoreLateRuns.on(self.context.service).late_runs(NAMED))
+        except DtsError:
+            pass
+        return []
 
     def then(self, where: str, *messages: FlashMessage) -> Response:
         """Redirect to another page, which shows the messages."""

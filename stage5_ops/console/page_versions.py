@@ -54,4 +54,5 @@ def _parts(seen: Mapping[str, Any]) -> Sequence[object]:
     health = [(one["name"], one["ok"]) for one in seen["health"]]
     agents = [(one["agent"], one["state"], one["holds"]) for one in seen["agents"]]
     stuck = (seen["unplaceable"] or {}).get("count")
-    return [seen["leader"], members, health, agents, stuck, seen.get("unreachable"), len(seen["letters"] or ())]
+    troubles = [stuck, seen.get("unreachable"), seen.get("late"), len(seen["letters"] or ())]
+    return [seen["leader"], members, health, agents, *troubles]

@@ -24,7 +24,7 @@ from stage5_ops.console.schedules import id_of, unknown
 from stage5_ops.console.sources import refuse_if_from_git
 
 TIMES = ("cron", "every", "timezone", "except", "calendar", "workday", "from", "until")
-CHOICES = ("overlap", "catchUp", "jitter")
+CHOICES = ("overlap", "catchUp", "jitter", "lateAfter")
 OF_TASK = ("content", "timeout", "retries", "startWithin")
 
 
@@ -124,8 +124,7 @@ def _schedule(given: Mapping[str, str], before: Mapping[str, Any]) -> Schedule:
     spec = _times(given) | {name: given[name] for name in ("overlap", "catchUp") if given[name]}
     asked = {name: BY_NAME[name].read(given[name]) for name in OF_TASK if trimmed(given[name])}
     kept = {name: value for name, value in task.items() if name not in OF_TASK or name == "content"}
-    if trimmed(given["jitter"]):
-        spec["jitter"] = trimmed(given["jitter"])
+    spec |= {name: trimmed(given[name]) for name in ("jitter", "lateAfter") if trimmed(given[name])}
     if "notify" in before:
         spec["notify"] = before["notify"]
     runs = {name: before[name] for name in ("workflow", "job", "params") if name in before}

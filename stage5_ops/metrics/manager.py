@@ -17,6 +17,7 @@ from common.rpc.server import Methods
 from common.store.tasks import TaskStore
 from common.store.unreachable import unreachable_agents
 from stage5_ops.calendars.metrics import CalendarMetrics
+from stage5_ops.late_runs.store import LateStore
 from stage5_ops.metrics.base import SECONDS
 
 DEAD = (":dead", ".dlq")
@@ -58,6 +59,7 @@ class SystemCollector(Service):
         self._unreachable = Gauge(
             "dts_unreachable_tasks", "Running tasks that wait for their unreachable agent.", registry=own
         )
+        self._late = Gauge("dts_late_runs", "Runs that are late and have not ended.", registry=own)
         self._given_up = Gauge("dts_given_up_tasks", "Tasks given up because agents were lost with them.", registry=own)
         self._waiting = Gauge("dts_bus_waiting", "Waiting messages by destination.", ["destination"], registry=own)
         self._dead = Gauge(
@@ -80,6 +82,7 @@ class SystemCollector(Service):
         self._next.set(self._store.next_waits())
         self._unplaceable.set(self._store.unplaceable_waits()[0])
         self._unreachable.set(sum(one["tasks"] for one in unreachable_agents(self._store.redis, self._store.keys)))
+        self._late.set(LateStore(self._store).count_open())
         self._given_up.set(self._store.given_up())
         for outcome, count in self._store.schedule_outcomes().items():
             self._times.labels(outcome).set(count)

@@ -174,6 +174,14 @@ groups:
           description: They are kept as dead letters, with the reason. Other messages are not affected.
           runbook_url: docs/runbooks.md#deadletters
 
+      - alert: RunsLate
+        expr: max(dts_late_runs) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} runs are late"
+          description: They have not ended within their lateAfter, or have not started. `dts late` lists them.
+          runbook_url: docs/runbooks.md#runslate
+
       - alert: ScheduleRunsMissed
         expr: increase(dts:schedule_times:max{outcome="missed"}[15m]) > 0
         labels: {severity: warning}

@@ -418,6 +418,22 @@ tests:
         eval_time: 5m
         exp_samples: []
 
+  - name: A run is late until it has ended
+    interval: 15s
+    input_series:
+      - {series: 'dts_late_runs{member="manager-1"}', values: '0x8 1x12 0x12'}
+      - {series: 'dts_late_runs{member="manager-2"}', values: '0x9 1x11 0x12'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertname="RunsLate", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertname="RunsLate", alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{alertname="RunsLate"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertname="RunsLate", alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+
   - name: Schedules missed two runs
     interval: 15s
     input_series:

@@ -26,6 +26,7 @@ from stage4_api.api.problems import FORBIDDEN, Problem, task_not_found
 from stage5_ops.artifacts.operations import StoreArtifacts
 from stage5_ops.job_pages.operations import StoreJobYear
 from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.late_runs.operations import StoreLateRuns
 from stage5_ops.log_search.operations import StoreSearch
 from stage5_ops.log_search.results import MatchPage
 from stage5_ops.runners import views
@@ -80,6 +81,9 @@ class RunnerService:
         own_id = request_id and hashlib.sha256(f"runner\n{self._name}\n{request_id}".encode()).hexdigest()
         with self._without_reasons(job_id):
             return views.start_view(self._jobs.run_job(job_id, dict(params), by, own_id, run_id))
+
+    def late_runs(self, limit: int, ended: bool = False, job: str = "", patterns: object = None) -> Document:
+        return StoreLateRuns.on(self._service).late_runs(limit, ended, job, self._patterns)
 
     def find(self, query: Query, limit: int, cursor: str = "") -> Page:
         page = self._runs.find_runs(query, self._patterns, limit, cursor)

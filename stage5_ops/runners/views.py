@@ -17,14 +17,18 @@ from common.service.operations import Document
 _SPEC = (
     "name", "type", "tags", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "output_limit",
     "output_encoding", "on_agent_lost", "priority", "start_at", "delay", "start_by", "start_within",
+    "late_after",
 )  # fmt: skip
 _TASK = frozenset({
     "task_id", "status", "job", "attempt", "agent", "failures", "lost", "cancel_requested", "created_at", "updated_at",
-    "due_at", "expires_at", "started_at", "finished_at", "wait_until", "unreachable_since",
+    "due_at", "expires_at", "started_at", "finished_at", "wait_until", "unreachable_since", "late_at", "late",
 })  # fmt: skip
 _HISTORY = ("at", "verb", "from", "to", "attempt", "by", "agent", "reason", "exitCode")
-_DECISION = ("chosen", "at", "until", "expires", "unreachableSince", "comment")
-_WORKFLOW = ("workflowId", "status", "cancelled", "createdAt", "createdBy", "startedAt", "finishedAt", "counts", "job")
+_DECISION = ("chosen", "at", "until", "expires", "unreachableSince", "lateAt", "lateSince", "comment")
+_WORKFLOW = (
+    "workflowId", "status", "cancelled", "createdAt", "createdBy", "startedAt", "finishedAt", "counts", "job", "lateAt",
+    "late",
+)  # fmt: skip
 _WORKFLOW_TASK = (
     "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",
     "approval",

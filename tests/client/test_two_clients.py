@@ -89,6 +89,7 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "run_job": lambda dts: dts.run_job("j", {"day": date(2099, 1, 7)}).params,
     "job_runs": lambda dts: dts.run_job("j") and [one.status for one in dts.job_runs("j")],
     "wait_for_run": lambda dts: dts.wait_for_run(dts.run_job("j"), NO_TIME).status,
+    "late_runs": lambda dts: dts.late_runs(job="j*", ended=True),
     "test_notification": lambda dts: dts.test_notification(HOOK, NO_TIME)["state"],
     "notification": lambda dts: dts.notification(dts.test_notification(HOOK, timeout=0)["notificationId"])["event"],
     "notifications": lambda dts: dts.notifications(),

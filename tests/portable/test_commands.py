@@ -53,6 +53,7 @@ WITH_A_SERVER = {
     "workflow show flow": 0,
     "workflow retry flow": 0,
     "workflow cancel unknown": 3,
+    "late": 0,
     "notify list": 0,
     "notify test": 1,
     "apply job.yaml": 0,

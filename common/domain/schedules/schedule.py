@@ -287,11 +287,16 @@ class Schedule(Timetable):
                     "schedule.jitter", "jitter: it must be less than startWithin, because both count from the same time"
                 )
             )
+        if self.late_after and self.jitter >= self.late_after:
+            english = "jitter: it must be less than lateAfter, because both count from the same time"
+            raise ValueError(phrase("schedule.jitter-late", english))
         return self
 
     def document(self) -> dict[str, Any]:
         """Return the schedule as JSON values, without defaults."""
         fields = self.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+        if self.late_after:
+            fields["lateAfter"] = _whole(self.late_after)
         if self.workflow:
             return fields | {"workflow": self.workflow.document()}
         if self.task:

@@ -22,6 +22,7 @@ from dts_client.client import LOOK, PATIENCE, Tasks
 from dts_client.clock import Clock, SystemClock
 from dts_client.http import Document, Http
 from dts_client.jobs import Jobs
+from dts_client.late_runs import LateRuns
 from dts_client.login import Login, with_saved_login
 from dts_client.notifications import Notifications
 from dts_client.secrets import Secrets
@@ -42,7 +43,7 @@ _LIKE_A_TIME = re.compile(
 """Text that is meant as a time, valid or not, and not as a caller's name."""
 
 
-class Client(ApiTasks, Tasks[Task], Artifacts, Jobs, Apply, Calendars, Agents, Secrets, Tokens):
+class Client(ApiTasks, Tasks[Task], Artifacts, Jobs, LateRuns, Apply, Calendars, Agents, Secrets, Tokens):
     """Like dts_client.Client, but tasks are those of common.domain.task, and are validated before they are sent.
 
     Each call of dts_client.Client has the same effect here. This class also implements common.service.tasks.Tasks, so

@@ -4,7 +4,7 @@
 
 -- Returns those fields of a request that decide when the task can start. The fields are ARGV[from] to ARGV[to].
 local TURN = { startAt = true, delay = true, startBy = true, startWithin = true, priority = true, needs = true,
-  workflow = true, unapproved = true }
+  lateAfter = true, workflow = true, unapproved = true }
 local function turn_of(from, to)
   local asked = {}
   for i = from, to, 2 do
@@ -15,7 +15,18 @@ local function turn_of(from, to)
   return asked
 end
 
--- Stores when the task is due and its start deadline, if the request has them.
+-- fire.lua sets `scheduled.at` to the nominal time (ms) of the run that it creates.
+local scheduled = {}
+
+-- Stores when a task or workflow with `lateAfter` becomes late, for stage5_ops/late_runs. `name` is its key without the
+-- namespace. Without a time to start at (ms), it is due `delay` seconds after its nominal time or its creation.
+local function watch_lateness(name, late_after, start_at, delay)
+  local at = (start_at or (scheduled.at or now) + math.floor((delay or 0) * 1000)) + math.ceil(late_after * 1000)
+  redis.call('HSET', space .. name, 'lateAt', iso(at))
+  redis.call('ZADD', space .. 'late:watched', at, name)
+end
+
+-- Stores when the task is due, its start deadline and when it is late, if the request has them.
 -- Returns the due time as ISO 8601 text, or a false value if the task can start now.
 local function set_times(task, id, asked)
   local due = asked.startAt and instant(asked.startAt) or asked.delay and now + math.floor(asked.delay * 1000)
@@ -25,6 +36,9 @@ local function set_times(task, id, asked)
   end
   if asked.startBy or asked.startWithin then
     set_deadline(KEYS[12], task, id)
+  end
+  if asked.lateAfter then
+    watch_lateness('task:' .. id, asked.lateAfter, asked.startAt and instant(asked.startAt), asked.delay)
   end
   return due
 end

@@ -134,6 +134,8 @@ local function start(one, task, task_history, from)
     return
   end
   local kind = 'taskId'
+  -- Manual runs and backfills have a suffix, and get no nominal time here: they are due when they are created.
+  scheduled.at = instant((string.gsub(time, '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z$', '%1-%2-%3T%4:%5:%6.000Z')))
   -- If its job was changed meanwhile, the time stays first in line, and the leader builds the run again at once.
   if digest ~= '' and stale_job(from + 3) then
     return

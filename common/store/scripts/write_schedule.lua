@@ -63,6 +63,11 @@ local function write_schedule(k, at, for_job)
   redis.call('RPUSH', history, '{"at":"' .. stamp .. '","verb":"' .. (found[1] and 'change' or 'create') .. '","by":'
     .. by_json .. ',"since":"' .. since .. '","paused":' .. paused .. '}')
   redis.call('ZADD', all, tonumber(look) or math.huge, id)
+  if string.find(spec, '"lateAfter"', 1, true)
+    or string.find(spec, '"job"', 1, true) and redis.call('SISMEMBER', space .. 'features:used', 'lateAfter') == 1 then
+    -- stage5_ops/late_runs finds out whether and when its runs can be late.
+    redis.call('ZADD', space .. 'late:watched', now_text, 'schedule:' .. id)
+  end
   ring('bell:schedules')
   return { 'OK', revision }
 end

@@ -31,6 +31,7 @@ from dts_tools.cli.options import SECONDS, PairType, tasks_option
 @click.option("--retries", type=int, metavar="N", help="Run it again up to N times if it fails.")
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
 @click.option("-e", "--env", type=PairType(), multiple=True, help="Set an environment variable (repeatable).")
+@click.option("--late-after", type=SECONDS, help="Report a run as late if it has not ended so long after its time.")
 @label_option
 @notify_options
 @click.option("--replace", is_flag=True, help="Also change an existing schedule with this id.")

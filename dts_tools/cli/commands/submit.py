@@ -99,6 +99,7 @@ if TYPE_CHECKING:
 @click.option(
     "--start-by", metavar="TIME|DURATION", help="Fail it if it has not started by this time, or within this duration."
 )
+@click.option("--late-after", type=SECONDS, help="Report it as late if it has not ended so long after it was due.")
 @click.option(
     "--tag", "tags", type=PairType(), multiple=True, help="A tag for finding it with `dts list --tag` (repeatable)."
 )

@@ -116,6 +116,7 @@ def _add_details(database: "ArchiveDatabase", runs: Sequence[Document]) -> None:
         else:
             cause = fields = tasks[key].fields if key in tasks else {}
         run["job"] = [fields.get(name) for name in ("jobRevision", "jobParams", "jobStartedBy")]
+        run["late"] = fields.get("late")
         run["reason"], run["exitCode"] = cause.get("reason"), cause.get("exitCode")
 
 

@@ -48,4 +48,8 @@ redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secre
   'updatedAt', stamp, 'updatedBy', by)
 redis.call('HSET', revisions, text, spec, text .. ':about', '{"updatedAt":"' .. stamp .. '","updatedBy":' .. by_json .. '}')
 redis.call('HDEL', revisions, dropped, dropped .. ':about')
+if string.find(spec, '"lateAfter"', 1, true) then
+  -- stage5_ops/late_runs then checks the schedules that run it.
+  redis.call('ZADD', space .. 'late:watched', now_text, 'job:' .. id)
+end
 return { 'OK', revision and '' or '1' }

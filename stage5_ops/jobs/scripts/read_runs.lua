@@ -36,7 +36,7 @@ end
 
 local function read(name)
   local key, run = space .. name, { run = name, tasks = {} }
-  local created, members = unpack(fields(key, 'createdAt', 'tasks'), 1, 2)
+  local created, members, late = unpack(fields(key, 'createdAt', 'tasks', 'late'), 1, 3)
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
     for member in string.gmatch(members or '', '%S+') do
@@ -45,7 +45,7 @@ local function read(name)
   else
     add_task(run, key, seen)
   end
-  run.createdAt = created or nil
+  run.createdAt, run.late = created or nil, late or nil
   if detail == 'whole' then
     run.job = fields(key, 'jobRevision', 'jobParams', 'jobStartedBy')
   end

@@ -1,0 +1,178 @@
+"""Finds the late times of schedules that have no run, also while no scheduler leads. Internal."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import cache
+from itertools import islice, takewhile
+from typing import Any
+
+from common.domain.lateness import shortest
+from common.domain.schedules.runs import PendingRun
+from common.domain.schedules.schedule import Schedule
+from common.domain.schedules.timing import parse_time
+from common.domain.status import Answer
+from common.domain.task import TaskSpec
+from common.domain.workflows.workflow import Workflow
+from common.service.calendars import with_calendar
+from common.store.scheduling import StoredSchedule
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.jobs.errors import InvalidJob
+from stage5_ops.jobs.store import JobStore, StoredJob
+from stage5_ops.late_runs.model import Cause, Check, LateRun, seconds_of, stamp
+from stage5_ops.late_runs.runs import RunReader
+from stage5_ops.late_runs.store import Checked, LateStore, MissingRuns
+
+BATCH = 1000
+"""How many times of a schedule one check looks at."""
+TOGETHER = 3600
+"""Missing runs within so many seconds are reported once, or a schedule that runs each minute would flood a chat."""
+CALENDAR_EVERY = 60.0
+"""Seconds between two checks of a schedule with a calendar, because that can get more working days."""
+REASONS = {"no-scheduler": "no scheduler has started it", "waiting": "it waits for the run before it"}
+
+
+@dataclass(frozen=True, slots=True)
+class _Missing:
+    time: int
+    cause: Cause
+    reason: str
+
+
+class ScheduleChecks:
+    """Raises Unavailable and Unanswered, and InvalidSchedule for a schedule that can't be read."""
+
+    def __init__(self, store: TaskStore, late: LateStore) -> None:
+        self._store, self._late, self._runs, self._jobs = store, late, RunReader(store), JobStore(store)
+
+    def with_jobs(self) -> list[str]:
+        """Return the schedules that may name a job."""
+        ids = self._store.schedule_ids()
+        found = zip(ids, self._store.schedules(ids), strict=True)
+        return [one for one, stored in found if stored and '"job"' in stored.fields.get("spec", "")]
+
+    def check(self, check: Check, now: float) -> MissingRuns | None:
+        """Check the times that have become late since the last check. Returns those that this call has marked."""
+        (stored,) = self._store.schedules([check.id])
+        if stored is None:
+            self._late.check_again([Checked(check)])
+            return None
+        schedule, revision = with_calendar(self._store, stored.schedule), stored.fields["revision"]
+        jobs = self._jobs_of(schedule)
+        late_after = shortest(*_spans(schedule), *(span for one in jobs for span in _spans(one.job)))
+        if late_after is None or stored.paused is True:
+            self._late.mark_missing(Checked(check), revision, None, None)
+            return None
+        # Times from before the schedule or its job got a lateAfter are not late.
+        known = stored.fields.get("lateChecked") or max((int(_changed_at(one)) for one in jobs), default=0)
+        checked = max(parse_time(stored.fields["since"]), int(known))
+        times = list(islice(takewhile(lambda time: time + late_after < now, schedule.timing.times(checked)), BATCH))
+        checked = max(times, default=checked)
+        following = schedule.timing.next(checked)
+        again = None if following is None else following + late_after
+        if schedule.calendar:
+            again = min(now + CALENDAR_EVERY, again or float("inf"))
+        absent = list(self._without_run(stored, times, late_after))
+        missing = self._entry(stored, absent, late_after, now) if absent else None
+        answer = self._late.mark_missing(Checked(check, again), revision, checked, missing)
+        return missing if answer is Answer.OK else None
+
+    def is_open(self, entry: LateRun) -> bool:
+        """Return whether the schedule is unchanged, and has started no run for these times or a later one."""
+        (stored,) = self._store.schedules([entry.id])
+        if stored is None or stored.fields["updatedAt"] > entry.noticed_at:
+            return False
+        last = seconds_of(entry.until or entry.due_at)
+        return not any(time >= last for time, _ in _fired(self._store.schedule_history(entry.id, 100)))
+
+    def _jobs_of(self, schedule: Schedule) -> list[StoredJob]:
+        """Return the jobs that a run consists of, as far as they can be read."""
+        found, names = [], list(schedule.jobs)
+        while names:
+            with suppress(InvalidJob):
+                if stored := self._jobs.get(name := names.pop()):
+                    steps = stored.job.workflow.jobs if stored.job.workflow and name == schedule.job else []
+                    names += [step for step in steps if step != name]
+                    found.append(stored)
+        return found
+
+    def _without_run(self, stored: StoredSchedule, times: Sequence[int], late_after: float) -> Iterator[_Missing]:
+        schedule_id, state, keys = stored.due.schedule_id, stored.due.state, self._store.keys
+        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
+            for run_id in (PendingRun(time).run_of(schedule_id) for time in times):
+                pipe.exists(keys.task(run_id), keys.workflow(run_id))
+            absent = [time for time, exists in zip(times, pipe.execute(), strict=True) if not exists]
+        history = self._store.schedule_history(schedule_id) if absent else []
+        given_up, fired, trouble = list(_given_up(history)), sorted(_fired(history)), stored.fields.get("trouble")
+        ended_at = cache(self._ended_at)
+        for time in absent:
+            if time > state.last or PendingRun(time) in state.waiting:
+                cause: Cause = "trouble" if trouble else "no-scheduler" if time > state.last else "waiting"
+                yield _Missing(time, cause, trouble or REASONS[cause])
+            # Without such an outcome, its run was deleted.
+            elif outcome := next((one for first, last, one in given_up if first <= time <= last), None):
+                later = next((run for at, run in fired if at > time), None)
+                if not (later and ended_at(later) <= time + late_after):
+                    yield _Missing(time, outcome["outcome"], f"it was {outcome['outcome']}: {outcome.get('reason')}")
+
+    def _ended_at(self, run: Check) -> float:
+        state = self._runs.state(run, self._runs.fields([run])[0])
+        return seconds_of(state.finished_at) if state and state.finished_at else float("inf")
+
+    def _entry(self, stored: StoredSchedule, absent: Sequence[_Missing], late_after: float, now: float) -> MissingRuns:
+        schedule_id, first, last = stored.due.schedule_id, absent[0], absent[-1]
+        run_ids = [PendingRun(one.time).run_of(schedule_id) for one in absent]
+        name = stored.fields.get("lateEntry", "")
+        (before,) = self._late.entries([name])
+        if before and _belongs_to(before, stored, first.time + late_after):
+            entry = replace(before, count=before.count + len(absent), until=stamp(last.time), cause=last.cause)
+            return MissingRuns(name, replace(entry, open=self.is_open(entry)), run_ids, None)
+        entry = LateRun(
+            kind="schedule",
+            id=schedule_id,
+            job=stored.schedule.job,
+            due_at=stamp(first.time),
+            late_at=stamp(first.time + late_after),
+            noticed_at=stamp(now),
+            open=True,
+            count=len(absent),
+            until=stamp(last.time),
+            cause=last.cause,
+        )
+        data = {"count": entry.count, "until": entry.until, "cause": last.cause, "reason": last.reason}
+        return MissingRuns(f"missing:{run_ids[0]}", replace(entry, open=self.is_open(entry)), run_ids, data)
+
+
+def _belongs_to(entry: LateRun, stored: StoredSchedule, late_at: float) -> bool:
+    """Return whether a time that becomes late at `late_at` is covered by the notification about this entry."""
+    # A minute less, so that each run of an hourly schedule is reported, although checks come a moment after their time.
+    return stored.fields["updatedAt"] <= entry.noticed_at and late_at < seconds_of(entry.noticed_at) + TOGETHER - 60
+
+
+def _changed_at(job: StoredJob) -> float:
+    return seconds_of(job.fields["updatedAt"])
+
+
+def _spans(owner: Any) -> Iterator[float | None]:
+    """Yield each lateAfter in a schedule or job, counted from the time of a run."""
+    workflow: Workflow | None = owner.workflow
+    tasks: list[TaskSpec] = [*workflow.tasks.values()] if workflow else [owner.task] if owner.task else []
+    yield owner.late_after and owner.late_after + (owner.task.delay if owner.task else 0)
+    yield workflow.late_after if workflow else None
+    yield from (task.late_after + task.delay for task in tasks if task.late_after)
+
+
+def _fired(history: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, Check]]:
+    """Yield the time and the run of each entry that started one."""
+    for entry in history:
+        if entry.get("outcome") == "fired":
+            kind = "task" if "taskId" in entry else "workflow"
+            yield parse_time(entry["time"]), Check(kind, entry[f"{kind}Id"], 0)
+
+
+def _given_up(history: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, int, Mapping[str, Any]]]:
+    """Yield the first and last time of each entry that skipped or missed times of the schedule itself."""
+    for entry in history:
+        if entry.get("outcome") in ("skipped", "missed") and not (entry.get("manual") or entry.get("backfill")):
+            yield parse_time(entry["time"]), parse_time(entry.get("until") or entry["time"]), entry

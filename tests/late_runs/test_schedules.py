@@ -1,0 +1,152 @@
+"""The runs of schedules and jobs are late by their nominal time, also if they were never created."""
+
+from typing import Any
+
+import pytest
+
+from common.domain.errors import InvalidSchedule
+from stage5_ops.calendars.operations import StoreCalendars
+from stage5_ops.jobs.operations import StoreJobs
+from tests.late_runs.conftest import HOOK, HOUR, MINUTE, LateHarness
+
+NINE = "hourly.20270115T090000Z"
+TASK = {"content": "true"}
+
+
+def told(harness: LateHarness) -> list[tuple[str, str, str]]:
+    """The type, the due time and the cause of each message."""
+    return [(one["type"], one["dueAt"][11:16], one.get("cause", "")) for one in harness.messages()]
+
+
+@pytest.mark.parametrize("runs", [{}, {"workflow": {"tasks": {"a": TASK}}}])
+def test_a_run_is_late_by_its_nominal_time(harness: LateHarness, runs: dict[str, Any]) -> None:
+    harness.schedule(lateAfter="30m", **runs)
+    harness.leads(after=HOUR + 20 * MINUTE)
+    harness.looks(after=11 * MINUTE)
+    assert told(harness) == [("workflow.late" if runs else "task.late", "09:00", "")]
+    assert harness.messages()[0]["schedule"] == "hourly"
+
+
+@pytest.mark.parametrize("runs", [{}, {"workflow": {"tasks": {"a": TASK | {"lateAfter": "35m"}}}}])
+def test_a_run_that_no_scheduler_creates_is_reported_and_not_again_when_it_is_made_up_for(
+    harness: LateHarness, runs: dict[str, Any]
+) -> None:
+    harness.schedule(lateAfter="30m", **runs)
+    harness.looks(after=HOUR + 31 * MINUTE)
+    assert told(harness) == [("schedule.late", "09:00", "no-scheduler")]
+    assert [one["kind"] for one in harness.listed()] == ["schedule"]
+
+    harness.leads(after=10 * MINUTE)
+    harness.looks(after=2)
+
+    assert len(harness.messages()) == 1
+    assert {one["id"].removesuffix(".a") for one in harness.listed()} == {NINE}
+
+
+@pytest.mark.parametrize(("overlap", "cause"), [("skip", "skipped"), ("queue", "waiting")])
+def test_a_run_that_the_one_before_it_holds_up_is_late(harness: LateHarness, overlap: str, cause: str) -> None:
+    harness.schedule(lateAfter="30m", overlap=overlap)
+    for _ in range(6):
+        harness.leads(after=30 * MINUTE)
+        harness.looks()
+    assert told(harness) == [("task.late", "09:00", ""), ("schedule.late", "10:00", cause)]
+
+
+def test_a_skipped_run_is_not_late_if_a_later_one_ends_in_its_time(harness: LateHarness) -> None:
+    harness.schedule(every="10m", lateAfter="30m")
+    harness.leads(after=10 * MINUTE)
+    harness.leads(after=10 * MINUTE)
+    harness.finishes("hourly.20270115T081000Z")
+    harness.leads(after=10 * MINUTE)
+    harness.finishes("hourly.20270115T083000Z")
+    harness.looks(after=25 * MINUTE)
+    assert (harness.service.schedule("hourly") or {})["skipped"] == 1
+    assert harness.listed(ended=True) == []
+
+
+def test_a_long_outage_is_one_message_and_then_one_each_hour(harness: LateHarness) -> None:
+    harness.schedule(every="1m", lateAfter="5m")
+    harness.looks(after=20 * HOUR)
+    for _ in range(5):
+        harness.looks(after=10 * MINUTE)
+    assert (len(harness.messages()), [one["count"] for one in harness.listed()]) == (1, [20 * 60 + 50 - 5])
+    harness.looks(after=10 * MINUTE)
+    harness.looks(after=10 * MINUTE)
+    assert len(harness.messages()) == 2
+
+
+def test_a_missed_run_is_late_until_the_schedule_runs_again(harness: LateHarness) -> None:
+    harness.schedule(lateAfter="30m", catchUp="none")
+    harness.leads(after=HOUR + 10 * MINUTE)
+    harness.looks(after=21 * MINUTE)
+    assert told(harness) == [("schedule.late", "09:00", "missed")]
+    assert len(harness.listed()) == 1
+    harness.service.run_schedule("hourly", "tester")
+    harness.looks(after=2)
+    assert harness.listed() == []
+
+
+def test_a_paused_schedule_is_not_late(harness: LateHarness) -> None:
+    harness.schedule(lateAfter="30m")
+    harness.service.pause_schedule("hourly", "tester")
+    harness.looks(after=5 * HOUR)
+    harness.service.resume_schedule("hourly", "tester")
+    harness.looks(after=HOUR)
+    assert harness.messages() == []
+    harness.looks(after=31 * MINUTE)
+    assert told(harness) == [("schedule.late", "14:00", "no-scheduler")]
+    harness.service.delete_schedule("hourly", "tester")
+    harness.looks(after=2 * HOUR)
+    assert (harness.listed(), harness.redis.exists("late:watched")) == ([], 0)
+
+
+def test_a_backfill_counts_from_its_creation(harness: LateHarness) -> None:
+    harness.schedule(every="1d", lateAfter="30m")
+    harness.service.backfill_schedule("hourly", "2027-01-10T00:00:00Z", "2027-01-10T00:00:00Z", "tester")
+    harness.leads()
+    harness.looks(after=29 * MINUTE)
+    assert harness.messages() == []
+    harness.looks(after=2 * MINUTE)
+    assert told(harness) == [("task.late", "08:00", "")]
+
+
+def test_a_run_that_was_deleted_is_not_missing(harness: LateHarness) -> None:
+    harness.schedule(lateAfter="30m")
+    harness.leads(after=HOUR)
+    harness.finishes(NINE)
+    harness.redis.delete(f"task:{NINE}")
+    harness.looks(after=31 * MINUTE)
+    assert harness.messages() == []
+
+
+def test_a_job_that_gets_a_late_after_is_watched_from_then_on(harness: LateHarness) -> None:
+    harness.job("report", task=TASK | {"notify": HOOK})
+    harness.schedule(job="report", notify=None)
+    harness.looks(after=3 * HOUR)
+    harness.job("report", task=TASK | {"notify": HOOK}, lateAfter="30m")
+    harness.looks(after=HOUR + 31 * MINUTE)
+    assert told(harness) == [("schedule.late", "12:00", "no-scheduler")]
+    assert (harness.messages()[0]["job"], harness.listed()[0]["job"]) == ("report", "report")
+
+
+def test_the_shortest_time_applies_and_the_job_shows_its_late_runs(harness: LateHarness) -> None:
+    harness.job("hourly", task=TASK, lateAfter="2h", schedule={"every": "1h", "lateAfter": "30m", "notify": HOOK})
+    harness.leads(after=HOUR)
+    jobs = StoreJobs.on(harness.service)
+    by_hand = jobs.run_job("hourly", {}, "tester")["taskId"]
+    harness.looks(after=31 * MINUTE)
+    runs = (jobs.job_runs("hourly", 10) or {})["runs"]
+    assert {one["taskId"]: one.get("late", False) for one in runs} == {NINE: True, by_hand: False}
+    assert (harness.service.document(by_hand) or {})["lateAfter"] == 2 * HOUR
+
+
+def test_a_day_off_is_not_late(harness: LateHarness) -> None:
+    StoreCalendars.on(harness.service).put_calendar("office", {"holidays": ["2027-01-18"]}, "tester")
+    harness.schedule(every="1d", calendar="office", lateAfter="30m")
+    harness.looks(after=4 * 24 * HOUR)
+    assert [(one["dueAt"][:10], one["count"]) for one in harness.messages()] == [("2027-01-19", 1)]
+
+
+def test_a_jitter_that_would_make_runs_late_is_refused(harness: LateHarness) -> None:
+    with pytest.raises(InvalidSchedule, match="jitter: it must be less than lateAfter"):
+        harness.schedule(lateAfter="5m", jitter=300)
