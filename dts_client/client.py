@@ -30,6 +30,7 @@ from dts_client.status import Answer, Status, Submitted
 from dts_client.task import Task, document_of, task_of
 from dts_client.times import Duration, seconds
 from dts_client.tokens import Tokens
+from dts_client.webhooks import Webhooks
 from dts_client.workflows import LOOK_EVERY, Workflows, rest_until
 
 
@@ -229,6 +230,7 @@ class Client(
     Agents,
     Secrets,
     Tokens,
+    Webhooks,
 ):
     """A client of the API at `url`, or of several, like "http://a:8080,http://b:8080". Also a context manager.
 

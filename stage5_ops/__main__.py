@@ -62,6 +62,7 @@ from stage5_ops.secrets.keyring import Keyring
 from stage5_ops.secrets.placement import SecretLabels
 from stage5_ops.unreachable.agent.wiring import support_wait
 from stage5_ops.users.task_users import task_users
+from stage5_ops.webhooks.metrics import HookMetrics
 
 
 def compose_agent(
@@ -116,7 +117,8 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
     """Create one boot of a task-manager. For `client` see above."""
     resources, name = Resources(settings, client, settings.manager), settings.manager
     metrics, first = process_metrics(resources, "manager")
-    store = manager_store(resources, JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics))))
+    measured = JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics)))
+    store = manager_store(resources, HookMetrics(metrics, measured))
     letters = partial(open_dead_letters, resources.redis(), resources.keys, settings.kafka, kafka_access(settings))
     joined = Roster(store.redis, resources.keys).heartbeats
     cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)

@@ -38,6 +38,8 @@ POINTS = {
     "run-marked-late": "a task-manager has marked a run as late, and its notification is not created yet",
     "notification-sent": "a receiver has answered a notification, and that is not stored",
     "apply-step-done": "a task-manager has made one of the changes of `dts apply`",
+    "hook-claimed": "a task-manager has reserved the id of the run for a webhook's delivery",
+    "hook-run-created": "that run is stored, and the reservation does not say so",
     "artifact-piece-written": "a piece of a task's files is in the object store, and Redis does not know it",
     "archive-read": "a task-manager has read ended tasks from Redis to archive them",
     "archive-output-written": "their output is in the object store",

@@ -80,7 +80,10 @@ def read_body(request: flask.Request, largest: int, body: Body | None) -> bytes:
         return b"{}" if body else b""
     # One byte more: otherwise a body without a Content-Length would silently be cut at the limit.
     request.max_content_length = largest + 1
-    if body and request.mimetype != "application/json":
+    as_sent = body is not None and body.raw
+    if as_sent and request.headers.get("Content-Encoding", "identity").lower() != "identity":
+        raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, "send the body uncompressed")
+    if body and not as_sent and request.mimetype != "application/json":
         raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, "send the header `Content-Type: application/json`")
     try:
         raw = request.get_data(cache=False)
@@ -97,7 +100,7 @@ def read_body(request: flask.Request, largest: int, body: Body | None) -> bytes:
 
 def parse_body(body: Body | None, raw: bytes) -> Any:
     """Validate the body. Also raises InvalidTask and InvalidSchedule."""
-    raw = raw.removeprefix(BOM_UTF8)
+    raw = raw if body and body.raw else raw.removeprefix(BOM_UTF8)
     if body is None:
         # Some clients always send JSON, if only an empty object.
         if raw.strip() not in (b"", b"{}"):

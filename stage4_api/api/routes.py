@@ -164,6 +164,8 @@ class Body:
     """The largest size in bytes; None for DTS_API_BODY."""
     optional: bool = False
     """Whether it can be left out, which means an empty object."""
+    raw: bool = False
+    """Whether `parse` gets the bytes exactly as they were sent, whatever their Content-Type."""
 
 
 @dataclass(frozen=True, slots=True)

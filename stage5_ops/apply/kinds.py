@@ -32,6 +32,7 @@ from stage5_ops.jobs.operations import check_job
 from stage5_ops.jobs.references.checks import problems_after
 from stage5_ops.jobs.store import JobStore, Writer
 from stage5_ops.secrets.checks import check_secrets
+from stage5_ops.webhooks.checks import why_unusable
 
 Key = tuple[str, str]
 """The name of a kind, and an id."""
@@ -171,6 +172,8 @@ class Jobs(Kind):
             check_secrets(caller.store, job.tasks.values(), step["id"])
             notify = [part.notify for part in (*job.tasks.values(), job.workflow, job.schedule) if part]
             require_receivers(caller.store, notify, Rejected, step["id"])
+            if job.hook and (why := why_unusable(caller.store, step["id"], job.hook.secret)):
+                raise Rejected(f"hook: {why}")
             check_job(caller.store, step["id"], job)
 
     def write(self, caller: Caller, step: Step) -> Answer:

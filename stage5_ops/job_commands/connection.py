@@ -31,7 +31,8 @@ class JobApi(Jobs):
     """The client's requests for jobs, on the connection of a command."""
 
     def __init__(self, place: TaskConnection, api: Http) -> None:
-        self.place, self._http = place, api
+        self.place = place
+        self.http = self._http = api
 
     def jobs(self, search: str = "") -> Iterator[Document]:
         """Yield the jobs. Raises WrongInput if the API does not know this route."""

@@ -100,8 +100,7 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
     elif not as_yaml:
         _print_job(found, now)
     elif _fields(found, "task", "workflow"):
-        definition = _fields(found, "jobId", "description", "params", "task", "workflow", "schedule", "keep")
-        text = yaml_text([definition])
+        text = yaml_text([_fields(found, "jobId", "description", "params") | _definition(found)])
         click.echo(many_lines(text) if on_terminal() else text, nl=False)
     else:
         raise Refused(f"your token may run {job_id}, but not read what it runs. Leave out --yaml")
@@ -182,6 +181,14 @@ def _fields(found: Mapping[str, Any], *names: str) -> dict[str, Any]:
     return {name: found[name] for name in names if found.get(name)}
 
 
+def _definition(found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return all that a job's file has besides id, description and parameters, so that no new field is left out."""
+    from stage5_ops.jobs.model import RESPONSE_FIELDS
+
+    others = {"jobId", "description", "params", *RESPONSE_FIELDS}
+    return _fields(found, *(name for name in found if name not in others))
+
+
 def _print_job(found: Mapping[str, Any], now: float) -> None:
     import json
 
@@ -190,7 +197,7 @@ def _print_job(found: Mapping[str, Any], now: float) -> None:
     from stage5_ops.job_commands.values import parameters_of
     from stage5_ops.job_commands.views import job_details, parameter_row, parameter_text
 
-    parameters, definition = parameters_of(found), _fields(found, "task", "workflow", "schedule", "keep")
+    parameters, definition = parameters_of(found), _definition(found)
     print_details(job_details(found, now))
     if not on_terminal():
         print_table((), (parameter_row(name, one) for name, one in parameters.items()))

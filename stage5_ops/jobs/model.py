@@ -25,6 +25,7 @@ from stage5_ops.jobs.errors import InvalidJob
 from stage5_ops.jobs.parameters import Parameter
 from stage5_ops.jobs.patterns import MAX_SIZE, size_of
 from stage5_ops.jobs.values import MAX_BYTES, problems_of, variable_of
+from stage5_ops.webhooks.model import Hook
 
 MAX_PARAMETERS = 50
 MAX_TASK_BYTES = MAX_CONTENT - 3 * MAX_BYTES
@@ -91,6 +92,7 @@ class Job(BaseModel):
     schedule: JobSchedule | None = Field(None, description="when it runs by itself")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
     approval: Approval | None = Field(None, description="a second person must approve each run")
+    hook: Hook | None = Field(None, description="lets signed requests of GitHub, GitLab and others start it")
     keep: str | None = Field(
         None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
     )
@@ -152,6 +154,8 @@ class Job(BaseModel):
             self._check_collisions(place, task)
             if self.params:
                 _check_room(place, task)
+        if self.hook:
+            self.hook.check_params(self.params)
         if self.schedule and (problems := problems_of(self.params, self.schedule.params)):
             each = (phrase("in-field", "{}: {}", f"schedule.params.{name}", why) for name, why in problems.items())
             raise ValueError(in_sequence(each))
@@ -201,7 +205,7 @@ class Job(BaseModel):
     @property
     def needs_admin(self) -> bool:
         """Whether only admins may write or delete it."""
-        return self.has_secrets or self.has_approval
+        return self.has_secrets or self.has_approval or self.hook is not None
 
     @property
     def timezone(self) -> str:
@@ -256,9 +260,8 @@ class Job(BaseModel):
         return hashlib.blake2b(text.encode(), digest_size=12).hexdigest()
 
 
-_READER = DocumentReader(
-    "job", InvalidJob, TaskSpec, LARGEST, {"params": Parameter, "schedule": JobSchedule, "approval": Approval}
-)
+_PARTS: dict[str, type[BaseModel]] = {"params": Parameter, "schedule": JobSchedule, "approval": Approval, "hook": Hook}
+_READER = DocumentReader("job", InvalidJob, TaskSpec, LARGEST, _PARTS)
 
 
 def check_id(job_id: str) -> str:

@@ -8,7 +8,7 @@ from common.domain.job_patterns import matches
 from common.domain.notify_headers import hide_headers, restore_headers
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
-from common.domain.versions import APPROVAL, JOBS, features_used
+from common.domain.versions import APPROVAL, HOOK, JOBS, features_used
 from common.process.tokens import Role
 from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import ANSWER, CHANGED, Codec
@@ -37,7 +37,7 @@ def check_job(store: TaskStore, job_id: str, job: Job, *_: object) -> None:
     job.check_size()
     tasks = job.tasks.values()
     notify = [part.notify for part in (*tasks, job.workflow, job.schedule) if part]
-    own = [JOBS, APPROVAL] if job.has_approval else [JOBS]
+    own = [name for name, used in ((JOBS, True), (APPROVAL, job.has_approval), (HOOK, job.hook)) if used]
     # Features stay in use for ever, so runs need not check them again.
     store.require([*own, *features_used(notify, tasks, [job, job.workflow, job.schedule])], InvalidJob)
 

@@ -40,6 +40,10 @@ class Start:
     by: str
     request_id: str = ""
     run_id: str = ""
+    revision: int = 0
+    """If it is set and the job has another one, the answer is STALE_STATE."""
+    digest: str = ""
+    """Without a `request_id`: what the run records of its request."""
 
 
 def run_id_of(job_id: str, request_id: str) -> str:
@@ -60,13 +64,16 @@ class JobStarter:
 
     def start(self, start: Start) -> Document:
         """Start a run; see StoreJobs.run_job."""
-        request = RunRequest(start.run_id or self._ids.new(), start.by, self._clock.time(), start.params)
+        run_id = start.run_id or self._ids.new()
+        request = RunRequest(run_id, start.by, self._clock.time(), start.params, digest=start.digest)
         if start.request_id:
             # Of the values as they were given: `today` is still the same request after midnight.
             digest = _digest(json.dumps(start.params, sort_keys=True))
             request = replace(request, run_id=run_id_of(start.job_id, start.request_id), digest=digest)
         for _ in range(TRIES):
             stored = self._jobs.get(start.job_id)
+            if start.revision and stored and stored.revision != start.revision:
+                return {"answer": Answer.STALE_STATE}
             # Whatever refuses the run now: a repeated request is answered with the run that it started before.
             try:
                 outcome = self._create(stored, request) if stored else {"answer": Answer.NOT_FOUND}

@@ -31,7 +31,7 @@ def _names(definition: str, name: str) -> bool:
 
 
 def _secrets_in(value: object) -> Iterator[object]:
-    """Yield the secrets of all tasks and receivers in a definition, wherever they are nested."""
+    """Yield the secrets of all tasks, receivers and hooks in a definition, wherever they are nested."""
     if isinstance(value, str) and value.startswith("secret:"):
         yield value.removeprefix("secret:")
     elif isinstance(value, list):
@@ -41,4 +41,6 @@ def _secrets_in(value: object) -> Iterator[object]:
         for field, item in value.items():
             if field in ("secrets", "secretFiles") and isinstance(item, dict):
                 yield from item.values()
+            elif field == "hook" and isinstance(item, dict):
+                yield item.get("secret")
             yield from _secrets_in(item)

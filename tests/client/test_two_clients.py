@@ -96,6 +96,12 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "put_secret": lambda dts: dts.put_secret("db", "a-password", jobs=["j*"], labels={"role": "db"})["masked"],
     "secrets": lambda dts: dts.put_secret("db", "a-password") and [one["name"] for one in dts.secrets()],
     "remove_secret": lambda dts: dts.put_secret("db", "pin") and (dts.remove_secret("db"), dts.remove_secret("db")),
+    "hook_deliveries": lambda dts: dts.hook_deliveries("j"),
+    "send_hook": lambda dts: (
+        dts.put_secret("s", "a-password", jobs=["h"])
+        and dts.put_job("h", task={"content": "make"}, hook={"secret": "s"})
+        and dts.send_hook("h", "a-password", {"ref": "main"})["outcome"]
+    ),
     "rotate_secret_key": lambda dts: dts.rotate_secret_key()["state"],
     "create_join_token": lambda dts: dts.create_join_token({"role": "db"}, expires=timedelta(days=1))["labels"],
     "join_tokens": lambda dts: dts.create_join_token(uses=2) and [one["state"] for one in dts.join_tokens()],
@@ -155,7 +161,7 @@ def test_a_call_has_the_same_effect_and_returns_the_same_unless_documented(
 ) -> None:
     with ExitStack() as cleanup:
         other = prepared(ApiBackend(cleanup))
-        for number, one in enumerate((backend, other) if "secret" in name else ()):
+        for number, one in enumerate((backend, other) if re.search("secret|hook", name) else ()):
             add_keyring(one.store, key_file(tmp_path / f"keys-{number}"))
         with Client(prepared(backend).url) as light, FullClient(other.url) as full:
             same = CALLS[name](light) == CALLS[name](full)

@@ -61,6 +61,8 @@ WITH_A_SERVER = {
     "job list": 0,
     "job show greet": 0,
     "job history greet": 0,
+    "hook deliveries greet": 0,
+    "hook send greet < value": 4,
     "secret set key --job greet < value": 0,
     "secret allow key --any-agent": 0,
     "secret list": 0,

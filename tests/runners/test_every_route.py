@@ -77,7 +77,9 @@ def requests(world: World) -> Iterator[tuple[Endpoint, str, str]]:
 
 
 def outcome(endpoint: Endpoint, seen: Seen) -> str:
-    if seen.status == 401 or (endpoint.is_page and seen.text.startswith("/login?")):
+    # A hook asks for a signature, not for a token.
+    needs_token = seen.status == 401 and "BAD_SIGNATURE" not in seen.text
+    if needs_token or (endpoint.is_page and seen.text.startswith("/login?")):
         return "log in"
     return {403: "refused", 500: "bug"}.get(seen.status, "admitted")
 
@@ -93,7 +95,10 @@ def test_every_route_and_page_has_a_rule(world: World) -> None:
 @pytest.mark.parametrize(
     "caller", ["runner", *(pytest.param(one, marks=pytest.mark.long) for one in MAY if one != "runner")]
 )
-def test_each_caller_is_admitted_where_its_role_is_listed_and_nowhere_else(world: World, caller: str) -> None:
+def test_each_caller_is_admitted_where_its_role_is_listed_and_nowhere_else(
+    world: World, caller: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage5_ops.webhooks.routes.REFUSAL_TAKES", 0.0)
     visitor, listed, wrong = Visitor(world, caller), roles(), []
     for endpoint, path, object_id in requests(world):
         if str(endpoint) == "POST /login":

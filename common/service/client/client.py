@@ -30,6 +30,7 @@ from dts_client.status import Submitted
 from dts_client.task import document_of
 from dts_client.times import Duration, Time
 from dts_client.tokens import Tokens
+from dts_client.webhooks import Webhooks
 from dts_client.workflows import Receivers, Workflows
 
 if TYPE_CHECKING:
@@ -43,7 +44,7 @@ _LIKE_A_TIME = re.compile(
 """Text that is meant as a time, valid or not, and not as a caller's name."""
 
 
-class Client(ApiTasks, Tasks[Task], Artifacts, Jobs, LateRuns, Apply, Calendars, Agents, Secrets, Tokens):
+class Client(ApiTasks, Tasks[Task], Artifacts, Jobs, LateRuns, Apply, Calendars, Agents, Secrets, Tokens, Webhooks):
     """Like dts_client.Client, but tasks are those of common.domain.task, and are validated before they are sent.
 
     Each call of dts_client.Client has the same effect here. This class also implements common.service.tasks.Tasks, so

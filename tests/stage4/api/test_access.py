@@ -52,6 +52,9 @@ def test_all_requests_except_probes_and_pages_need_a_token(guarded: tuple[ApiCli
     api, secrets = guarded
     for route in ROUTES:
         path = route.path.replace("{taskId}", "x").replace("{agent}", "x")
+        if path.startswith("/api/v1/hooks/"):
+            assert api(route.method, path.replace("{jobId}", "x")).code == "BAD_SIGNATURE"
+            continue
         answer = api(route.method, path)
         if route.role is None:
             assert answer.status == 200, path

@@ -1,0 +1,181 @@
+"""HookReceiver: decides on a delivery, in a task-manager. Internal.
+
+A delivery first reserves the id of its run. So copies that come at once, or after a crash, can only create that one
+run. Once the run exists, the reservation says so, and no longer depends on the run or on the job's revision.
+"""
+
+import logging
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from common.domain.audit import REFUSED
+from common.domain.errors import InvalidJob, Rejected, Unavailable
+from common.domain.phrases import id_of, in_sequence, phrase
+from common.domain.status import Answer
+from common.domain.tracing import caller
+from common.process.failpoints import failpoint
+from common.service.audit import AuditRecorder, audit_entry
+from common.service.operations import Document
+from common.store.tasks import TaskStore
+from stage5_ops.jobs.starting import INVALID, TRIES, JobStarter, Start
+from stage5_ops.jobs.store import JobStore
+from stage5_ops.secrets.store import SecretError, SecretStore
+from stage5_ops.secrets.vault import Vault
+from stage5_ops.webhooks.checks import why_unusable
+from stage5_ops.webhooks.delivery import Delivery
+from stage5_ops.webhooks.model import Hook
+from stage5_ops.webhooks.payload import PING, Payload, printable
+from stage5_ops.webhooks.signatures import why_incomplete, why_not_now, why_not_signed
+from stage5_ops.webhooks.store import DELIVERIES, Claim, Entry, HookStore, Outcome
+
+log = logging.getLogger("dts.webhooks")
+
+NOT_SIGNED = (
+    "the signature or token is wrong, or there is no such hook. An operator can see the reason: dts hook deliveries JOB"
+)
+"""The one answer for all that would tell a stranger whether a job exists."""
+_FULL = phrase("hook.full", "the task queue is full; deliver it again later")
+
+
+@dataclass(frozen=True, slots=True)
+class Arrival:
+    """One request with a delivery. `request` is a new id, which stays the same if a task-api repeats its call."""
+
+    job_id: str
+    delivery: Delivery
+    by: str
+    request: str
+
+
+class HookReceiver:
+    """Thread-safe; raises Unavailable and Unanswered."""
+
+    def __init__(self, store: TaskStore, recorder: AuditRecorder | None) -> None:
+        self._store, self._recorder = store, recorder
+        self._jobs, self._hooks = JobStore(store), HookStore(store)
+        self._vault, self._secrets = Vault(store), SecretStore(store)
+        self._starter = JobStarter(store, self._jobs)
+
+    def receive(self, arrival: Arrival) -> Document:
+        """Return the answer for the sender; see StoreHooks.deliver_hook."""
+        for _ in range(TRIES):
+            if answer := self._decide(arrival):
+                self._store.observe(DELIVERIES, [answer["outcome"]])
+                return answer
+        raise Unavailable(f"the job was changed {TRIES} times while its run was started")
+
+    def _decide(self, arrival: Arrival) -> Document | None:
+        """Returns None if the job was changed meanwhile: its new revision may have another hook, or none."""
+        delivery, (hook, revision) = arrival.delivery, self._hook_of(arrival.job_id)
+        if why := why_incomplete(delivery):
+            return self._refuse(arrival, hook, why, answer=why)
+        if hook is None:
+            return self._refuse(arrival, None, "", answer=NOT_SIGNED)
+        if why := self._why_not_signed(arrival, hook):
+            return self._refuse(arrival, hook, why, answer=NOT_SIGNED)
+        if why := why_not_now(delivery, self._store.now()):
+            return self._refuse(arrival, hook, why, answer=why)
+        self._secrets.note_use([hook.secret])
+        payload, digest = Payload(delivery), delivery.digest()
+        claim = self._hooks.claim(arrival.job_id, digest, arrival.request, payload.event)
+        failpoint("hook-claimed")
+        start = Start(arrival.job_id, payload.params(hook), f"{arrival.by}/hook:{delivery.sender}")
+        start = replace(start, run_id=claim.run_id, revision=revision, digest=digest)
+        if kind := claim.kind or self._kind_of_earlier_run(claim, arrival.request):
+            answer: Document | None = self._settle(start, kind, arrival.request)
+        else:
+            answer = _why_no_run(hook, payload, claim) or self._start(start, hook, arrival.request)
+        if answer:
+            about = {"event": payload.event, "deliveryId": printable(delivery.delivery_id)}
+            self._record(arrival, f"{answer['outcome']}:{digest}", answer | about)
+        return answer
+
+    def _hook_of(self, job_id: str) -> tuple[Hook | None, int]:
+        # A job that can't be read is treated as missing, because its error would tell a stranger that it exists.
+        with suppress(InvalidJob):
+            if stored := self._jobs.get(job_id):
+                return stored.job.hook, stored.revision
+        return None, 0
+
+    def _why_not_signed(self, arrival: Arrival, hook: Hook) -> str:
+        try:
+            value = self._vault.reveal([hook.secret], arrival.job_id)[hook.secret]
+        except SecretError as error:
+            return why_unusable(self._store, arrival.job_id, hook.secret) or str(error)
+        return why_not_signed(arrival.delivery, hook.secret, value)
+
+    def _kind_of_earlier_run(self, claim: Claim, request: str) -> str:
+        """Look for the run of a request that ended between creating and settling it. It may be in the archive."""
+        if claim.run_id == request:
+            return ""
+        if self._store.get(claim.run_id):
+            return "taskId"
+        return "workflowId" if self._store.workflows([claim.run_id])[0] else ""
+
+    def _start(self, start: Start, hook: Hook, request: str) -> Document | None:
+        try:
+            run = self._starter.start(start)
+        except Rejected as error:
+            return _failed("INVALID_JOB", str(error))
+        if run["answer"] in (Answer.OK, Answer.SAME):
+            failpoint("hook-run-created")
+            return self._settle(start, "taskId" if "taskId" in run else "workflowId", request)
+        if run["answer"] == INVALID:
+            return _failed("INVALID_PARAMS", _invalid(hook, run["problems"]))
+        return _failed("QUEUE_FULL", _FULL) if run["answer"] == Answer.FULL else None
+
+    def _settle(self, start: Start, kind: str, request: str) -> Document:
+        answer = self._hooks.settle(start.job_id, start.digest, request, kind)
+        if answer is Answer.CONFLICT:
+            reason = phrase("hook.repeated", "the same delivery has started a run before")
+            return {"outcome": Outcome.REPEATED, "reason": reason, kind: start.run_id}
+        if answer is Answer.OK:
+            log.info("%s started as a run of %s by %s", start.run_id, start.job_id, start.by)
+            if self._recorder:
+                self._recorder.record([audit_entry("job.run", [start.job_id, start.run_id], start.by)])
+        return {"outcome": Outcome.STARTED, "reason": None, kind: start.run_id}
+
+    def _refuse(self, arrival: Arrival, hook: Hook | None, why: str, *, answer: str) -> Document:
+        """Nothing that a stranger has written is stored, not even the name in the path unless it is a hook's."""
+        if hook:
+            self._record(
+                arrival, f"{arrival.delivery.sender}:{id_of(why)}", {"outcome": Outcome.REFUSED, "reason": why}
+            )
+        if (count := self._hooks.count_refusal(arrival.job_id if hook else "")) and self._recorder:
+            entry = audit_entry(REFUSED, [arrival.job_id] if hook else [], arrival.by)
+            tried = "POST /api/v1/hooks/<jobId>"
+            self._recorder.record([replace(entry, problem="BAD_SIGNATURE", tried=tried, count=count)])
+        return {"outcome": Outcome.REFUSED, "reason": answer}
+
+    def _record(self, arrival: Arrival, key: str, details: Document) -> None:
+        details = details | {"sender": arrival.delivery.sender, "address": caller.get().address}
+        self._hooks.record(arrival.job_id, Entry(key, arrival.request, details["outcome"], details))
+
+
+def _why_no_run(hook: Hook, payload: Payload, claim: Claim) -> Document | None:
+    """Return the answer for a signed delivery that starts nothing."""
+    if payload.event != claim.event:
+        # GitHub does not sign the event. So a ping or a filtered delivery could be sent again as a push.
+        english = "the same delivery has come before, with another event"
+        return {"outcome": Outcome.REPEATED, "reason": phrase("hook.changed-event", english)}
+    if payload.event == PING:
+        return {"outcome": Outcome.PING, "reason": phrase("hook.ping", "the secret is right; a ping starts nothing")}
+    if why := payload.why_other_event(hook):
+        return {"outcome": Outcome.FILTERED, "reason": why}
+    if (hook.params or hook.only) and not payload.is_json:
+        english = "the body is not JSON, and not a form with JSON in `payload`"
+        return _failed("NOT_JSON", phrase("hook.not-json", english))
+    why = payload.why_other_value(hook)
+    return {"outcome": Outcome.FILTERED, "reason": why} if why else None
+
+
+def _failed(code: str, reason: str) -> Document:
+    return {"outcome": Outcome.FAILED, "reason": reason, "code": code}
+
+
+def _invalid(hook: Hook, problems: Document) -> str:
+    english = "the parameter {0}, from {1}, {2}"
+    each = (
+        phrase("hook.param", english, name, hook.params.get(name, "its default"), why) for name, why in problems.items()
+    )
+    return in_sequence(list(each)[:5])

@@ -1,0 +1,94 @@
+"""What `dts hook` needs besides its options: the API, the secret, the body, and texts. Internal."""
+
+import sys
+from getpass import getpass
+from pathlib import Path
+
+import click
+
+from dts_client.errors import NotAllowed
+from dts_client.http import Document, Http
+from dts_client.webhooks import Webhooks
+from dts_tools.cli.errors import Refused
+from dts_tools.cli.views.console import Cell, on_terminal, print_line, print_note, print_table
+from dts_tools.cli.views.times import ago
+from stage5_ops.job_commands.connection import WrongInput, is_id
+
+MOST_READ = 65_540
+"""More than the longest value of a secret, with a line ending."""
+COLUMNS = ("time", "outcome", "count", "sender", "event", "run", "reason")
+
+
+class HookApi(Webhooks):
+    """The client's requests for hooks, on the connection of a command."""
+
+    def __init__(self, http: Http) -> None:
+        self._http = http
+        scheme, _, rest = http.urls.split(",")[0].strip().rstrip("/").partition("://")
+        self.url = f"{scheme}://{rest.rpartition('@')[2]}"
+
+    def send(self, job_id: str, secret: str, body: bytes | None, sender: str, event: str) -> Document:
+        """Like `send_hook`. Raises a CommandError if the delivery is refused."""
+        if not is_id(job_id):
+            raise WrongInput("JOB takes the id of a job; `dts job list` shows them")
+        try:
+            return self.send_hook(job_id, secret, body, sender=sender, event=event)
+        except NotAllowed as error:
+            raise Refused(str(error).replace("deliveries JOB", f"deliveries {job_id}")) from None
+
+
+def read_secret(job_id: str) -> str:
+    """Ask for the secret's value without showing it, or read it from standard input as `dts secret set` does."""
+    try:
+        if sys.stdin is not None and sys.stdin.isatty():
+            value = getpass(f"Secret of the hook of {job_id} (not shown): ")
+        else:
+            value = (sys.stdin.buffer.read(MOST_READ) if sys.stdin else b"").decode("utf-8-sig")
+    except EOFError:
+        value = ""
+    except UnicodeError:
+        raise click.UsageError("the secret is not UTF-8 text.") from None
+    if value.find("\n") == len(value) - 1:
+        value = value.removesuffix("\n").removesuffix("\r")
+    if not value:
+        raise click.UsageError(f"the secret is empty. Type it at the prompt, or: dts hook send {job_id} < FILE")
+    return value
+
+
+def read_body(data: str | None, file: Path | None) -> bytes | None:
+    """Return the body as it was given; None for a ping."""
+    if data is not None and file:
+        raise click.UsageError("--data and --file can't be combined.")
+    if file:
+        return file.read_bytes()
+    return None if data is None else data.encode(errors="surrogateescape")
+
+
+def print_answer(answer: Document) -> None:
+    """Print the outcome of a delivery, with its run and the reason."""
+    run = _run(answer)
+    print_line(" ".join(filter(None, [answer["outcome"], run])) + (f": {answer['reason']}" if answer["reason"] else ""))
+    if answer["outcome"] == "repeated" and run:
+        print_note("For another run, change something in the body.")
+
+
+def print_deliveries(found: Document, url: str, now: float) -> None:
+    """Print the deliveries, and beside them the hook's URL and its trouble."""
+    if found["deliveries"] or not on_terminal():
+        print_table(COLUMNS, (_row(one, now) for one in found["deliveries"]), elastic=["reason"])
+    if not found["path"]:
+        print_note(f"{found['jobId']} has no hook. `dts docs webhooks` shows how to add one.")
+    elif on_terminal():
+        first = "" if found["deliveries"] else f"No deliveries yet. `dts hook send {found['jobId']}` sends a ping.\n"
+        print_note(f"{first}URL: {url}{found['path']}\nSecret: the value of {found['secret']}")
+    if found["trouble"]:
+        print_note(f"Warning: all deliveries are refused, because {found['trouble']}")
+
+
+def _row(one: Document, now: float) -> tuple[Cell | str, ...]:
+    about = (one["sender"] or "", one["event"] or "", _run(one), one["reason"] or "")
+    return Cell(ago(one["at"], now), plain=one["at"]), one["outcome"], str(one["count"]), *about
+
+
+def _run(answer: Document) -> str:
+    return str(answer.get("taskId") or answer.get("workflowId") or "")
