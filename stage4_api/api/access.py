@@ -55,6 +55,9 @@ class Logins(Protocol):
     def whose(self, secret: str) -> Token | None:
         """Return the person and role of a session, or None if it has ended. Raises Unavailable."""
 
+    def end(self, secret: str) -> None:
+        """End a session, because its person logs out. Raises Unavailable."""
+
 
 class RunnerRules(Protocol):
     """What the role runner may do, which a plug-in provides. Without one it may do nothing."""

@@ -3,6 +3,7 @@
 from common.store.keys import Keys
 from dts_tools.doctor.keyspace import KeyKind, KeySpace
 from stage5_ops.archive.keys import ArchiveKeys
+from stage5_ops.login.keys import LoginKeys
 
 _OF_PROCESSES = (KeyKind.LEASE, KeyKind.MEMBERS, KeyKind.INFOS, KeyKind.OFFICE)
 _OF_DIRECTORIES = ("server:keys", "server:names", "join:server", "secrets:key", "secrets:managers")
@@ -15,6 +16,7 @@ class KeySelection:
     def __init__(self, keys: Keys) -> None:
         self._space = KeySpace(keys)
         self.pattern = self._space.pattern
+        self._logins = LoginKeys(keys).prefix
         self._transient = {
             *(keys.epoch, keys.current_epoch, keys.announced_features, keys.heartbeats, keys.hold),
             *(keys.bell, keys.needs_bell, keys.schedules_bell, ArchiveKeys(keys).lock),
@@ -32,6 +34,9 @@ class KeySelection:
         if kind is KeyKind.INBOX:
             # Orders are for the boots of the old system, and the leader repeats those that are needed.
             return name.endswith(":dead")
+        if name.startswith(self._logins):
+            # A restore would bring back sessions that were ended after the backup.
+            return False
         return kind not in _OF_PROCESSES and name not in self._transient
 
     def is_sign_of_life(self, name: str) -> bool:

@@ -4,10 +4,11 @@ from collections.abc import Mapping
 
 from flask import Response, request
 
+from common.domain.errors import DtsError
 from stage4_api.api.problems import Problem
 from stage5_ops.console.catalogue import LANGUAGES
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
-from stage5_ops.console.security import log_in, safe_return_path
+from stage5_ops.console.security import NEW_KEY, log_in, safe_return_path
 from stage5_ops.console.sessions import new_session
 
 YEAR = 365 * 86_400
@@ -20,13 +21,15 @@ def show_login(visit: PageRequest) -> Response:
     back = safe_return_path(request.args.get("back", "/"))
     if visit.role is not None:
         return visit.then(back, *visit.messages)
-    return visit.page("login.html", back=back, wrong="", live=False, kept={})
+    return _login_page(visit, 200, back=back, wrong="", kept={})
 
 
 def show_login_again(visit: PageRequest, kept: Mapping[str, str]) -> Response:
     """Show the login form after a session has ended. It keeps what the user typed into another form."""
+    if visit.role is not None:
+        return visit.page("continue.html", back=request.path, live=False, kept=kept)
     visit.messages = [FlashMessage("login.keeps", "note")]
-    return visit.page("login.html", 401, back=request.path, wrong="", live=False, kept=kept)
+    return _login_page(visit, 401, back=request.path, wrong="", kept=kept)
 
 
 def submit_login(visit: PageRequest) -> Response:
@@ -40,7 +43,7 @@ def submit_login(visit: PageRequest) -> Response:
         console.access.allow(token, token.role)
     except Problem as problem:
         status, wrong = problem.kind.status, problem.detail
-        return visit.page("login.html", status, back=back, wrong=wrong, unchecked=status == 503, live=False, kept=kept)
+        return _login_page(visit, status, back=back, wrong=wrong, unchecked=status == 503, kept=kept)
     # Use a new session id, because somebody else may know the old one (session fixation).
     log_in(visit, new_session(console.seal, visit.context.clock.time(), token))
     if kept:
@@ -49,9 +52,15 @@ def submit_login(visit: PageRequest) -> Response:
 
 
 def submit_logout(visit: PageRequest) -> Response:
-    """Log out: end the session in this browser."""
+    """Log out: end the session in this browser, and that of a person also in the store."""
+    logins, message = visit.console.access.logins, FlashMessage("login.left")
+    try:
+        if logins and visit.session.secret:
+            logins.end(visit.session.secret)
+    except DtsError:
+        message = FlashMessage("sso.not-ended", "note")
     log_in(visit, new_session(visit.console.seal, visit.context.clock.time()))
-    return visit.then("/login", FlashMessage("login.left"))
+    return visit.then("/login", message)
 
 
 def set_language(visit: PageRequest) -> Response:
@@ -61,6 +70,10 @@ def set_language(visit: PageRequest) -> Response:
     if wanted in LANGUAGES:
         response.set_cookie("dts_language", wanted, YEAR, path="/", httponly=True, samesite="Lax")
     return response
+
+
+def _login_page(visit: PageRequest, status: int, **values: object) -> Response:
+    return visit.page("login.html", status, live=False, new_key=NEW_KEY, **values)
 
 
 PAGES = [

@@ -2,6 +2,7 @@
 
 import re
 from functools import partial
+from math import ceil
 from urllib.parse import quote, urlsplit
 
 from flask import Request, Response, g, request
@@ -12,7 +13,7 @@ from common.process.tokens import Role, Token
 from stage4_api.api.problems import FORBIDDEN, UNAVAILABLE, Problem
 from stage5_ops.console.catalogue import Catalogue, language_of, load_catalogue
 from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute
-from stage5_ops.console.sessions import LASTS, Session, new_session, parse_session
+from stage5_ops.console.sessions import Session, new_session, parse_session
 
 POLICY = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; "
@@ -30,6 +31,8 @@ HEADERS = {
 }
 FORM, TALL_FORM = 262_144, 4 * MAX_CONTENT
 """The largest forms, in bytes. Encoded in a form, a byte can take three."""
+NEW_KEY = "new"
+"""A form with this key is not carried out, but shown again with the right key: after a login in another tab."""
 TOLD_FOR = 60
 """How long a message for the next page is kept, in seconds."""
 
@@ -71,7 +74,8 @@ def finish_response(console: Console, response: Response) -> Response:
         # a page updates itself, messages must wait for the next page that the user opens.
         return response
     if g.new_session:
-        _keep(console, response, "session", visit.session.sealed(console.seal), LASTS)
+        seconds = ceil(visit.session.until - console.context.clock.time())
+        _keep(console, response, "session", visit.session.sealed(console.seal), seconds)
     if visit.next_messages:
         pending = [[each.text_id, each.kind, dict(each.values)] for each in visit.next_messages]
         _keep(console, response, "pending", console.seal.sealed("pending", {"t": pending}), TOLD_FOR)
@@ -144,10 +148,11 @@ def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute) 
     console, role = visit.console, page.role
     if token is None:
         # The token was removed or has expired. A new token with the same name does not continue the session.
+        why = "login.ended" if visit.session.secret else "login.over"
         log_in(visit, new_session(console.seal, console.context.clock.time()))
         if role is None:
             return
-        raise NoSession("login.over")
+        raise NoSession(why)
     visit.token, visit.role, visit.by = token, token.role, f"{console.settings.api}/{token.name}"
     if role is not None:
         console.access.allow(token, role, f"{page.method} {page.path}")
@@ -157,9 +162,11 @@ def _token_of(session: Session, console: Console) -> Token | None:
     """Return the session's token if it is still valid. Raises Problem if no task-manager can check that."""
     proves = partial(session.proves, seal=console.seal)
     try:
+        if session.secret:
+            return console.access.proved(session.secret)
         token = console.access.stored(session.name, proves) if session.stored else console.access.named(session.name)
     except Problem as problem:
-        if session.stored and problem.kind is UNAVAILABLE:
+        if (session.stored or session.secret) and problem.kind is UNAVAILABLE:
             raise
         return None
     return token if proves(token) else None
@@ -173,7 +180,7 @@ def _check_post(visit: PageRequest, page: PageRoute) -> None:
             FORBIDDEN, phrase("page.other-site", "the request was refused, because it came from a page of another site")
         )
     sent = request.form.get("form_key", "")
-    if g.new_session and not visit.console.access.open:
+    if (g.new_session or sent == NEW_KEY) and not visit.console.access.open:
         raise NoSession("login.ended")
     if not sent or sent != visit.session.form_key(visit.console.seal):
         raise Problem(

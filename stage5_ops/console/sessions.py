@@ -1,7 +1,8 @@
 """Sessions in signed cookies, which all APIs of a system accept.
 
-The server stores no sessions. The cookie contains the token's name and an expiry time, but neither the token nor its
-hash. The session ends when the token is removed or revoked.
+After a login with a token, the server stores nothing. The cookie contains the token's name and an expiry time, but
+neither the token nor its hash. The session ends when the token is removed or revoked. After a login with OpenID
+Connect, the cookie has the secret of a session in the store; see stage5_ops.login.
 """
 
 import base64
@@ -10,7 +11,7 @@ import hmac
 import json
 import secrets
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from common.process.tokens import Token
@@ -59,11 +60,14 @@ class Session:
     """A signature that identifies the token itself."""
     stored: bool = False
     """Whether the token is in the store. One in the token file can have the same name."""
+    secret: str = field(default="", repr=False)
+    """That of a person's session in the store. `name` is then the person's."""
 
     def sealed(self, seal: Signer) -> str:
         """Return the value for the cookie."""
         fields = {"i": self.id, "u": self.until, "n": self.name, "p": self.proof}
-        return seal.sealed("session", fields | {"s": True} if self.stored else fields)
+        optional = {"s": self.stored, "l": self.secret}
+        return seal.sealed("session", fields | {name: value for name, value in optional.items() if value})
 
     def form_key(self, seal: Signer) -> str:
         """Return the key that each form of this session must send, to prevent cross-site request forgery."""
@@ -87,7 +91,7 @@ def parse_session(cookie: str, seal: Signer, now: float) -> Session | None:
     found = seal.opened("session", cookie)
     if not found or found["u"] <= now:
         return None
-    return Session(found["i"], found["u"], found["n"], found["p"], found.get("s", False))
+    return Session(found["i"], found["u"], found["n"], found["p"], found.get("s", False), found.get("l", ""))
 
 
 def _encode(raw: bytes) -> str:

@@ -19,9 +19,9 @@ def create_logins(
 ) -> "LoginService":
     """Return the service for this login file. Raises BadSetting."""
     # Imported here, so that an API without logins loads none of it.
-    from stage5_ops.login.config import require_libraries
+    from stage5_ops.login.config import checked_config
 
-    require_libraries()
+    checked_config(path)
     from stage5_ops.login.service import LoginService
 
     return LoginService(path, service, settings, clock, refused)

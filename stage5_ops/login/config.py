@@ -16,7 +16,6 @@ from common.process.tokens import Role, jobs_of_role
 from dts_client.tls import certificates_in, is_loopback
 
 SETTING = "DTS_OIDC_CONFIG"
-CALLBACK = "/login/callback"
 _EXAMPLES = {
     "issuer": "https://id.example.com/realms/acme",
     "clientId": "dts",
@@ -58,7 +57,7 @@ class LoginConfig:
 
     @property
     def redirect_uri(self) -> str:
-        return self.url + CALLBACK
+        return f"{self.url}/login/callback"
 
     def grant_for(self, groups: Iterable[str]) -> Grant | None:
         """Return the highest role of these groups, or None. A runner gets the jobs of all its groups."""
@@ -69,10 +68,11 @@ class LoginConfig:
         return Grant(role, tuple(sorted({job for grant in grants if grant.role is role for job in grant.jobs})))
 
 
-def require_libraries() -> None:
-    """Raise BadSetting if the extra `oidc` is not installed. Imports nothing of it."""
+def checked_config(path: Path) -> LoginConfig:
+    """Like `read_config`, and raise BadSetting if the extra `oidc` is not installed. Imports nothing of it."""
     if missing := [name for name in ("authlib", "joserfc") if not find_spec(name)]:
         raise BadSetting(f"{SETTING}: login needs {' and '.join(missing)}; install the extra: pip install 'dts[oidc]'")
+    return read_config(path)
 
 
 def read_config(path: Path) -> LoginConfig:

@@ -22,7 +22,7 @@ class ProviderRefused(Rejected):
 
 
 class LoginRefused(Rejected):
-    """dts starts no session. `reason` is `bad-token`, `replayed` or `no-group`."""
+    """dts starts no session. `reason` is `bad-token`, `replayed`, `no-group` or `expired`."""
 
     def __init__(self, reason: str, message: str, person: str = "", groups: Sequence[str] = ()) -> None:
         """`person` and `groups` are given only if they come from a valid ID token."""

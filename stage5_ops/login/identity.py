@@ -9,8 +9,7 @@ import json
 import re
 import unicodedata
 
-PERSON_ID = "[0-9a-f]{16}"
-_NAME = re.compile(f"[^/~]*~({PERSON_ID})")
+_NAME = re.compile("[^/~]*~([0-9a-f]{16})")
 _LONGEST = 47
 """Of the readable part. The whole name is then no longer than that of a token."""
 
@@ -18,8 +17,14 @@ _LONGEST = 47
 def person_name(issuer: str, subject: str, readable: str) -> str:
     """Return the name of a person. In `readable`, all but letters, digits and `.@-` becomes `_`."""
     digest = hashlib.sha256(json.dumps([issuer, subject]).encode()).hexdigest()
-    shown = re.sub(r"[^\w.@-]+", "_", unicodedata.normalize("NFKC", readable))[:_LONGEST].strip("_.@-")
-    return f"{shown or 'person'}~{digest[:16]}"
+    letters = unicodedata.normalize("NFKC", readable[:200])[:_LONGEST]
+    shown = "".join(one if unicodedata.category(one)[0] in "LMN" or one in ".@-" else "_" for one in letters)
+    return f"{shown.strip('_.@-') or 'person'}~{digest[:16]}"
+
+
+def readable_part(name: str) -> str:
+    """Return `alice` for `alice~3f9a1c0b2d4e5f60`."""
+    return name.partition("~")[0]
 
 
 def person_id(name: str) -> str:

@@ -1,14 +1,19 @@
 """Internal. The operations on sessions. The API creates their secrets; only hashes are sent and stored."""
 
 import hmac
+from collections.abc import Callable
+from typing import TypeVar
 
-from common.domain.errors import Rejected
+from common.domain.errors import BadSetting, Rejected, Unavailable
 from common.domain.status import Answer
 from common.process.tokens import Role
 from common.service.audit import Audited
 from common.service.operations import Document, Operations, changes, reads
-from stage5_ops.login.identity import person_id
-from stage5_ops.login.sessions.store import MAX_LISTED, SessionStore, session_id
+from stage5_ops.login.identity import person_id, readable_part
+from stage5_ops.login.sessions.store import SessionStore, session_id
+
+T = TypeVar("T")
+MAX_LISTED = 1000
 
 _STARTED = Audited(
     "session.start",
@@ -43,8 +48,10 @@ class StoreSessions(Operations):
 
     @reads(Role.VIEWER)
     def list_sessions(self, person: str) -> Document:
-        """Return the newest `sessions` of the person with this id ('' for all), and whether there are `more`."""
-        found = SessionStore(self._store).newest(person)
+        """Return the newest `sessions`, and whether there are `more`. `person` is a name, its readable part, or ''."""
+        found = SessionStore(self._store).newest(person_id(person))
+        if person and not person_id(person):
+            found = [one for one in found if readable_part(one["person"]).casefold() == person.casefold()]
         return {"sessions": [_public(record) for record in found[:MAX_LISTED]], "more": len(found) > MAX_LISTED}
 
     @changes(_ENDED, Role.VIEWER)
@@ -54,6 +61,16 @@ class StoreSessions(Operations):
 
 
 OPERATIONS = [StoreSessions]
+
+
+def on_new_manager(call: Callable[[], T]) -> T:
+    """Call one of these operations. Raises Unavailable if the task-manager is of a version without them."""
+    try:
+        return call()
+    except BadSetting as error:
+        if "unknown method" not in str(error):
+            raise
+        raise Unavailable("a task-manager is too old for logins; upgrade all of them") from error
 
 
 def _public(record: Document) -> Document:

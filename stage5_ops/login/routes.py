@@ -1,5 +1,5 @@
 """Internal. Logins and sessions in the REST API."""
 
-from stage4_api.api.routes import Route
+from stage5_ops.login.sessions.routes import SESSION_ROUTES
 
-ROUTES: list[Route] = []
+ROUTES = [*SESSION_ROUTES]

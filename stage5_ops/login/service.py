@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from common.clock import Clock
-from common.domain.errors import BadSetting, Unavailable
+from common.domain.errors import BadSetting
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.process.settings import Settings
@@ -15,11 +15,11 @@ from common.process.tokens import Token, hash_secret
 from common.service.operations import Document, retry_once
 from stage5_ops.console.sessions import Signer
 from stage5_ops.login.config import LoginConfig, read_config
-from stage5_ops.login.errors import LoginRefused, ProviderUnavailable, printable, problem_of
+from stage5_ops.login.errors import LoginRefused, ProviderRefused, ProviderUnavailable, printable, problem_of
 from stage5_ops.login.identity import person_name
 from stage5_ops.login.oidc.provider import LEEWAY, Provider
-from stage5_ops.login.operations import StoreSessions
-from stage5_ops.login.sessions.check import PREFIX, TOO_OLD, SessionCheck
+from stage5_ops.login.operations import StoreSessions, on_new_manager
+from stage5_ops.login.sessions.check import PREFIX, SessionCheck
 from stage5_ops.login.sessions.store import session_id
 
 log = logging.getLogger("dts.login")
@@ -70,6 +70,9 @@ class LoginService:
     def whose(self, secret: str) -> Token | None:
         return self.sessions.whose(secret)
 
+    def end(self, secret: str) -> None:
+        self.sessions.end(secret, self._settings.api)
+
     def start_session(self, answer: Mapping[str, Any], nonce: str | None = None, via: str = "cli") -> NewSession:
         """Check an answer of the token endpoint, and start a session. `via` is `console` or `cli`.
 
@@ -78,9 +81,14 @@ class LoginService:
         try:
             return self._start(self.provider, answer, nonce, via)
         except LoginRefused as error:
-            log.warning("a login was refused: %s", error)
-            self.refused(problem_of(error).kind.code, error.person)
+            self.audited(error)
             raise
+
+    def audited(self, error: LoginRefused | ProviderRefused) -> LoginRefused | ProviderRefused:
+        """Record a refusal in the audit log and in the API's log, and return it."""
+        log.warning("a login was refused: %s", error)
+        self.refused(problem_of(error).kind.code, error.person if isinstance(error, LoginRefused) else "")
+        return error
 
     def _start(self, provider: Provider, answer: Mapping[str, Any], nonce: str | None, via: str) -> NewSession:
         config, checked = provider.config, provider.checked_claims(answer, nonce)
@@ -112,10 +120,7 @@ class LoginService:
         used = hash_secret(id_token.rpartition(".")[0])
         valid = int(min(max(expiry - self._clock.time(), 0), 365 * 86_400)) + 2 * LEEWAY
         by = f"{self._settings.api}/{record['person']}"
-        try:
-            result = retry_once(lambda: self._store.start_session(record, seconds, used, valid, by))
-        except BadSetting as error:
-            raise Unavailable(TOO_OLD if "unknown method" in str(error) else str(error)) from error
+        result = on_new_manager(lambda: retry_once(lambda: self._store.start_session(record, seconds, used, valid, by)))
         if result["answer"] == Answer.CONFLICT:
             raise LoginRefused("replayed", "the provider's ID token was used before; log in again", record["person"])
         session: Document = result["session"]

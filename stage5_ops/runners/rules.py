@@ -1,6 +1,7 @@
 """Internal. The routes and pages that runners may use. All others answer them with 403.
 
 Their handlers need no checks of their own: they get a RunnerService, which has only the runner's jobs and runs.
+Those for sessions use a SessionDirectory, which has only the caller's own.
 """
 
 ROUTES = frozenset(
@@ -26,6 +27,11 @@ ROUTES = frozenset(
         "GET /api/v1/tasks/{taskId}/explain",
         "GET /api/v1/workflows/{workflowId}",
         "DELETE /api/v1/workflows/{workflowId}",
+        "GET /api/v1/me",
+        "DELETE /api/v1/me/session",
+        "GET /api/v1/sessions",
+        "DELETE /api/v1/sessions",
+        "DELETE /api/v1/sessions/{sessionId}",
     }
 )
 PAGES = frozenset(
@@ -41,5 +47,7 @@ PAGES = frozenset(
         "GET /tasks/<task_id>/log/stream",
         "GET /workflows/<workflow_id>",
         "POST /workflows/<workflow_id>/cancel",
+        "GET /me",
+        "POST /me/end",
     }
 )

@@ -11,7 +11,7 @@ from dts_tools.cli.options import json_option
 from stage5_ops.backup.commands import resume
 from stage5_ops.server.options import data_option, default_path
 
-PEM_FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
+FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 
 
 @click.group(invoke_without_command=True, short_help="Run all of dts, and keep its data.")
@@ -20,10 +20,11 @@ PEM_FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
 @click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
 @click.option("--separate-agent", is_flag=True, help="Leave the local agent to `dts server agent`.")
 @click.option("--no-archive", is_flag=True, help="Keep ended tasks only in the store, for DTS_RETENTION.")
-@click.option("--certificate", type=PEM_FILE, help="Serve HTTPS with this certificate; it is read again if it changes.")
-@click.option("--key", type=PEM_FILE, help="The key of that certificate.")
+@click.option("--certificate", type=FILE, help="Serve HTTPS with this certificate; it is read again if it changes.")
+@click.option("--key", type=FILE, help="The key of that certificate.")
 @click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
 @click.option("--behind-proxy", is_flag=True, help="Serve plain HTTP on any address, for a proxy that speaks HTTPS.")
+@click.option("--oidc-config", type=FILE, help="Let people log in with OpenID Connect; see `dts docs login`.")
 @click.option("--json", "as_json", is_flag=True, help="Log JSON, one object per line.")
 @click.pass_context
 def server(ctx: click.Context, /, data: Path | None, **given: Any) -> None:
@@ -71,6 +72,7 @@ def _run(data: Path | None, given: dict[str, Any]) -> None:
         api_listen=given["listen"],
         api_certificate=given["certificate"],
         api_key=given["key"],
+        oidc_config=given["oidc_config"],
         log_format="json" if given["as_json"] else None,
     )
     options = Options(not given["no_agent"], given["behind_proxy"], given["names"], given["separate_agent"], archive)

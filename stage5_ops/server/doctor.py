@@ -19,4 +19,6 @@ def directory_variables(path: Path) -> Iterator[dict[str, str]]:
         found = {name: str(getattr(settings, name)) for name in ("redis_url", "namespace", *ARCHIVE_SETTINGS)}
         if "home" not in settings.model_fields_set:
             found["home"] = str(directory.path / "agent")
+        if not settings.oidc_config and (login_file := directory.state().oidc_config):
+            found["oidc_config"] = login_file
         yield {PREFIX + name.upper(): value for name, value in found.items()}

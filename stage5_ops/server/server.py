@@ -72,6 +72,10 @@ class Server:
         self._embedded = not settings.redis_url
         if not self._embedded:
             running.check_redis(settings)
+        if settings.oidc_config:
+            from stage5_ops.login.config import checked_config
+
+            checked_config(settings.oidc_config)
         self._endpoint = Endpoint(directory, settings, options.names, proxied=options.behind_proxy)
         self._runs_agent = options.agent and not options.separate_agent
         self._agent: LocalIdentity | None = None
@@ -209,7 +213,8 @@ class Server:
             # A client's token in this shell must not become an admin token that can't be revoked.
             api_token="",
         )
-        self._directory.update(listen=str(self._endpoint.address))
+        login_file = str(settings.oidc_config.absolute()) if settings.oidc_config else ""
+        self._directory.update(listen=str(self._endpoint.address), oidc_config=login_file)
 
     def _wait_until_ready(self, supervisor: Supervisor) -> bool:
         """Returns False if the server was stopped first. Raises BadSetting if a part refuses its settings."""

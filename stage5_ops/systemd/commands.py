@@ -61,6 +61,7 @@ def install() -> None:
 @click.option("--behind-proxy", is_flag=True, help="Allow plain HTTP, because a proxy adds TLS.")
 @click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
 @click.option("--no-archive", is_flag=True, help="Keep ended tasks only in the store, for DTS_RETENTION.")
+@click.option("--oidc-config", type=FILE, help="The login file; its client secret goes into the settings.")
 @click.option(
     "--separate-agent/--no-separate-agent",
     default=None,
@@ -77,6 +78,7 @@ def install_server(
     no_agent: bool,
     separate_agent: bool | None,
     env_file: Path | None,
+    oidc_config: Path | None = None,
     **how: bool,
 ) -> None:
     """Install `dts server`, with the options that you give here, as the service dts-server.
@@ -93,6 +95,7 @@ def install_server(
     \b
     Exit codes: 0 installed · 2 wrong usage, or it didn't start · 4 another unit is in the way · 5 no systemd
     """
+    from stage5_ops.login.config import checked_config
     from stage5_ops.server.addresses import Address
     from stage5_ops.systemd.installation import dts_program, uninstall_local_agent
     from stage5_ops.systemd.scope import current_scope
@@ -112,6 +115,10 @@ def install_server(
     files = [path.absolute() for path in (certificate, key) if path]
     if files:
         command += ["--certificate", str(files[0]), "--key", str(files[1])]
+    if oidc_config:
+        checked_config(oidc_config)
+        files.append(oidc_config.absolute())
+        command += ["--oidc-config", str(files[-1])]
     command += [word for name in names for word in ("--name", name)]
     command += ["--behind-proxy"] * behind_proxy + ["--no-agent"] * no_agent + ["--separate-agent"] * separate
     command += ["--no-archive"] * how.pop("no_archive")

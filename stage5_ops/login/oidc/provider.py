@@ -64,6 +64,11 @@ class Provider:
         url, scope = self.endpoint("authorization_endpoint"), " ".join(config.scopes)
         return prepare_grant_uri(url, config.client_id, "code", config.redirect_uri, scope, state, **more)
 
+    def redeem(self, code: str, verifier: str) -> dict[str, Any]:
+        """Exchange the code that a browser has brought for tokens. Raises ProviderRefused."""
+        form = {"code": code, "code_verifier": verifier, "redirect_uri": self.config.redirect_uri}
+        return self.post("token_endpoint", {"grant_type": "authorization_code", **form})
+
     def post(self, endpoint: str, form: Mapping[str, str]) -> dict[str, Any]:
         """Send a form as this client, and return the answer. Raises ProviderRefused if it is an error of OAuth."""
         client = ClientAuth(self.config.client_id, self._secret, self._auth_method())

@@ -3,22 +3,24 @@
 import hmac
 import secrets
 import threading
+from collections.abc import Callable
 from functools import partial
+from typing import TypeVar
 
 from common.clock import Clock
-from common.domain.errors import BadSetting, Unavailable
 from common.process.tokens import Role, Token, hash_secret
-from common.service.operations import Document
+from common.service.operations import Document, retry_once
 from stage5_ops.console.sessions import Signer
 from stage5_ops.login.calls import BoundedCalls
-from stage5_ops.login.operations import StoreSessions
+from stage5_ops.login.operations import StoreSessions, on_new_manager
+from stage5_ops.login.sessions.store import session_id
 from stage5_ops.tokens.access import MAX_AGE, MAX_WAITING, TIMEOUT
 
+T = TypeVar("T")
 PREFIX = "dts_ss_"
 _SIGNATURE = 22
 """How many characters at the end of a secret are its signature."""
 _MAX_KNOWN = 10_000
-TOO_OLD = "a task-manager is too old for logins; upgrade all of them"
 
 
 class SessionCheck:
@@ -46,20 +48,29 @@ class SessionCheck:
         asked, token = self._known.get(digest, (float("-inf"), None))
         if now - asked < MAX_AGE:
             return token
-        try:
-            token = _token(self._calls.call(partial(self._service.session_by_hash, digest)), digest)
-        except BadSetting as error:
-            raise Unavailable(TOO_OLD if "unknown method" in str(error) else str(error)) from error
+        token = _token(self._call(partial(self._service.session_by_hash, digest)), digest)
         with self._lock:
             if len(self._known) >= _MAX_KNOWN:
                 self._known.clear()
             self._known[digest] = (now, token)
         return token
 
+    def end(self, secret: str, api: str) -> None:
+        """End a session in the name of its person, unless it has ended. Raises Unavailable."""
+        if token := self.whose(secret):
+            by = f"{api}/{token.name}"
+            self._call(
+                partial(retry_once, partial(self._service.end_sessions, token.name, session_id(token.digest), by))
+            )
+            self.forget()
+
     def forget(self) -> None:
         """Forget all answers, because this API has just ended a session."""
         with self._lock:
             self._known.clear()
+
+    def _call(self, act: Callable[[], T]) -> T:
+        return self._calls.call(partial(on_new_manager, act))
 
     def _signed(self, text: str) -> str:
         return text + self._seal.proof("login", text)[:_SIGNATURE]

@@ -16,7 +16,6 @@ from stage5_ops.login.keys import LoginKeys
 SESSION_ID = "[0-9a-f]{12}"
 MAX_OF_PERSON = 20
 """A further login of a person ends their oldest session."""
-MAX_LISTED = 1000
 
 
 def session_id(digest: str) -> str:
@@ -54,7 +53,7 @@ class SessionStore:
     def newest(self, person: str = "") -> list[Document]:
         """Return the sessions of the person with this id, or of all people, newest first."""
         with redis_errors():
-            ids: Any = self._redis.zrevrange(self._keys.person(person) if person else self._keys.ends, 0, MAX_LISTED)
+            ids: Any = self._redis.zrevrange(self._keys.person(person) if person else self._keys.ends, 0, -1)
         return sorted(self.get(ids), key=lambda record: record["createdAt"], reverse=True)
 
     def _keys_of(self, person: str) -> list[str]:

@@ -1,0 +1,74 @@
+"""Internal. The checks of the login for `dts doctor`. They start no session."""
+
+import secrets
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from common.clock import SystemClock
+from common.domain.errors import BadSetting
+from common.process.settings import Settings
+from common.store.tasks import TaskStore
+from dts_tools.doctor.verdicts import CheckResult, bad, ok, warn
+
+if TYPE_CHECKING:
+    from stage5_ops.login.oidc.provider import Provider
+
+SECTION = "login"
+_TOKENS_WORK = "nobody can log in with the provider; tokens and existing sessions still work. See `dts docs login`"
+
+
+def checks(_store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
+    """Yield the checks; none without DTS_OIDC_CONFIG."""
+    if settings.oidc_config is None:
+        return
+    from stage5_ops.login.config import checked_config
+    from stage5_ops.login.errors import ProviderUnavailable
+
+    try:
+        config = checked_config(settings.oidc_config)
+    except BadSetting as error:
+        yield bad("login file", str(error), "correct it; until then nobody can log in, and no API starts")
+        return
+    from stage5_ops.login.oidc.provider import Provider
+
+    yield ok("login file", f"groups with a role: {len(config.groups)}; the redirect URI is {config.redirect_uri}")
+    provider = Provider(config, settings.oidc_client_secret, SystemClock())
+    try:
+        yield _offers(provider)
+        yield _client(provider, has_secret=bool(settings.oidc_client_secret))
+    except ProviderUnavailable as error:
+        yield bad("login provider", str(error), _TOKENS_WORK)
+
+
+def _offers(provider: "Provider") -> CheckResult:
+    from stage5_ops.login.oidc.provider import ALGORITHMS
+
+    name, offered = "login provider", provider.metadata()
+    provider.endpoint("authorization_endpoint")
+    seen = f"{provider.config.issuer} answers; keys for signatures: {len(provider.keys().keys)}"
+    algorithms = offered.get("id_token_signing_alg_values_supported")
+    if isinstance(algorithms, list) and not any(one in algorithms for one in ALGORITHMS):
+        return bad(name, f"{seen}; it has none of {', '.join(ALGORITHMS)}", "let it sign ID tokens with RS256")
+    if "device_authorization_endpoint" not in offered:
+        return warn(name, f"{seen}; it has no device flow", "the console works, but `dts login` needs a token")
+    return ok(name, seen)
+
+
+def _client(provider: "Provider", *, has_secret: bool) -> CheckResult:
+    """Redeem a code that does not exist. The error says whether the provider got as far as looking at the code."""
+    from stage5_ops.login.errors import ProviderRefused
+
+    name, client = "login client", provider.config.client_id
+    try:
+        provider.redeem("check-by-dts-doctor", secrets.token_urlsafe(32))
+    except ProviderRefused as error:
+        if error.code == "invalid_grant":
+            return ok(
+                name,
+                f"the provider does not refuse the client {client} {'and its' if has_secret else 'without a'} secret",
+            )
+        if not has_secret:
+            advice = "give this command the server's DTS_OIDC_CLIENT_SECRET or DTS_OIDC_CLIENT_SECRET_FILE"
+            return warn(name, f"not checked, because no secret is set: {error}", advice)
+        return bad(name, f"{client}: {error}", "compare clientId and DTS_OIDC_CLIENT_SECRET with the provider's client")
+    return bad(name, "the provider has accepted a code that does not exist", "check that `issuer` is the right one")
