@@ -83,7 +83,7 @@ def end(session_id: str | None, person: str | None, as_json: bool) -> None:
     from dts_client.resources import item_path
     from dts_client.sessions import PATH
     from dts_tools.cli.errors import NotFound
-    from dts_tools.cli.views.console import print_json, print_line
+    from dts_tools.cli.views.console import print_json
 
     if bool(session_id) == bool(person):
         raise click.UsageError("Give either the ID of a session, or --person NAME.")
@@ -99,7 +99,7 @@ def end(session_id: str | None, person: str | None, as_json: bool) -> None:
         print_json(result)
         return
     for ended in result["ended"]:
-        print_line(f"{ended}\t{result['person']}\tended")
+        click.echo(f"{ended}\t{result['person']}\tended")
 
 
 @contextmanager

@@ -69,6 +69,8 @@ class Provider:
     """The next polls get these, like `slow_down` or `expired_token`."""
     requests: list[tuple[str, Form]] = field(default_factory=list)
     """The path and the parameters of each request."""
+    known: str = ""
+    """The person whom a browser is logged in as. It is then sent back without a page."""
     issued: list[str] = field(default_factory=list)
     """The ID tokens."""
 

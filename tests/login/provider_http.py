@@ -87,7 +87,7 @@ class _Handler(BaseHTTPRequestHandler):
             "GET /userinfo": lambda: self._json(provider.userinfo(bearer)),
             "POST /token": lambda: self._json(provider.token(form)),
             "POST /device/code": lambda: self._json(provider.begin_device(form)),
-            "GET /authorize": lambda: self._page(_choice(provider)),
+            "GET /authorize": lambda: self._ask_who(provider, form),
             "POST /authorize": lambda: self._redirect(provider.authorize(form, form.get("person"))),
             "GET /device": lambda: self._page(_choice(provider, form.get("user_code", ""))),
             "POST /device": lambda: self._confirm(provider, form),
@@ -101,6 +101,12 @@ class _Handler(BaseHTTPRequestHandler):
             return {}
         name, _, secret = base64.b64decode(value).decode().partition(":")
         return {"client_id": unquote_plus(name), "client_secret": unquote_plus(secret)}
+
+    def _ask_who(self, provider: "Provider", form: dict[str, str]) -> None:
+        if provider.known:
+            self._redirect(provider.authorize(form, provider.known))
+        else:
+            self._page(_choice(provider))
 
     def _confirm(self, provider: "Provider", form: dict[str, str]) -> None:
         provider.confirm(form.get("user_code", ""), form.get("person"))

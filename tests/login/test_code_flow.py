@@ -50,7 +50,7 @@ def test_each_login_has_its_own_state_nonce_and_challenge_and_strict_cookies(tea
     assert (one["code_challenge_method"], one["redirect_uri"]) == ("S256", "http://localhost/login/callback")
     # Two tabs: the first login can end after the second has begun.
     done = client.get(team.provider.log_in(first.location, "ada"), headers=secure)
-    cookies = [one for answer in (first, done) for one in answer.headers.getlist("Set-Cookie") if "=;" not in one]
+    cookies = [one for answer in (first, done) for one in answer.headers.getlist("Set-Cookie") if "Max-Age=0" not in one]
     assert (done.status_code, len(cookies)) == (303, 3)
     assert all(flag in one for one in cookies for flag in ("HttpOnly", "SameSite=Strict", "Secure"))
 

@@ -7,7 +7,8 @@ import pytest
 from click.testing import CliRunner, Result
 
 from common.service.client import Client as FullClient
-from dts_client import Client, NotAllowed
+from dts_client import Client
+from dts_client.errors import NotAllowed
 from dts_tools.cli.root import root
 from dts_tools.lab.until import until
 from stage5_ops.backup.selection import KeySelection

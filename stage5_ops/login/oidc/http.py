@@ -4,7 +4,7 @@ import json
 import ssl
 import time
 from collections.abc import Mapping
-from functools import partial
+from functools import cached_property, partial
 from http.client import HTTPException, HTTPResponse
 from typing import Any
 from urllib.parse import urlsplit
@@ -25,8 +25,12 @@ class JsonClient:
     """Thread-safe. `ca` is PEM text, or '' for the machine's certificates."""
 
     def __init__(self, ca: str) -> None:
-        self._tls = trusting(ca) if ca else ssl.create_default_context()
+        self._ca = ca
         self._calls = BoundedCalls("the provider", MAX_CALLS, TIMEOUT, ProviderUnavailable)
+
+    @cached_property
+    def _tls(self) -> ssl.SSLContext:
+        return trusting(self._ca) if self._ca else ssl.create_default_context()
 
     def request(self, url: str, headers: Mapping[str, str] | None = None, form: str | None = None) -> dict[str, Any]:
         """GET a JSON object, or POST a form. Raises ProviderRefused for errors of OAuth, else ProviderUnavailable."""
@@ -47,10 +51,9 @@ class JsonClient:
 
     def _send(self, url: str, headers: Mapping[str, str], form: str | None) -> tuple[int, bytes]:
         # Without the default handlers, it follows no redirect and raises no error for a status.
-        opener = OpenerDirector()
-        proxies = ProxyHandler({} if is_loopback(urlsplit(url).hostname or "") else None)
-        for handler in (proxies, HTTPHandler(), HTTPSHandler(context=self._tls)):
-            opener.add_handler(handler)
+        opener, parts = OpenerDirector(), urlsplit(url)
+        opener.add_handler(ProxyHandler({} if is_loopback(parts.hostname or "") else None))
+        opener.add_handler(HTTPSHandler(context=self._tls) if parts.scheme == "https" else HTTPHandler())
         headers = {"Accept": "application/json", "User-Agent": "dts", **headers}
         request = Request(url, None if form is None else form.encode(), headers)  # noqa: S310  # checked above
         deadline = time.monotonic() + TIMEOUT
