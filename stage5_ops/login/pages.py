@@ -3,7 +3,6 @@
 The server stores nothing until a person has proved who they are. What it must remember meanwhile is in a signed cookie.
 """
 
-import logging
 import re
 import secrets
 from contextlib import suppress
@@ -25,8 +24,6 @@ from stage5_ops.login.sessions.pages import SESSION_PAGES
 
 if TYPE_CHECKING:
     from stage5_ops.login.service import LoginService, NewSession
-
-log = logging.getLogger("dts.login")
 
 START, CALLBACK = "/login/start", "/login/callback"
 WITHIN = 1800
@@ -131,11 +128,13 @@ def _enter(visit: PageRequest, login: "LoginService", started: "NewSession", bac
 def _failed(visit: PageRequest, error: DtsError, back: str) -> Response:
     problem, texts = problem_of(error), ("sso.failed", "sso.failed-do")
     if isinstance(error, ProviderUnavailable):
-        log.warning("a login has failed: %s", error)
+        _login().log_failure(error)
         texts = ("sso.down", "sso.down-do")
     elif isinstance(error, LoginRefused | ProviderRefused):
         texts = _TEXTS.get(error.reason if isinstance(error, LoginRefused) else error.code, texts)
-    values = {"problem": problem, "error": error, "texts": texts, "back": back}
+    values: dict[str, object] = {"problem": problem, "error": error, "texts": texts, "back": back}
+    # The link to the other language begins again, because the provider's answer works only once.
+    values["here"] = lambda: f"{START}?{urlencode({'back': back})}"
     return visit.page("login-failed.html", problem.kind.status, live=False, **values)
 
 

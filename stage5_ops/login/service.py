@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from common.clock import Clock
-from common.domain.errors import BadSetting
+from common.domain.errors import BadSetting, DtsError
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.process.settings import Settings
@@ -44,7 +44,7 @@ class LoginService:
     ) -> None:
         """`refused` writes to the audit log, and merges equal entries: it gets a problem's code and the person."""
         self._path, self._settings, self._clock, self.refused = path, settings, clock, refused
-        self._store = StoreSessions.on(service)
+        self._store, self._logged = StoreSessions.on(service), float("-inf")
         self._provider = Provider(read_config(path), settings.oidc_client_secret, clock)
         self.sessions = SessionCheck(service, Signer(settings.rpc_secret), clock)
 
@@ -54,8 +54,8 @@ class LoginService:
         try:
             config = read_config(self._path)
         except BadSetting as error:
-            log.error("nobody can log in with the provider: %s", error)  # noqa: TRY400  # the text says all
-            raise ProviderUnavailable("the login file of dts is invalid; the API's log says why") from None
+            self.log_failure(error)
+            raise ProviderUnavailable("the login file of dts is invalid; `dts doctor` says why") from None
         if config != self._provider.config:
             self._provider = Provider(config, self._settings.oidc_client_secret, self._clock)
         return self._provider
@@ -86,9 +86,16 @@ class LoginService:
 
     def audited(self, error: LoginRefused | ProviderRefused) -> LoginRefused | ProviderRefused:
         """Record a refusal in the audit log and in the API's log, and return it."""
-        log.warning("a login was refused: %s", error)
+        self.log_failure(error)
         self.refused(problem_of(error).kind.code, error.person if isinstance(error, LoginRefused) else "")
         return error
+
+    def log_failure(self, error: DtsError) -> None:
+        """Log why a login has failed. Anybody can cause that, so it writes at most one line per second."""
+        now = self._clock.monotonic()
+        if now - self._logged >= 1:
+            self._logged = now
+            log.warning("a login has failed: %s", error)
 
     def _start(self, provider: Provider, answer: Mapping[str, Any], nonce: str | None, via: str) -> NewSession:
         config, checked = provider.config, provider.checked_claims(answer, nonce)
