@@ -26,6 +26,7 @@ from dts_client.notifications import Notifications
 from dts_client.query import Query
 from dts_client.schedules import Schedules
 from dts_client.secrets import Secrets
+from dts_client.sessions import Sessions
 from dts_client.status import Answer, Status, Submitted
 from dts_client.task import Task, document_of, task_of
 from dts_client.times import Duration, seconds
@@ -229,6 +230,7 @@ class Client(
     Audit,
     Agents,
     Secrets,
+    Sessions,
     Tokens,
     Webhooks,
 ):

@@ -3,10 +3,7 @@
 from collections.abc import Sequence
 
 from common.domain.errors import DtsError, Rejected, Unavailable
-from stage4_api.api.problems import Problem, ProblemType, problem_from_error
-
-LOGIN_REFUSED = ProblemType("LOGIN_REFUSED", 403, "The provider refused the login, or its answer is invalid")
-UNKNOWN_GROUP = ProblemType("UNKNOWN_GROUP", 403, "The person is in no group that has a role")
+from stage4_api.api.problems import LOGIN_REFUSED, UNKNOWN_GROUP, Problem, problem_from_error
 
 
 class ProviderUnavailable(Unavailable):

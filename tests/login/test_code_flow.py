@@ -39,7 +39,9 @@ def test_a_person_logs_in_and_acts_under_their_name(team: Team) -> None:
     assert browser.post("/tasks/t1/cancel").status == 303
     assert browser.get("/audit").status == 403
     assert re.fullmatch("ada~[0-9a-f]{16}", team.name("ada"))
-    assert [one["user"] for verb in ("session.start", "task.cancel") for one in team.audit(verb)] == [team.name("ada")] * 2
+    assert [one["user"] for verb in ("session.start", "task.cancel") for one in team.audit(verb)] == [
+        team.name("ada")
+    ] * 2
 
 
 def test_each_login_has_its_own_state_nonce_and_challenge_and_strict_cookies(team: Team) -> None:
@@ -50,7 +52,9 @@ def test_each_login_has_its_own_state_nonce_and_challenge_and_strict_cookies(tea
     assert (one["code_challenge_method"], one["redirect_uri"]) == ("S256", "http://localhost/login/callback")
     # Two tabs: the first login can end after the second has begun.
     done = client.get(team.provider.log_in(first.location, "ada"), headers=secure)
-    cookies = [one for answer in (first, done) for one in answer.headers.getlist("Set-Cookie") if "Max-Age=0" not in one]
+    cookies = [
+        one for answer in (first, done) for one in answer.headers.getlist("Set-Cookie") if "Max-Age=0" not in one
+    ]
     assert (done.status_code, len(cookies)) == (303, 3)
     assert all(flag in one for one in cookies for flag in ("HttpOnly", "SameSite=Strict", "Secure"))
 
@@ -129,7 +133,11 @@ def test_a_person_without_a_known_group_is_told_what_to_do_and_audited(team: Tea
         assert text in answer.text
     assert not is_logged_in(browser)
     (entry,) = team.audit(REFUSED)
-    assert (entry["problem"], entry["user"], entry["tried"]) == ("UNKNOWN_GROUP", team.name("guest"), "GET /login/callback")
+    assert (entry["problem"], entry["user"], entry["tried"]) == (
+        "UNKNOWN_GROUP",
+        team.name("guest"),
+        "GET /login/callback",
+    )
 
 
 def test_a_declined_login_and_a_wrong_client_secret_have_their_own_advice(team: Team) -> None:

@@ -20,7 +20,6 @@ from tests.login.team import Team, _slow_answers_are_waited_for, backend, make_a
 __all__ = ["_slow_answers_are_waited_for", "backend", "make_api", "team"]
 
 
-
 @pytest.mark.parametrize("trouble", ["go_down", "hang"])
 def test_tokens_and_sessions_need_nothing_from_the_provider(team: Team, trouble: str) -> None:
     secret, person = team.session("ada"), team.browser("ada")
@@ -38,7 +37,11 @@ def test_tokens_and_sessions_need_nothing_from_the_provider(team: Team, trouble:
 def test_the_page_for_a_provider_that_is_down_leads_to_the_token_and_a_later_try_works(team: Team) -> None:
     team.provider.go_down()
     page = team.api.browser().get("/login/start?back=/tasks")
-    assert (page.status, "Connection refused" in page.text, 'href="/login?back=/tasks"' in page.text) == (503, True, True)
+    assert (page.status, "Connection refused" in page.text, 'href="/login?back=/tasks"' in page.text) == (
+        503,
+        True,
+        True,
+    )
     team.provider.come_back()
     team.browser("ada")
 

@@ -65,7 +65,7 @@ def test_the_login_files_in_the_documentation_are_valid(tmp_path: Path) -> None:
 
 def test_a_login_file_closes_the_api_and_its_secret_is_masked(team: Team) -> None:
     assert team.api.app.test_client().get("/api/v1/tasks").status_code == 401
-    assert listen_address(Settings.load({}, oidc_config=team.file, api_listen="0.0.0.0:1")) == ("0.0.0.0", 1)  # noqa: S104
+    assert listen_address(Settings.load({}, oidc_config=team.file, api_listen="0.0.0.0:1")) == ("0.0.0.0", 1)
     assert team.provider.client_secret in team.api.settings.secrets()
 
 

@@ -72,6 +72,8 @@ WITH_A_SERVER = {
     "token new maria --role viewer": 0,
     "token list": 0,
     "token revoke maria": 0,
+    "session list": 0,
+    "session end --person maria": 3,
     "agent list": 0,
     "agent drain unknown": 3,
     "agent resume unknown": 3,

@@ -26,6 +26,7 @@ from dts_client.late_runs import LateRuns
 from dts_client.login import Login, with_saved_login
 from dts_client.notifications import Notifications
 from dts_client.secrets import Secrets
+from dts_client.sessions import Sessions
 from dts_client.status import Submitted
 from dts_client.task import document_of
 from dts_client.times import Duration, Time
@@ -44,7 +45,9 @@ _LIKE_A_TIME = re.compile(
 """Text that is meant as a time, valid or not, and not as a caller's name."""
 
 
-class Client(ApiTasks, Tasks[Task], Artifacts, Jobs, LateRuns, Apply, Calendars, Agents, Secrets, Tokens, Webhooks):
+class Client(
+    ApiTasks, Tasks[Task], Artifacts, Jobs, LateRuns, Apply, Calendars, Agents, Secrets, Sessions, Tokens, Webhooks
+):
     """Like dts_client.Client, but tasks are those of common.domain.task, and are validated before they are sent.
 
     Each call of dts_client.Client has the same effect here. This class also implements common.service.tasks.Tasks, so
