@@ -32,7 +32,7 @@ from stage5_ops.jobs.operations import check_job
 from stage5_ops.jobs.references.checks import problems_after
 from stage5_ops.jobs.store import JobStore, Writer
 from stage5_ops.secrets.checks import check_secrets
-from stage5_ops.webhooks.checks import why_unusable
+from stage5_ops.webhooks.hook_secret import why_unusable
 
 Key = tuple[str, str]
 """The name of a kind, and an id."""

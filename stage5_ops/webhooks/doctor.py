@@ -9,7 +9,7 @@ from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from dts_tools.doctor.verdicts import CheckResult, ok, warn
 from stage5_ops.jobs.store import JobStore
-from stage5_ops.webhooks.checks import why_unusable
+from stage5_ops.webhooks.hook_secret import why_unusable
 
 SECTION = "webhooks"
 BATCH = 200
@@ -24,7 +24,7 @@ def checks(store: TaskStore, _settings: Settings) -> Iterator[CheckResult]:
         else:
             usable += 1
     if usable:
-        yield ok("hooks", f"{usable:,} may use their secrets")
+        yield ok("hooks", f"hooks that may use their secrets: {usable:,}")
 
 
 def _hooks(store: TaskStore) -> Iterator[tuple[str, str]]:

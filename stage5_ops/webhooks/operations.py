@@ -8,9 +8,8 @@ from common.store.tasks import TaskStore
 from dts_client.webhooks import PATH
 from stage5_ops.jobs.store import JobStore
 from stage5_ops.secrets.store import SecretError
-from stage5_ops.secrets.vault import Vault
-from stage5_ops.webhooks.checks import why_unusable
 from stage5_ops.webhooks.delivery import Delivery
+from stage5_ops.webhooks.hook_secret import reveal
 from stage5_ops.webhooks.receiver import Arrival, HookReceiver
 from stage5_ops.webhooks.store import HookStore
 
@@ -52,9 +51,9 @@ class StoreHooks(Operations):
 
     def _trouble(self, job_id: str, name: str) -> str | None:
         try:
-            Vault(self._store).reveal([name], job_id)
+            reveal(self._store, job_id, name)
         except SecretError as error:
-            return why_unusable(self._store, job_id, name) or str(error)
+            return str(error)
         return None
 
 

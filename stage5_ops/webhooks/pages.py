@@ -21,6 +21,8 @@ def show_hook(visit: PageRequest) -> Response:
     address = urlsplit(origin())
     return visit.page(
         "job-hook.html",
+        # Most deliveries change no task, so nothing would announce them.
+        live=False,
         job=job,
         editable=is_editable(visit, job),
         hook=hook,

@@ -20,9 +20,8 @@ from common.store.tasks import TaskStore
 from stage5_ops.jobs.starting import INVALID, TRIES, JobStarter, Start
 from stage5_ops.jobs.store import JobStore
 from stage5_ops.secrets.store import SecretError, SecretStore
-from stage5_ops.secrets.vault import Vault
-from stage5_ops.webhooks.checks import why_unusable
 from stage5_ops.webhooks.delivery import Delivery
+from stage5_ops.webhooks.hook_secret import reveal
 from stage5_ops.webhooks.model import Hook
 from stage5_ops.webhooks.payload import PING, Payload, printable
 from stage5_ops.webhooks.signatures import why_incomplete, why_not_now, why_not_signed
@@ -53,7 +52,7 @@ class HookReceiver:
     def __init__(self, store: TaskStore, recorder: AuditRecorder | None) -> None:
         self._store, self._recorder = store, recorder
         self._jobs, self._hooks = JobStore(store), HookStore(store)
-        self._vault, self._secrets = Vault(store), SecretStore(store)
+        self._secrets = SecretStore(store)
         self._starter = JobStarter(store, self._jobs)
 
     def receive(self, arrival: Arrival) -> Document:
@@ -99,9 +98,9 @@ class HookReceiver:
 
     def _why_not_signed(self, arrival: Arrival, hook: Hook) -> str:
         try:
-            value = self._vault.reveal([hook.secret], arrival.job_id)[hook.secret]
+            value = reveal(self._store, arrival.job_id, hook.secret)
         except SecretError as error:
-            return why_unusable(self._store, arrival.job_id, hook.secret) or str(error)
+            return str(error)
         return why_not_signed(arrival.delivery, hook.secret, value)
 
     def _kind_of_earlier_run(self, claim: Claim, request: str) -> str:

@@ -47,7 +47,7 @@ def why_not_signed(delivery: Delivery, name: str, secret: str) -> str:
             expected = standard_signature(secret, delivery.delivery_id, delivery.timestamp, delivery.body)
         except Rejected:
             english = (
-                "Standard Webhooks need a secret like whsec_ and Base64, and {0} is none. Store the sender's there"
+                "Standard Webhooks need a secret like whsec_ and Base64, but {0} has another form. Store the sender's"
             )
             return phrase("hook.not-whsec", english, name)
         # While a sender changes its secret, it signs with the old and the new one.

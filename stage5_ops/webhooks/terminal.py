@@ -10,13 +10,13 @@ from dts_client.errors import NotAllowed
 from dts_client.http import Document, Http
 from dts_client.webhooks import Webhooks
 from dts_tools.cli.errors import Refused
-from dts_tools.cli.views.console import Cell, on_terminal, print_line, print_note, print_table
+from dts_tools.cli.views.console import Cell, on_terminal, print_details, print_line, print_note, print_table
 from dts_tools.cli.views.times import ago
 from stage5_ops.job_commands.connection import WrongInput, is_id
 
 MOST_READ = 65_540
 """More than the longest value of a secret, with a line ending."""
-COLUMNS = ("time", "outcome", "count", "sender", "event", "run", "reason")
+_COLOURS = {"started": "green", "failed": "red", "refused": "red"}
 
 
 class HookApi(Webhooks):
@@ -74,20 +74,30 @@ def print_answer(answer: Document) -> None:
 
 def print_deliveries(found: Document, url: str, now: float) -> None:
     """Print the deliveries, and beside them the hook's URL and its trouble."""
-    if found["deliveries"] or not on_terminal():
-        print_table(COLUMNS, (_row(one, now) for one in found["deliveries"]), elastic=["reason"])
+    if on_terminal():
+        # Not a table, which would cut the reasons.
+        print_details((ago(one["at"], now), _summary(one)) for one in found["deliveries"])
+    else:
+        print_table((), map(_row, found["deliveries"]))
     if not found["path"]:
         print_note(f"{found['jobId']} has no hook. `dts docs webhooks` shows how to add one.")
     elif on_terminal():
-        first = "" if found["deliveries"] else f"No deliveries yet. `dts hook send {found['jobId']}` sends a ping.\n"
-        print_note(f"{first}URL: {url}{found['path']}\nSecret: the value of {found['secret']}")
+        if not found["deliveries"]:
+            print_note(f"No deliveries yet. `dts hook send {found['jobId']}` sends a ping.")
+        print_note(f"The hook's URL is {url}{found['path']}, and its secret is {found['secret']}.")
     if found["trouble"]:
         print_note(f"Warning: all deliveries are refused, because {found['trouble']}")
 
 
-def _row(one: Document, now: float) -> tuple[Cell | str, ...]:
+def _summary(one: Document) -> Cell:
+    times = f"{one['count']:,} times" if one["count"] > 1 else ""
+    head = "  ".join(filter(None, [one["outcome"], times, one["sender"], one["event"], _run(one)]))
+    return Cell(f"{head}\n{one['reason']}" if one["reason"] else head, _COLOURS.get(one["outcome"], ""))
+
+
+def _row(one: Document) -> tuple[str, ...]:
     about = (one["sender"] or "", one["event"] or "", _run(one), one["reason"] or "")
-    return Cell(ago(one["at"], now), plain=one["at"]), one["outcome"], str(one["count"]), *about
+    return one["at"], one["outcome"], str(one["count"]), *about
 
 
 def _run(answer: Document) -> str:

@@ -21,6 +21,7 @@ from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
 from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.metrics.scheduler import LeaderMetrics
 from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
+from stage5_ops.webhooks.metrics import HookMetrics
 from tests.servers import FakeRedisServer
 
 
@@ -66,6 +67,7 @@ def _registries() -> Mapping[str, CollectorRegistry]:
     StoreMetrics(own["scheduler"])
     export_joined_load(own["scheduler"], list)
     JoinedEndMetrics(own["manager"], TaskLatencyMetrics(own["manager"], StoreMetrics(own["manager"])))
+    HookMetrics(own["manager"], lambda *_: None)
     RpcMetrics(own["manager"])
     SystemCollector(own["manager"], store, bus, clock)
     ArchiveMonitor(own["manager"], store, [], clock)

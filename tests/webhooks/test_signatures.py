@@ -18,7 +18,7 @@ from stage5_ops.webhooks import routes, store
 from stage5_ops.webhooks.delivery import LARGEST, Delivery
 from stage5_ops.webhooks.operations import StoreHooks
 from tests.jobs.conftest import put
-from tests.secrets.conftest import Manager
+from tests.secrets.conftest import Manager, add_keyring, key_file
 from tests.stage4.api.conftest import ApiClient, MakeApi
 from tests.webhooks.conftest import BUILD, PUSH, SECRET, audited, deliveries, github, post, push, runs
 
@@ -144,6 +144,13 @@ def test_the_secret_must_allow_the_job(api: ApiClient, backend: Manager, access:
     assert push(api).status == 401
     found = api("GET", "/api/v1/jobs/build/deliveries").json
     assert reason in found["trouble"] == found["deliveries"][0]["reason"]
+
+
+def test_a_lost_key_refuses_deliveries_like_a_wrong_signature(api: ApiClient, backend: Manager) -> None:
+    wrong = push(api, secret="wrong").json["detail"]
+    add_keyring(backend.store, key_file(backend.file.with_name("other-keys")))
+    assert push(api).json["detail"] == wrong
+    assert "can't be decrypted" in api("GET", "/api/v1/jobs/build/deliveries").json["trouble"]
 
 
 def test_refused_requests_fill_neither_redis_nor_the_audit_log(api: ApiClient, backend: Manager) -> None:
