@@ -11,7 +11,9 @@ from dts_tools.cli.options import api_option, json_option
 if TYPE_CHECKING:
     from stage5_ops.calendars.model import Calendar
 
+FAR = 20
 YEARS = click.IntRange(1970, 2199)
+DATE = click.DateTime(["%Y-%m-%d"])
 _DAY: dict[str, Any] = {"metavar": "DAY[=NAME]", "multiple": True}
 
 
@@ -149,6 +151,9 @@ def set_days(ctx: click.Context, /, name: str, as_json: bool, weekend: str | Non
 @click.option("--country", metavar="CODE", required=True, help="Its ISO code, like CN, DE or US.")
 @click.option("--subdivision", metavar="CODE", help="A state or province, like BY for Bavaria.")
 @click.option("--language", metavar="CODE", help="For the names, like en_US.  [default: the country's]")
+@click.option(
+    "--valid-until", type=DATE, metavar="DAY", help="Trust the package until this day, instead of the default."
+)
 @click.option("--replace", is_flag=True, help="Also drop days of the existing calendar that the country lacks.")
 @click.option("--dry-run", is_flag=True, help="Print it as a file for `dts apply`. It needs no server.")
 @json_option
@@ -175,20 +180,21 @@ def import_days(ctx: click.Context, /, name: str, replace: bool, dry_run: bool, 
     from stage5_ops.calendars.terminal import open_calendars
 
     year = date.today().year  # noqa: DTZ011  the user's own day
-    imported = import_country(Country(given["country"], given["subdivision"], given["language"]), year - 1, year)
-    wanted, notes = imported.calendar, imported.notes
+    until = given["valid_until"] and given["valid_until"].date()
+    if until and abs(until.year - year) > FAR:
+        raise click.BadParameter(f"it is more than {FAR} years away", param_hint="--valid-until")
+    imported = import_country(Country(given["country"], given["subdivision"], given["language"]), year, until)
     if dry_run and as_json:
-        print_json({"calendarId": check_name(name)} | wanted.document())
+        print_json({"calendarId": check_name(name)} | imported.calendar.document())
     elif dry_run:
-        _print_yaml(check_name(name), wanted)
+        _print_yaml(check_name(name), imported.calendar)
     else:
         with open_calendars(ctx) as api:
             old = api.to_change(name)
             if old and not replace:
-                wanted, kept = renewed(Calendar.of_document(old), wanted, year - 1)
-                notes = [*notes, *kept]
-            _print_stored(old, api.replace(name, wanted, old), as_json=as_json)
-    for note in notes:
+                imported = renewed(Calendar.of_document(old), imported)
+            _print_stored(old, api.replace(name, imported.calendar, old), as_json=as_json)
+    for note in imported.notes:
         print_note(f"note: {note}")
 
 

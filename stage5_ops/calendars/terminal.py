@@ -36,7 +36,7 @@ class CalendarApi(Calendars):
         """Return the calendar. Raises NotFound, which suggests a similar name."""
         if found := self.calendar(check_name(name)):
             return found
-        near = get_close_matches(name.lower(), [one["calendarId"] for one in self.calendars()], n=1)
+        near = get_close_matches(name.lower(), [one["calendarId"] for one in self.calendars()], n=1, cutoff=0.5)
         hint = f" Did you mean {near[0]!r}?" if near else ""
         raise NotFound(f"there is no calendar {name!r}.{hint} `dts calendar list` shows the calendars")
 
