@@ -69,7 +69,8 @@ def import_country(country: Country, this_year: int, valid_until: date | None = 
     if sure and sure == swapped:
         notes.append(
             f"holidays {release} knows swapped days of {country.code} only until the end of {sure}. When later ones "
-            "are announced, run `pip install --upgrade holidays` and import again. If there are none, give --valid-until"
+            "are announced, run `pip install --upgrade holidays` and import again. "
+            "If there are none, give --valid-until"
         )
     english = _load(replace(country, language="en_US"), range(this_year, until.year + 1))
     if estimated := sorted(day for day, name in english.items() if "estimated" in name):

@@ -1,0 +1,77 @@
+"""Calendars in the console."""
+
+import html
+import re
+from typing import Any
+
+import pytest
+
+from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from stage5_ops.calendars.model import Calendar
+from stage5_ops.calendars.operations import StoreCalendars
+from stage5_ops.calendars.store import CalendarStore
+from tests.stage5.console.conftest import Browser, ConsoleBackend, backend, browser, make_api
+
+__all__ = ["backend", "browser", "make_api"]
+
+DAYS = {"holidays": {"2150-01-01": "<b>New Year</b>"}, "workdays": ["2150-01-03"], "validUntil": "2150-06-30"}
+FORM = {"cron": "0 9 * * *", "calendar": "cn", "from": "2150-01-01T00:00Z"}
+
+
+@pytest.fixture(autouse=True)
+def _calendar(backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.console.caching_service.WITHIN", 60.0)
+    backend.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+    StoreCalendars.on(backend.service).put_calendar("cn", DAYS, "ann")
+
+
+def stored(backend: ConsoleBackend, name: str = "cn") -> dict[str, Any]:
+    return StoreCalendars.on(backend.service).calendar(name) or {}
+
+
+def test_a_year_shows_each_kind_of_day_and_the_months_that_are_not_confirmed(browser: Browser) -> None:
+    page = browser.get("/calendars/cn?year=2150").text
+    assert re.findall(r'class="day is-(\w+)"', page)[:4] == ["holiday", "usual", "workday", "weekend"]
+    assert (page.count("not confirmed"), "<b>" in page, "&lt;b&gt;New Year" in page) == (6, False, True)
+    assert [browser.get(f"/calendars/{path}").status for path in ("cn?year=x", "de", "a b")] == [400, 404, 404]
+
+
+def test_a_calendar_is_created_changed_and_deleted(browser: Browser, backend: ConsoleBackend) -> None:
+    assert "already exists" in browser.post("/calendars", name="cn").text
+    assert browser.post("/calendars", name="sa", weekend=["FRI", "SAT"]).headers["Location"] == "/calendars/sa"
+    days = {"first": "2150-03-02", "last": "2150-03-04", "mark": "holiday", "name": "Eid", "validUntil": "2150-12-31"}
+    assert browser.post("/calendars/sa", **days).headers["Location"] == "/calendars/sa?year=2150"
+    found = stored(backend, "sa")
+    assert (found["weekend"], found["holidays"]) == (["FRI", "SAT"], {"2150-03-02/2150-03-04": "Eid"})
+    wrong = browser.post("/calendars/sa", **days | {"last": "2150-01-01"})
+    assert (wrong.status, "ends before it begins" in wrong.text, 'value="Eid"' in wrong.text) == (422, True, True)
+    late = browser.followed(browser.post("/calendars/sa", **days | {"mark": "usual", "revision": "1"}))
+    assert ("nothing was saved" in late.text, stored(backend, "sa")) == (True, found)
+    assert "/calendars/sa" not in browser.followed(browser.post("/calendars/sa/delete")).text
+
+
+def test_the_console_does_not_change_a_calendar_from_git(browser: Browser, backend: ConsoleBackend) -> None:
+    CalendarStore(backend.store).put("cn", Calendar.of(DAYS), "ann", source="ops")
+    assert "Change days" not in browser.get("/calendars/cn").text
+    assert [browser.post(path).status for path in ("/calendars/cn", "/calendars/cn/delete")] == [403, 403]
+
+
+def test_the_form_of_a_schedule_previews_stores_and_keeps_the_calendar(
+    browser: Browser, backend: ConsoleBackend
+) -> None:
+    path = "/schedules/preview?cron=0+9+*+*+*&calendar=cn&workday=1&from=2150-01-01T00:00Z"
+    assert "holiday: <b>New Year</b>" in html.unescape(browser.get(path).text)
+    assert "不是当月第 1 个工作日" in browser.get(path, **{"Accept-Language": "zh-CN"}).text
+    saved = browser.followed(browser.post("/schedules/new", scheduleId="s", content="x", workday="-1", **FORM))
+    assert ("last working day of the month" in saved.text, stored(backend)["schedules"]) == (True, ["s"])
+    form = browser.get("/schedules/s/edit").text
+    assert ('<option value="cn" selected>' in form, 'name="workday" value="-1"' in form) == (True, True)
+    assert "these schedules use it: s" in browser.post("/calendars/cn/delete").text
+
+
+def test_an_expired_calendar_has_a_banner_with_its_runbook(browser: Browser, backend: ConsoleBackend) -> None:
+    StoreCalendars.on(backend.service).put_calendar("cn", {"validUntil": "2020-01-01"}, "ann")
+    browser.post("/schedules/new", scheduleId="s", content="x", **FORM)
+    page = browser.get("/calendars").text
+    assert ("The calendar cn expired after 2020-01-01." in page, "/runbooks/calendarexpires" in page) == (True, True)
+    assert browser.get("/runbooks/calendarexpires").status == 200
