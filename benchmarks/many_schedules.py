@@ -19,6 +19,10 @@ from tests.server.running import ServerProcess
 
 DAYS = ("* * *", "* * 1-5", "* * 0", "15 * *")
 """Daily, on weekdays, weekly and monthly. The times of day all differ, so that no two lines share an expression."""
+WITH_CALENDAR = (
+    "---\n{{scheduleId: c{}, cron: {} {} * * *, timezone: Europe/Berlin, calendar: office, workday: {}, "
+    "task: {{content: report}}}}\n"
+)
 
 
 def logged_in(server: ServerProcess) -> OpenerDirector:
@@ -68,6 +72,16 @@ def main() -> None:
         measure("console, a page of 100", lambda: get("/schedules"), "<tr data-key", min(count, 100))
         measure("import again", lambda: imported(lines), "\tunchanged\t", count)
         measure("prune all but one", lambda: imported(lines[:1], "--prune"), "\tdeleted\t", count - 1)
+
+        def calendar(*options: str) -> str:
+            return server.run("calendar", "set", "office", "--valid-until=2199-12-31", *options).stdout
+
+        calendar()
+        file = "".join(WITH_CALENDAR.format(n, n % 60, n // 60 % 24, ("~", 1, -1)[n % 3]) for n in range(count))
+        measure("apply, with a calendar", lambda: dts("apply", "-", given=file), "\tcreated\t", count)
+        measure("their list, first", lambda: dts("list"), "\n", count + 1)
+        measure("their list", lambda: dts("list"), "\n", count + 1)
+        measure("change their calendar", lambda: calendar("--weekend=SUN"), "\tchanged\t", 1)
 
 
 if __name__ == "__main__":

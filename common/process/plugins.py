@@ -1,7 +1,7 @@
 """Finds plug-ins: packages that bring a whole feature, named by entry points in the group `dts.plugins`.
 
 Each part of a plug-in has a fixed name, and is optional. A process loads only the parts that it uses; agents load
-none, and schedulers only `resolver`, for schedules that name a job. CONTRIBUTING.md lists the parts.
+none, and schedulers only those for schedules with a job or a calendar. CONTRIBUTING.md lists the parts.
 """
 
 from functools import cache

@@ -90,7 +90,7 @@ def examples(tmp_path_factory: pytest.TempPathFactory, postgres: Postgres) -> It
 def test_the_readme_runs_each_job(examples: Examples) -> None:
     with examples.site.client() as client:
         assert {job["jobId"] for job in client.jobs() if job["source"]} >= {line.split()[2] for line in RUNS}
-    assert len(RUNS) == len(list((ROOT / "examples").glob("*.yaml"))) == 5
+    assert len(RUNS) == len(list((ROOT / "examples").glob("*.yaml")))
 
 
 def test_the_dump_can_be_restored(examples: Examples, postgres: Postgres) -> None:
@@ -145,6 +145,10 @@ def test_the_clean_up_lists_by_hand_and_deletes_by_its_schedule(examples: Exampl
     with examples.site.client() as client:
         assert client.wait_for_run(client.run_schedule("clean-up"), 60).status == "SUCCESS"
     assert (old.exists(), new.exists()) == (False, True)
+
+
+def test_the_payroll_gets_its_day(examples: Examples) -> None:
+    assert examples.run("payroll") == "closing the month on 2027-01-29\n"
 
 
 def test_the_function_returns_the_largest_file(examples: Examples) -> None:

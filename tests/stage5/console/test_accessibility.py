@@ -11,6 +11,8 @@ from common.domain.result import Reason, failure
 from common.domain.schedules.schedule import Schedule
 from common.domain.workflows.workflow import Workflow
 from dts_tools.lab.errors import MissingServer
+from stage5_ops.calendars.model import Calendar
+from stage5_ops.calendars.store import CalendarStore
 from tests.conftest import skip_or_fail
 from tests.stage5.console.chromium import chromium
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
@@ -24,7 +26,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 PAGES = (
     *("/", "/tasks", "/tasks?status=FAILED", "/tasks/runs", "/tasks/fails", "/tasks/new", "/jobs?name=fails"),
     *("/schedules", "/schedules/nightly", "/schedules/nightly/edit", "/workflows", "/workflows/build"),
-    "/tokens",
+    *("/tokens", "/calendars", "/calendars/office?year=2150"),
     *("/overview", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit"),
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
 )
@@ -96,6 +98,8 @@ def busy(backend: ConsoleBackend) -> ConsoleBackend:
     tasks = {"test": {"content": "true"}, "publish": {"content": "true", "needs": ["test"]}}
     backend.service.submit_workflow("build", Workflow.of({"tasks": tasks}), "tester")
     add_sample_jobs(backend)
+    days = {"holidays": {"2150-01-01": "New Year"}, "workdays": ["2150-01-03"], "validUntil": "2150-06-30"}
+    CalendarStore(backend.store).put("office", Calendar.of(days), "tester")
     backend.store.record_minute()
     backend.store.record_minute()
     traffic = [{"name": "queue:status", "waiting": 3, "sent": 10}]
