@@ -23,7 +23,7 @@ class Apply:
         dry_run: bool = False,
         take_over: bool = False,
     ) -> Document:
-        """Create and change the jobs and schedules in files and folders, and return the `changes`.
+        """Create and change the jobs, schedules and calendars in files and folders, and return the `changes`.
 
         `prune` deletes those that this source made and that are no longer in its files. `take_over` also changes those
         of other sources, and those made by hand. Raises Refused with the code INVALID_FILES if a check fails: then

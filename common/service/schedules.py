@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from common.domain.errors import InvalidSchedule, Rejected
-from common.domain.notify_headers import restore_headers
 from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.schedules.decision import backfill_runs, initial_decision, manual_run
@@ -24,6 +23,7 @@ from common.service.documents import task_document
 from common.service.job_references import job_references, run_for
 from common.service.operations import Document, Operations, changes, reads
 from common.service.schedule_documents import command_of, outcomes, run_document, schedule_document, written_document
+from common.service.schedule_merging import merged
 from common.service.secrets import require_receivers, require_secrets
 from common.service.workflows import notify_fields
 from common.store.results import LastResult, last_known_state, run_id_of
@@ -91,7 +91,7 @@ class StoreSchedules(Operations):
             job_references(self._store).accept_schedule(schedule_id, schedule)
         for _ in range(TRIES):
             (record,) = self._store.schedules([schedule_id])
-            wanted = _merged(schedule, record)
+            wanted = merged(schedule, record)
             seen = revision or (record.fields.get("revision", "") if record else "")
             answer = self._put(schedule_id, wanted, by, seen)
             if answer is Answer.FENCED:
@@ -114,7 +114,7 @@ class StoreSchedules(Operations):
                 check_schedule(self._store, schedule_id, schedule)
                 if schedule.jobs:
                     job_references(self._store).accept_schedule(schedule_id, schedule)
-                wanted = _merged(schedule, record).loaded(calendars)
+                wanted = merged(schedule, record).loaded(calendars)
             except Rejected as error:
                 problem = f"{schedule_id}: {error}"
                 break
@@ -325,27 +325,6 @@ def _owned(schedule_id: str, done: str, instead: str) -> InvalidSchedule:
         f"the schedule {schedule_id!r} belongs to the job {schedule_id!r}, and was not {done}. "
         f"{instead} the field `schedule` of that job"
     )
-
-
-def _merged(schedule: Schedule, record: StoredSchedule | None) -> Schedule:
-    """Return the schedule with what it keeps of the stored one: hidden headers, and `paused` unless it sets that."""
-    wanted = _with_stored_headers(schedule, record)
-    if record and "paused" not in schedule.model_fields_set:
-        return wanted.model_copy(update={"paused": record.paused})
-    return wanted
-
-
-def _with_stored_headers(schedule: Schedule, record: StoredSchedule | None) -> Schedule:
-    """Return the schedule with the stored value for each header that an answer showed as ***."""
-    stored: Document = {}
-    with suppress(InvalidSchedule):
-        stored = record.schedule.document() if record else {}
-    given = schedule.document()
-    try:
-        restored = restore_headers(given, stored)
-    except ValueError as error:
-        raise InvalidSchedule(str(error)) from None
-    return schedule if restored == given else Schedule.of(restored)
 
 
 def _matches(record: StoredSchedule, search: str) -> bool:

@@ -1,1 +1,1 @@
-"""`dts apply`: makes jobs and schedules match the files in a folder."""
+"""`dts apply`: makes jobs, schedules and calendars match the files in a folder."""

@@ -35,7 +35,7 @@ def _print_schema(ctx: click.Context, _: click.Parameter, wanted: bool) -> None:
 @json_option
 @click.pass_context
 def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_json: bool, **given: bool) -> None:
-    """Make the server's jobs and schedules equal to those in YAML and JSON files.
+    """Make the server's jobs, schedules and calendars equal to those in YAML and JSON files.
 
     A PATH is a file, a folder with its subfolders, or `-` for standard input. All files are checked before anything is
     changed. Applying them again changes nothing, and a paused schedule stays paused. `dts docs jobs` has the details.
