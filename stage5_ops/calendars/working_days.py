@@ -11,7 +11,7 @@ from redis import Redis
 
 from common.domain.errors import InvalidCalendar, InvalidSchedule
 from common.domain.phrases import phrase
-from common.domain.schedules.timing import LAST_DAY, Timing
+from common.domain.schedules.timing import END_OF_TIME, LAST_DAY, Timing
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -63,6 +63,8 @@ class WorkingDays:
         return found if last is not None else found[:5]
 
     def warnings(self, timing: Timing, now: int, following: Sequence[int]) -> list[str]:
+        # A preview may be for any time.
+        now = min(max(now, 0), END_OF_TIME)
         today, until = timing.day_of(now), self.calendar.last_valid_day
         found = [expiry_warning(self.name, until, today)]
         if until and not found[0] and following and timing.day_of(following[-1]) > until:

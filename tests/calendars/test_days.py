@@ -112,6 +112,12 @@ def test_warnings_begin_30_days_before_the_end_and_runs_go_on_after_it() -> None
     assert (after["days"], "expired after 2027-12-31" in after["warnings"][0]) == (["01-03"], True)
 
 
+def test_times_begin_in_1970_and_end_before_the_dates_do() -> None:
+    assert preview("0001-01-01", 1)["next"][0]["utc"] == "1970-01-01T09:00:00Z"
+    assert preview("9999-12-31", timezone="Asia/Shanghai")["next"] == []
+    assert Timetable.of({"cron": "0 9 * * *"}).timing.next(parse_time("9999-12-30T00:00Z")) is None
+
+
 def test_a_calendar_that_is_not_loaded_gives_no_times() -> None:
     with pytest.raises(TypeError, match="not loaded"):
         Timetable.of({"cron": "0 9 * * *", "calendar": "cn"}).timing.next(0)

@@ -18,6 +18,8 @@ from common.domain.schedules.cron import Cron, Zone
 
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 LAST_DAY = date(2199, 12, 31)
+END_OF_TIME = int(datetime(9000, 1, 1, tzinfo=UTC).timestamp())
+"""No schedule has later times. The search for one would pass the year 9999, where dates end."""
 MOST_DAYS_OFF = 400
 """If so many times in a row fall on days off, the schedule has no more times: `0 9 * * SUN` may never run."""
 _ONE_UNIT = r"[0-9]{1,9}[smhd]"
@@ -103,10 +105,10 @@ class Timing:
                 times, days_off = self._on_all_days(max(time, self.start_of(following) - 1)), days_off + 1
 
     def _on_all_days(self, after: int) -> Iterator[int]:
-        last = after if self.start is None else max(after, self.start - 1)
-        while True:
+        last, end = max(after, -1, (self.start or 0) - 1), END_OF_TIME if self.end is None else self.end
+        while last < end:
             for time in merge(*(source.times(last) for source in self.sources)):
-                if self.end is not None and time > self.end:
+                if time > end:
                     return
                 if excepted_until := self._exception(time):
                     # Skip all times in the exception at once, because there may be many.

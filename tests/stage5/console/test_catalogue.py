@@ -49,6 +49,7 @@ MADE = (
     "board.",
     "join.",
     "severity.",
+    *("daykind.", "daymark.", "weekday.", "late-cause.", "sessions.ended", "sessions.gone"),
 )
 """The beginnings of ids that are completed by statuses, roles, errors or answers."""
 
