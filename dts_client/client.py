@@ -11,6 +11,7 @@ from typing import Any, Protocol, Self, TypeVar
 from dts_client.agents import Agents
 from dts_client.api import Api, path_of
 from dts_client.apply import Apply
+from dts_client.approvals import Approvals
 from dts_client.artifacts import Artifacts
 from dts_client.audit import Audit
 from dts_client.calendars import Calendars
@@ -221,6 +222,7 @@ class Client(
     Tasks[Task],
     Artifacts,
     Jobs,
+    Approvals,
     Apply,
     Schedules,
     Calendars,

@@ -15,7 +15,7 @@ from dts_client.names import call_of
 from dts_client.times import interval_text, time_text
 
 _DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
-_INTERVALS = frozenset({"every", "offset"})
+_INTERVALS = frozenset({"every", "offset", "within"})
 _TIMES = frozenset({"startAt", "startBy", "from", "until", "paused"})
 _COUNTERPARTS = {"startAt": "delay", "delay": "start_at", "startBy": "start_within", "startWithin": "start_by"}
 
@@ -92,6 +92,8 @@ def _named(fields: Mapping[str, Any], where: str) -> dict[str, Any]:
 
 
 def _value(name: str, value: Any, where: str) -> Any:
+    if name == "approval" and isinstance(value, Mapping):
+        return {key: _value(key, one, f"{where}approval.") for key, one in value.items()}
     if not isinstance(value, date | timedelta):
         return _plain(value, where + name)
     if isinstance(value, timedelta) and name in _INTERVALS:

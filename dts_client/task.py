@@ -43,6 +43,8 @@ class JobRun:
     revision: int
     params: Mapping[str, Any]
     started_by: str
+    approval: Mapping[str, Any] | None = None
+    """If the task needs an approval: its `state`, and `decidedBy`; see docs/approvals.md."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +123,9 @@ def task_of(document: Mapping[str, Any]) -> Task:
             fields.pop("waiting", "") or "",
         )
         job = fields.pop("job", None)
-        state["job"] = JobRun(job["jobId"], job["revision"], job["params"], job["startedBy"]) if job else None
+        state["job"] = job and JobRun(
+            job["jobId"], job["revision"], job["params"], job["startedBy"], job.get("approval")
+        )
         result = _result(status, {name: fields.pop(name, None) for name in _RESULT}, whole="result" not in cut)
         return Task(status=status, result=result, spec=SimpleNamespace(**fields), **state)
     except (KeyError, ValueError, TypeError) as error:

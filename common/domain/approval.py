@@ -22,11 +22,11 @@ def decode_approval(text: str, status: str) -> dict[str, Any]:
     return found
 
 
-def waiting_text(task_id: str, role: str) -> str:
-    """Return why a task waits that is not approved, with the command for the approver."""
+def waiting_text(role: str) -> str:
+    """Return why a task waits that is not approved."""
     if role == "operator":
-        return phrase("approval.operator", "waits for approval by another operator: `dts approve {}`", task_id)
-    return phrase("approval.admin", "waits for approval by another admin: `dts approve {}`", task_id)
+        return phrase("approval.operator", "waits for approval by another operator")
+    return phrase("approval.admin", "waits for approval by another admin")
 
 
 def expired_text(error: str, deadline: str) -> str:
@@ -39,7 +39,8 @@ def expired_text(error: str, deadline: str) -> str:
 def approval_decision(task_id: str, approval: Mapping[str, Any], status: str) -> dict[str, Any] | None:
     """Return what `dts get --explain` shows, if the approval is the reason why the task waits or has ended."""
     if approval["state"] == WAITING:
-        return {"because": waiting_text(task_id, approval["role"]), "until": approval["until"]}
+        command = f"dts approve {task_id}"
+        return {"because": waiting_text(approval["role"]), "approver": command, "until": approval["until"]}
     if approval["state"] == REJECTED and status != "PENDING":
         because = phrase("approval.rejected", "rejected by {}", approval["decidedBy"])
         return {"because": because, "at": approval["decidedAt"], "comment": approval["comment"]}

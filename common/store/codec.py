@@ -149,7 +149,7 @@ def _waiting_reason(fields: dict[str, str]) -> str:
     if "waitsFor" in fields:
         return needs_text(fields["waitsFor"], fields.get("workflow", ""))
     if "unapproved" in fields:
-        return waiting_text(fields["taskId"], json.loads(fields["approval"])["role"])
+        return waiting_text(json.loads(fields["approval"])["role"])
     if "limitedBy" in fields:
         return limit_text(fields["limitedBy"])
     try:

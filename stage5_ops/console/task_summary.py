@@ -80,6 +80,8 @@ def event(entry: Mapping[str, Any], words: Catalogue) -> str:
     if verb == "cancel" and entry.get("from") == after:
         verb = "cancelling"
     ends = f".{after}" if verb in ("report", "requeue", "judge") else ""
-    values = {"by": entry.get("by") or "–", "agent": entry.get("agent") or "–", "reason": reason(entry, words)}
+    # A scheduler ends a task whose workflow was rejected while it waited for others.
+    by = entry.get("decidedBy") or entry.get("by")
+    values = {"by": by or "–", "agent": entry.get("agent") or "–", "reason": reason(entry, words)}
     text = words.get(f"event.{verb}{ends}")
     return text.format_map(values) if text else f"{verb}: {entry.get('from')} → {after}"

@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any
 
 from common.domain.status import Status
+from dts_tools.cli.approval_notes import ApprovalNotes
 from dts_tools.cli.commands.workflow import noting_workflow_continues, require_workflow
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.exit_codes import ExitCode
@@ -77,6 +78,7 @@ def follow_workflow(place: TaskConnection, workflow_id: str) -> int:
     """Print the output of all tasks until the workflow has ended, and return the exit code."""
     watcher = TaskWatcher(place.tasks, place.clock, workflow_id)
     followers: dict[str, _TaskFollower] = {}
+    approvals = ApprovalNotes(place)
     print_note(f"workflow {workflow_id}")
     with noting_workflow_continues(workflow_id):
         while True:
@@ -90,6 +92,7 @@ def follow_workflow(place: TaskConnection, workflow_id: str) -> int:
                     news |= followers[name].advance(task)
             if Status(workflow["status"]).final:
                 break
+            approvals.of_workflow(workflow)
             active = [task for task in workflow["tasks"] if not (Status(task["status"]).final or task["waitsFor"])]
             # A request can wait for only one task. So several that run side by side are polled, until one is left.
             if len(active) == 1:

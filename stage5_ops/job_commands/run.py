@@ -81,7 +81,7 @@ def run(ctx: click.Context, /, **options: Any) -> None:
         job = api.require(options["job_id"])
         started = _start(api, job, dict(options["pairs"]), options["request_id"])
         with reporting_stored(f"Run {started.run_id}", _show_command(started)):
-            _note(api.place, started)
+            _note(api.place, started, waits=options["wait"])
             if options["wait"]:
                 ctx.exit(_wait(api.place, started, as_json=options["as_json"]))
             _print_id(started, as_json=options["as_json"])
@@ -130,23 +130,29 @@ def _checked_values(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[st
     return values_for(job, typed)
 
 
-def _note(place: "TaskConnection", started: "Run") -> None:
-    """Print on stderr if nothing new was started, or where the run goes."""
+def _note(place: "TaskConnection", started: "Run", *, waits: bool) -> None:
+    """Print on stderr if nothing new was started, where the run goes, and what it waits for."""
     from contextlib import suppress
 
     from common.domain.errors import DtsError
+    from dts_tools.cli.approval_notes import ApprovalNotes
     from dts_tools.cli.commands.workflow import print_agents
     from dts_tools.cli.views.console import print_note
 
     if started.existed:
         print_note(f"Nothing new was started: run {started.run_id} has this request id, and is {started.status}.")
-        return
     with suppress(DtsError):
         if started.is_workflow:
-            print_agents((place.tasks.workflow(started.run_id) or {}).get("each", {}))
+            workflow = place.tasks.workflow(started.run_id) or {}
+            if not started.existed:
+                print_agents(workflow.get("each", {}))
+            if not waits:
+                ApprovalNotes(place).of_workflow(workflow)
             return
         decision = place.tasks.explain(started.run_id) or {}
-        if "hold" in decision:
+        if "approver" in decision:
+            ApprovalNotes(place).of_task(started.run_id)
+        if "hold" in decision and not started.existed:
             print_note(f"Warning: this run waits: {decision['because']}.")
         elif started.warning:
             print_note(f"Warning: this run {started.warning}.")

@@ -47,10 +47,19 @@ def job_details(job: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell 
         "updatedAt": job.get("updatedAt") and _time(job["updatedAt"], now),
         "updatedBy": job.get("updatedBy"),
         "source": job.get("source"),
+        "approval": _approval(job),
         "next": _next(job, now),
         "trouble": job.get("trouble") and Cell(job["trouble"], "red"),
     }
     return ((name, value) for name, value in details.items() if value)
+
+
+def _approval(job: Mapping[str, Any]) -> str:
+    """Return what needs an approval in a run of the job."""
+    tasks = (job.get("workflow") or {}).get("tasks", {})
+    parts = {"each run": job, **tasks}
+    rules = {name: part["approval"] for name, part in parts.items() if part.get("approval") is not None}
+    return "; ".join(f"{name} by another {rule.get('role', 'operator')}" for name, rule in rules.items())
 
 
 def parameter_row(name: str, parameter: "Parameter") -> Row:

@@ -153,6 +153,7 @@ class JobShown(JobFields):
     task: dict[str, Any] | None = None
     workflow: dict[str, Any] | None = None
     schedule: dict[str, Any] | None = None
+    approval: dict[str, Any] | None = None
     keep: str | None = None
     runs: list[JobRunShown]
 

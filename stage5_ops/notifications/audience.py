@@ -55,6 +55,8 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
     schedule_id = own_id if kind == "schedule" else ""
     if kind == "task" and (task := store.get(own_id)):
         data |= {"name": task.spec.name, "workflow": task.workflow, "job": task.job and task.job.job_id}
+        if task.job and note["event"] == "approval":
+            data |= {"params": dict(task.job.params), "startedBy": task.job.started_by}
         notify.append(task.spec.notify)
         workflow_id, schedule_id = task.workflow, _schedule_of(own_id, task.spec.tags)
     if workflow_id and (stored := store.workflows([workflow_id])[0]):

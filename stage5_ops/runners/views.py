@@ -24,7 +24,7 @@ _TASK = frozenset({
     "due_at", "expires_at", "started_at", "finished_at", "wait_until", "unreachable_since", "late_at", "late",
 })  # fmt: skip
 _HISTORY = ("at", "verb", "from", "to", "attempt", "by", "agent", "reason", "exitCode")
-_DECISION = ("chosen", "at", "until", "expires", "unreachableSince", "lateAt", "lateSince", "comment")
+_DECISION = ("chosen", "at", "until", "expires", "unreachableSince", "lateAt", "lateSince", "comment", "approver")
 _WORKFLOW = (
     "workflowId", "status", "cancelled", "createdAt", "createdBy", "startedAt", "finishedAt", "counts", "job", "lateAt",
     "late",

@@ -58,6 +58,8 @@ WITH_A_SERVER = {
     "notify test": 1,
     "apply job.yaml": 0,
     "run greet --wait": 0,
+    "approve": 0,
+    "reject one --yes": 4,
     "job list": 0,
     "job show greet": 0,
     "job history greet": 0,

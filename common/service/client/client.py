@@ -16,6 +16,7 @@ from common.process.settings import Settings
 from common.service.client.tasks import ApiTasks
 from dts_client.agents import Agents
 from dts_client.apply import Apply
+from dts_client.approvals import Approvals
 from dts_client.artifacts import Artifacts
 from dts_client.calendars import Calendars
 from dts_client.client import LOOK, PATIENCE, Tasks
@@ -46,7 +47,19 @@ _LIKE_A_TIME = re.compile(
 
 
 class Client(
-    ApiTasks, Tasks[Task], Artifacts, Jobs, LateRuns, Apply, Calendars, Agents, Secrets, Sessions, Tokens, Webhooks
+    ApiTasks,
+    Tasks[Task],
+    Artifacts,
+    Jobs,
+    Approvals,
+    LateRuns,
+    Apply,
+    Calendars,
+    Agents,
+    Secrets,
+    Sessions,
+    Tokens,
+    Webhooks,
 ):
     """Like dts_client.Client, but tasks are those of common.domain.task, and are validated before they are sent.
 

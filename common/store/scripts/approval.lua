@@ -96,18 +96,26 @@ local function ask_approval(id, task, approval)
 end
 
 -- Takes the place of the queue for an unapproved PENDING task whose needs are met: asks for the approval once, and lets
--- the task wait among the delayed ones. `promote` calls it again each minute, which also repairs approvals:waiting.
-local function await_approval(id, task)
+-- the task wait among the delayed ones for up to a minute. So a lost entry of approvals:waiting comes back.
+local function wait_for_approval(id, task)
   local approval = decoded(fields(task, 'approval')[1])
-  if approval.state == 'rejected' or approval.state == 'expired' then
-    return end_unapproved(id, task, approval)
-  elseif approval.state ~= 'waiting' then
+  if approval.state ~= 'waiting' then
     ask_approval(id, task, approval)
   end
   local ends = instant(approval['until'] or '') or now
-  if ends <= now then
-    return close_request(approval_members(id, approval.scope), { state = 'expired', ['until'] = iso(ends) })
-  end
   redis.call('ZADD', space .. 'approvals:waiting', ends, id)
-  wait_in_turn(space .. 'queue:delayed', nil, nil, id, iso(math.min(ends, now + 60000)))
+  wait_in_turn(space .. 'queue:delayed', nil, nil, id, iso(math.max(now + 1, math.min(ends, now + 60000))))
+end
+
+-- Like wait_for_approval, for a task whose request may have been closed, or may have expired by now.
+local function await_approval(id, task)
+  local approval = decoded(fields(task, 'approval')[1])
+  local ends = approval.state == 'waiting' and (instant(approval['until'] or '') or now)
+  if approval.state == 'rejected' or approval.state == 'expired' then
+    end_unapproved(id, task, approval)
+  elseif ends and ends <= now then
+    close_request(approval_members(id, approval.scope), { state = 'expired', ['until'] = iso(ends) })
+  else
+    wait_for_approval(id, task)
+  end
 end

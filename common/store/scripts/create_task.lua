@@ -93,7 +93,7 @@ local function create(task, history, id, digest, request_id, from, to)
   if asked.needs then
     wait_for_needs(KEYS[11], task, id, asked.needs, asked.workflow)
   elseif asked.unapproved then
-    await_approval(id, task)
+    wait_for_approval(id, task)
   else
     wait_in_turn(KEYS[11], KEYS[9], KEYS[10], id, due, asked.priority)
   end

@@ -159,6 +159,15 @@ local function start(one, task, task_history, from)
   note(one, 'fired', time, ',"' .. kind .. '":' .. cjson.encode(run))
 end
 
+-- Adds the caller to the people whose runs wait in this schedule. They can't approve its runs (create_task.lua).
+local function note_asker(schedule, askers)
+  if not string.find(askers or '', by_json, 1, true) then
+    local people = decoded(askers)
+    people[#people + 1] = by
+    redis.call('HSET', schedule, 'askedBy', cjson.encode(people))
+  end
+end
+
 local function fire(schedule, history, task, task_history)
   if stale_term then
     return { 'FENCED', 0, 0, 0, '', '' }
@@ -167,7 +176,7 @@ local function fire(schedule, history, task, task_history)
   end
   local id, revision, seen, following, last, look, overlap = unpack(ARGV, at, at + 6)
   local found = fields(schedule, 'revision', 'next', 'waiting', 'runs', 'looksAt', 'waitsSince', 'replacing',
-    'calendarRevision')
+    'calendarRevision', 'askedBy')
   if not found[1] then
     return { 'NOT_FOUND', 0, 0, 0, '', '' }
   elseif found[1] .. (found[8] and '/' .. found[8] or '') ~= revision then
@@ -190,7 +199,15 @@ local function fire(schedule, history, task, task_history)
   for _, time in ipairs(words(ARGV[at + 9])) do
     admit(one, time, ARGV[at + 10])
   end
+  local asked = ARGV[3] == '' and one.taken[1]
+  if asked then
+    note_asker(schedule, found[9])
+  end
   start(one, task, task_history, at + 14)
+  -- Only the times that people have asked for have '.' or '*'.
+  if (asked or found[9]) and not string.find(table.concat(one.waiting), '[.*]') then
+    redis.call('HDEL', schedule, 'askedBy')
+  end
   for _, outcome in ipairs({ 'fired', 'skipped', 'missed' }) do
     if one[outcome] > 0 then
       redis.call('HINCRBY', schedule, outcome, one[outcome])

@@ -52,6 +52,10 @@ local function write_schedule(k, at, for_job)
   elseif found[6] then
     redis.call('HDEL', schedule, 'calendar', 'calendarRevision')
   end
+  if found[2] ~= digest and not for_job then
+    -- Unlike updatedBy, a pause does not change it. This person can't approve the runs (create_task.lua).
+    redis.call('HSET', schedule, 'writtenBy', by)
+  end
   -- Larger than all earlier revisions, even those of a deleted schedule with this id.
   local revision = string.format('%.0f', math.max(now, (tonumber(found[1]) or 0) + 1))
   if not found[1] then

@@ -304,14 +304,16 @@ def watch_workflow(place: "TaskConnection", workflow_id: str, *, as_json: bool) 
     """Wait until the workflow has ended and show it. Returns the exit code."""
     from common.domain.status import Status
     from dts_client.workflows import last_to_end
+    from dts_tools.cli.approval_notes import ApprovalNotes
     from dts_tools.cli.views.console import print_json, print_note, status_cell, waiting
     from dts_tools.cli.views.workflow import progress_of, show_workflow
     from dts_tools.cli.watcher import TaskWatcher
 
     print_note(f"workflow {workflow_id}")
-    watcher = TaskWatcher(place.tasks, place.clock, workflow_id)
+    watcher, approvals = TaskWatcher(place.tasks, place.clock, workflow_id), ApprovalNotes(place)
     with noting_workflow_continues(workflow_id), waiting() as update:
         while not Status((found := watcher.request(lambda: require_workflow(place, workflow_id)))["status"]).final:
+            approvals.of_workflow(found)
             update(status_cell(found["status"]), progress_of(found))
             watcher.await_end(last_to_end(found), brief=True)
     if as_json:

@@ -6,7 +6,18 @@ from typing import Any
 
 def decision_details(decision: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Return the decision as names and values, to be printed."""
-    for name in ("chosen", "by", "at", "strategy", "because", "unreachableSince", "until", "expires"):
+    for name in (
+        "chosen",
+        "by",
+        "at",
+        "strategy",
+        "because",
+        "comment",
+        "approver",
+        "unreachableSince",
+        "until",
+        "expires",
+    ):
         if decision.get(name):
             yield name, str(decision[name])
     candidates = decision.get("candidates")

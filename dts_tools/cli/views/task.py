@@ -50,6 +50,8 @@ def job_details(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     if job["params"]:
         yield "params", _text(job["params"])
     yield "startedBy", job["startedBy"]
+    if approval := job.get("approval"):
+        yield "approval", " by ".join(filter(None, (approval["state"], approval["decidedBy"])))
 
 
 def run_time(task: AnyTask, now: float) -> Cell | str:

@@ -79,6 +79,8 @@ def _drawn(name: str, depth: int) -> Cell:
 def _task_cells(task: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
     status = Cell("SKIPPED", "dim", plain=str(task["status"])) if task["skipped"] else status_cell(str(task["status"]))
     waits = f"needs {task['waitsFor']}" if task["waitsFor"] else ""
+    if task.get("approval") == "waiting":
+        waits = f"waits for approval: dts approve {task['taskId']}"
     return (
         status,
         str(task["attempt"] or ""),
