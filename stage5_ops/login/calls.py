@@ -21,11 +21,19 @@ class BoundedCalls:
 
     def call(self, act: Callable[[], T]) -> T:
         """Return the result of `act`. Raises its errors, or `error` if it takes too long or too many calls run."""
+        return self.wait(self.begin(act))
+
+    def begin(self, act: Callable[[], T]) -> Future[T]:
+        """The first half of `call`; it does not block."""
         if not self._places.acquire(blocking=False):
             raise self._error(f"too many requests wait for {self._server}")
         result: Future[T] = Future()
         # Not a ThreadPoolExecutor: the process would wait for its threads when it stops.
         threading.Thread(target=copy_context().run, args=(self._run, act, result), name="login", daemon=True).start()
+        return result
+
+    def wait(self, result: Future[T]) -> T:
+        """The second half of `call`. Several threads may wait for one call."""
         try:
             return result.result(self._timeout)
         except TimeoutError:

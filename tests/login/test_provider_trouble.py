@@ -1,7 +1,9 @@
 """A provider that is down, hangs, changes its keys or answers nonsense locks out no token and no session."""
 
+import json
 import ssl
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -10,6 +12,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from joserfc import jwt
+from joserfc.jwk import ECKey
+from joserfc.jws import JWSRegistry
 
 from dts_tools.lab.until import until
 from stage5_ops.login.errors import LoginRefused, ProviderUnavailable
@@ -81,6 +86,16 @@ def test_a_new_key_works_at_once_and_a_removed_one_does_not(team: Team) -> None:
     team.provider.rotate_keys()
     with pytest.raises(LoginRefused, match="ID token is invalid"):
         team.start_session(second)
+
+
+def test_an_elliptic_key_several_audiences_and_unknown_fields_are_accepted(team: Team) -> None:
+    key, now = ECKey.generate_key("P-256", {"kid": "ec"}), int(time.time())
+    keys = [{"kty": "OKP", "kid": "other"}, key.as_dict(private=False) | {"issuer": team.provider.issuer}]
+    team.provider.answers["/keys"] = (200, json.dumps({"keys": keys}).encode())
+    claims = {"iss": team.provider.issuer, "aud": ["api", "dts"], "azp": "dts", "iat": now, "exp": now + 3600}
+    header, lenient = {"alg": "ES256", "kid": "ec", "ver": 1}, JWSRegistry(strict_check_header=False)
+    id_token = jwt.encode(header, claims | {"sub": "7", "groups": ["ops"]}, key, registry=lenient)
+    assert team.ask(team.start_session(id_token)).json["name"].startswith("person~")
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """Sessions are stored as hashes, have an end, and can be listed and ended."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
@@ -136,6 +137,14 @@ def test_a_session_survives_an_outage_of_the_store(team: Team, monkeypatch: pyte
     assert "could not end the session" in leaving.followed(leaving.post("/logout", key)).text
     team.managers.away = ""
     assert (browser.get("/me").status, team.ask(secret).status_code, leaving.get("/me").status) == (200, 200, 303)
+
+
+def test_many_requests_of_a_session_share_one_call(team: Team, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.login.sessions.check.MAX_AGE", 600)
+    secret = team.session("ada")
+    with ThreadPoolExecutor(8) as pool:
+        assert set(pool.map(lambda _: team.ask(secret, "GET /api/v1/counts").status_code, range(16))) == {200}
+    assert team.managers.count("session_by_hash") == 1
 
 
 def test_the_console_lists_and_ends_sessions(team: Team) -> None:

@@ -4,6 +4,7 @@ import hmac
 import secrets
 import threading
 from collections.abc import Callable
+from concurrent.futures import Future
 from functools import partial
 from typing import TypeVar
 
@@ -33,8 +34,8 @@ class SessionCheck:
         self._service, self._seal, self._clock = StoreSessions.on(service), seal, clock
         self._calls = BoundedCalls("a task-manager", MAX_WAITING, TIMEOUT)
         self._lock = threading.Lock()
-        self._known: dict[str, tuple[float, Token | None]] = {}
-        """By the hash of the secret: when the call began, and its result."""
+        self._known: dict[str, tuple[float, Future[Document | None]]] = {}
+        """By the hash of the secret: the newest call, which all requests share, and when it began."""
 
     def new_secret(self) -> str:
         """Return a secret with 256 random bits."""
@@ -45,23 +46,20 @@ class SessionCheck:
         if not (secret.isascii() and hmac.compare_digest(secret, self._signed(secret[:-_SIGNATURE]))):
             return None
         digest, now = hash_secret(secret), self._clock.monotonic()
-        asked, token = self._known.get(digest, (float("-inf"), None))
-        if now - asked < MAX_AGE:
-            return token
-        token = _token(self._call(partial(self._service.session_by_hash, digest)), digest)
         with self._lock:
-            if len(self._known) >= _MAX_KNOWN:
-                self._known.clear()
-            self._known[digest] = (now, token)
-        return token
+            asked, call = self._known.get(digest, (now, None))
+            if call is None or now - asked >= MAX_AGE or (call.done() and call.exception()):
+                call = self._begin(partial(self._service.session_by_hash, digest))
+                if len(self._known) >= _MAX_KNOWN:
+                    self._known.clear()
+                self._known[digest] = (now, call)
+        return _token(self._calls.wait(call), digest)
 
     def end(self, secret: str, api: str) -> None:
         """End a session in the name of its person, unless it has ended. Raises Unavailable."""
         if token := self.whose(secret):
-            by = f"{api}/{token.name}"
-            self._call(
-                partial(retry_once, partial(self._service.end_sessions, token.name, session_id(token.digest), by))
-            )
+            end = partial(self._service.end_sessions, token.name, session_id(token.digest), f"{api}/{token.name}")
+            self._calls.wait(self._begin(partial(retry_once, end)))
             self.forget()
 
     def forget(self) -> None:
@@ -69,8 +67,8 @@ class SessionCheck:
         with self._lock:
             self._known.clear()
 
-    def _call(self, act: Callable[[], T]) -> T:
-        return self._calls.call(partial(on_new_manager, act))
+    def _begin(self, act: Callable[[], T]) -> Future[T]:
+        return self._calls.begin(partial(on_new_manager, act))
 
     def _signed(self, text: str) -> str:
         return text + self._seal.proof("login", text)[:_SIGNATURE]
