@@ -6,7 +6,8 @@ WORKDIR /src
 RUN pip install --no-cache-dir "uv>=0.9,<1"
 COPY pyproject.toml uv.lock README.md README.zh-CN.md LICENSE ./
 # Install the versions in uv.lock, with which dts was tested.
-RUN uv export --frozen --no-dev --no-emit-project --extra postgres --extra s3 --extra uv --output-file requirements.txt \
+RUN uv export --frozen --no-dev --no-emit-project --extra oidc --extra postgres --extra s3 --extra uv \
+        --output-file requirements.txt \
     && python -m venv /opt/dts \
     && /opt/dts/bin/pip install --no-cache-dir --require-hashes -r requirements.txt
 COPY hatch_build.py ./

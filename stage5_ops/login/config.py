@@ -71,7 +71,7 @@ class LoginConfig:
 def checked_config(path: Path) -> LoginConfig:
     """Like `read_config`, and raise BadSetting if the extra `oidc` is not installed. Imports nothing of it."""
     if missing := [name for name in ("authlib", "joserfc") if not find_spec(name)]:
-        raise BadSetting(f"{SETTING}: login needs {' and '.join(missing)}; install the extra: pip install 'dts[oidc]'")
+        raise BadSetting(f"{SETTING}: login needs {' and '.join(missing)}; run pip install 'dts-scheduler[oidc]'")
     return read_config(path)
 
 

@@ -14,6 +14,18 @@ from tests.stage5.console.conftest import Browser, PageResponse
 
 __all__ = ["_slow_answers_are_waited_for", "backend", "make_api", "team"]
 
+RARE_FLAWS: list[dict[str, Any]] = [
+    {"aud": "another-client"},
+    {"aud": ["dts", "another-client"], "azp": "another-client"},
+    {"exp": None},
+    {"exp": "never"},
+    {"nbf": 2**40},
+    {"nonce": None},
+    {"sub": None},
+    {"sub": ""},
+    {"at_hash": "of-another-token"},
+]
+
 
 def query_of(url: str) -> dict[str, str]:
     return dict(parse_qsl(urlsplit(url).query))
@@ -72,18 +84,10 @@ def test_the_answer_from_the_providers_site_is_taken_only_after_a_request_of_our
     [
         *((flaw, {}) for flaw in FLAWS),
         ("", {"iss": "https://other.example"}),
-        ("", {"aud": "another-client"}),
         ("", {"aud": "another-client", "azp": None}),
-        ("", {"aud": ["dts", "another-client"], "azp": "another-client"}),
         ("", {"exp": 1}),
-        ("", {"exp": None}),
-        ("", {"exp": "never"}),
-        ("", {"nbf": 2**40}),
         ("", {"nonce": "of-another-login"}),
-        ("", {"nonce": None}),
-        ("", {"sub": None}),
-        ("", {"sub": ""}),
-        ("", {"at_hash": "of-another-token"}),
+        *(pytest.param("", claims, marks=pytest.mark.long) for claims in RARE_FLAWS),
     ],
     ids=str,
 )
@@ -114,6 +118,7 @@ def test_the_code_of_another_login_is_refused_by_its_verifier(team: Team) -> Non
     assert (answer.status, "PKCE" in answer.text, team.sessions()) == (403, True, [])
 
 
+@pytest.mark.long
 def test_a_login_that_took_too_long_or_names_another_issuer_is_refused(
     team: Team, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -140,6 +145,7 @@ def test_a_person_without_a_known_group_is_told_what_to_do_and_audited(team: Tea
     )
 
 
+@pytest.mark.long
 def test_a_declined_login_and_a_wrong_client_secret_have_their_own_advice(team: Team) -> None:
     assert "You cancelled it" in team.attempt(None)[1].text
     secret, team.provider.client_secret = team.provider.client_secret, "a-new-one"
@@ -152,6 +158,7 @@ def test_a_login_leads_only_to_a_page_of_the_console(team: Team) -> None:
         assert team.attempt("ada", f"/login/start?back={quote(back)}")[1].headers["Location"] == "/", back
 
 
+@pytest.mark.long
 def test_a_login_at_another_name_of_the_server_moves_to_its_url(team: Team) -> None:
     client = team.api.app.test_client()
     moved = client.get("/login/start?back=/tasks&other=1", base_url="http://127.0.0.1").location
@@ -161,6 +168,7 @@ def test_a_login_at_another_name_of_the_server_moves_to_its_url(team: Team) -> N
     assert (there.startswith(team.provider.issuer), query_of(there)["prompt"]) == (True, "login")
 
 
+@pytest.mark.long
 def test_requests_without_a_login_store_nothing_and_reach_no_task_manager(team: Team) -> None:
     before = team.backend.redis.keys()
     for number in range(10):
@@ -172,6 +180,7 @@ def test_requests_without_a_login_store_nothing_and_reach_no_task_manager(team: 
     assert sorted(one["count"] for one in team.audit(REFUSED)) == [10, 20]
 
 
+@pytest.mark.long
 def test_any_api_can_end_a_login_that_another_began(team: Team) -> None:
     browser, second = team.api.browser(), team.another_api()
     callback = team.callback(browser, "ada")
@@ -181,6 +190,7 @@ def test_any_api_can_end_a_login_that_another_began(team: Team) -> None:
     assert is_logged_in(browser)
 
 
+@pytest.mark.long
 def test_a_form_that_outlived_its_session_is_kept_over_a_login_in_another_tab(team: Team) -> None:
     browser = team.browser("ada")
     key = browser.form_key()

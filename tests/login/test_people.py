@@ -75,6 +75,7 @@ def test_groups_and_the_login_file_are_read_at_each_login(team: Team) -> None:
         ("role", {"role": "ops"}),
     ],
 )
+@pytest.mark.long
 def test_groups_can_be_in_another_claim(team: Team, claim: str, claims: dict[str, Any]) -> None:
     team.configure(groupsClaim=claim, nameClaim="email")
     team.provider.add("kim", "admins", **claims)
@@ -82,6 +83,7 @@ def test_groups_can_be_in_another_claim(team: Team, claim: str, claims: dict[str
     assert (found["role"], found["name"].partition("~")[0]) == ("operator", "kim@example.org")
 
 
+@pytest.mark.long
 def test_groups_that_the_id_token_lacks_come_from_userinfo_of_the_same_subject(team: Team) -> None:
     team.provider.claims = {"groups": None}
     team.browser("ada")
@@ -90,6 +92,7 @@ def test_groups_that_the_id_token_lacks_come_from_userinfo_of_the_same_subject(t
     assert [one["role"] for one in team.sessions()] == ["operator"]
 
 
+@pytest.mark.long
 def test_a_person_who_is_a_runner_starts_only_their_jobs_under_their_name(team: Team) -> None:
     team.backend.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
     for job_id in ("report", "deploy"):

@@ -39,6 +39,7 @@ def test_tokens_and_sessions_need_nothing_from_the_provider(team: Team, trouble:
     assert team.provider.requests == []
 
 
+@pytest.mark.long
 def test_the_page_for_a_provider_that_is_down_leads_to_the_token_and_a_later_try_works(team: Team) -> None:
     team.provider.go_down()
     page = team.api.browser().get("/login/start?back=/tasks")
@@ -58,6 +59,7 @@ def test_a_provider_that_hangs_is_given_up(team: Team, monkeypatch: pytest.Monke
     assert (page.status, "Single sign-on is not available" in page.text) == (503, True)
 
 
+@pytest.mark.long
 def test_logins_that_wait_for_the_provider_are_few_and_block_no_token(
     team: Team, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -77,6 +79,7 @@ def test_logins_that_wait_for_the_provider_are_few_and_block_no_token(
         assert [one.result().status for one in waiting] == [303, 303]
 
 
+@pytest.mark.long
 def test_a_new_key_works_at_once_and_a_removed_one_does_not(team: Team) -> None:
     first, second = (team.provider.id_token(team.provider.people["ada"]) for _ in range(2))
     team.session("ada")
@@ -88,6 +91,7 @@ def test_a_new_key_works_at_once_and_a_removed_one_does_not(team: Team) -> None:
         team.start_session(second)
 
 
+@pytest.mark.long
 def test_an_elliptic_key_several_audiences_and_unknown_fields_are_accepted(team: Team) -> None:
     key, now = ECKey.generate_key("P-256", {"kid": "ec"}), int(time.time())
     keys = [{"kty": "OKP", "kid": "other"}, key.as_dict(private=False) | {"issuer": team.provider.issuer}]
@@ -107,6 +111,7 @@ def test_an_elliptic_key_several_audiences_and_unknown_fields_are_accepted(team:
         ({"authorization_endpoint": None}, "has no authorization_endpoint"),
     ],
 )
+@pytest.mark.long
 def test_a_browser_is_not_sent_to_a_provider_with_unsafe_addresses(
     team: Team, metadata: dict[str, Any], why: str
 ) -> None:
@@ -115,6 +120,7 @@ def test_a_browser_is_not_sent_to_a_provider_with_unsafe_addresses(
     assert (page.status, why in page.text) == (503, True)
 
 
+@pytest.mark.long
 def test_answers_that_cant_be_used_start_no_session(team: Team) -> None:
     for path, answer, why in [
         ("/token", (500, b"<html>"), "status 500"),
@@ -130,6 +136,7 @@ def test_answers_that_cant_be_used_start_no_session(team: Team) -> None:
     assert team.sessions() == []
 
 
+@pytest.mark.long
 def test_a_login_file_that_has_become_invalid_stops_only_new_logins(team: Team) -> None:
     secret = team.session("ada")
     team.file.write_text("groups: [")
@@ -138,6 +145,7 @@ def test_a_login_file_that_has_become_invalid_stops_only_new_logins(team: Team) 
 
 
 @pytest.mark.parametrize(("secret", "methods"), [("", None), ("a+b:c", ["client_secret_post"])])
+@pytest.mark.long
 def test_a_public_client_and_a_secret_in_the_form_work_too(team: Team, secret: str, methods: list[str] | None) -> None:
     team.provider.client_secret, team.provider.metadata = secret, {"token_endpoint_auth_methods_supported": methods}
     team.api = team.another_api()
@@ -165,6 +173,7 @@ def https_server(certificate: Path, key: Path) -> Iterator[str]:
             server.shutdown()
 
 
+@pytest.mark.long
 def test_a_private_ca_is_trusted_only_if_the_login_file_names_it(team: Team, tmp_path: Path) -> None:
     files, logins = create_certificate(tmp_path), team.api.app.access.logins
     with https_server(files.certificate, files.key) as url:

@@ -51,6 +51,7 @@ def test_an_id_token_starts_one_session_also_after_that_has_ended(team: Team) ->
     assert team.sessions() == []
 
 
+@pytest.mark.long
 def test_a_lost_answer_of_the_store_gives_one_session(team: Team) -> None:
     team.managers.lose = ["start_session", "end_sessions"]
     session_id = id_of(team, team.session("ada"))
@@ -72,6 +73,7 @@ def test_a_session_expires_and_a_later_login_removes_it(team: Team) -> None:
     assert (redis.hlen("login:sessions"), redis.zcard("login:ends")) == (1, 1)
 
 
+@pytest.mark.long
 def test_too_many_logins_end_the_persons_oldest_session(team: Team) -> None:
     other, oldest = team.session("vera"), team.session("ada")
     newer = [team.session("ada") for _ in range(MAX_OF_PERSON)]
@@ -79,6 +81,7 @@ def test_too_many_logins_end_the_persons_oldest_session(team: Team) -> None:
 
 
 @pytest.mark.parametrize("person", ["ada", "vera", "sam"])
+@pytest.mark.long
 def test_people_list_and_end_only_their_own_sessions(team: Team, person: str) -> None:
     own, spare, foreign = team.session(person), team.session(person), team.session("root")
     listed = team.ask(own, "GET /api/v1/sessions").json["sessions"]
@@ -112,6 +115,7 @@ def test_an_admin_ends_all_sessions_of_a_person_on_every_api(team: Team) -> None
     assert (entry["user"], set(entry["ids"])) == ("admin", {team.name("ada"), *ended})
 
 
+@pytest.mark.long
 def test_sessions_stop_working_when_the_login_is_turned_off(team: Team) -> None:
     without = team.another_api(oidc_config=None, api_require_token=True)
     assert team.ask(team.session("ada"), api=without).status_code == 401
@@ -129,6 +133,7 @@ def test_logging_out_ends_the_session_also_for_a_copy_of_the_cookie(team: Team) 
     assert (copy.get("/me").status, [one["user"] for one in team.audit("session.end")]) == (303, [team.name("ada")])
 
 
+@pytest.mark.long
 def test_a_session_survives_an_outage_of_the_store(team: Team, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage5_ops.login.sessions.check.MAX_AGE", 0)
     browser, leaving, secret = team.browser("ada"), team.browser("vera"), team.session("ada")
@@ -139,6 +144,7 @@ def test_a_session_survives_an_outage_of_the_store(team: Team, monkeypatch: pyte
     assert (browser.get("/me").status, team.ask(secret).status_code, leaving.get("/me").status) == (200, 200, 303)
 
 
+@pytest.mark.long
 def test_many_requests_of_a_session_share_one_call(team: Team, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage5_ops.login.sessions.check.MAX_AGE", 600)
     secret = team.session("ada")
@@ -147,6 +153,7 @@ def test_many_requests_of_a_session_share_one_call(team: Team, monkeypatch: pyte
     assert team.managers.count("session_by_hash") == 1
 
 
+@pytest.mark.long
 def test_the_console_lists_and_ends_sessions(team: Team) -> None:
     admin, runner, secret = team.browser("root"), team.browser("sam"), team.session("sam")
     assert all(team.name(one) in admin.get("/sessions").text for one in ("root", "sam"))
@@ -163,6 +170,7 @@ def key_of(page: str) -> str:
 
 
 @pytest.mark.parametrize("kind", [Client, FullClient], ids=["light", "full"])
+@pytest.mark.long
 def test_a_client_uses_a_session_as_its_token(team: Team, url: str, kind: type[Client]) -> None:
     spare = id_of(team, team.session("ada"))
     with closing(kind(url, team.session("ada"))) as ada, closing(kind(url, team.admin)) as admin:
@@ -173,6 +181,7 @@ def test_a_client_uses_a_session_as_its_token(team: Team, url: str, kind: type[C
         assert [id_of(team, team.session("vera"))] == admin.end_sessions("vera")
 
 
+@pytest.mark.long
 def test_the_command_lists_and_ends_sessions(team: Team, url: str) -> None:
     def dts(*words: str, token: str = team.admin) -> Result:
         return CliRunner().invoke(root, ["session", *words], env={"DTS_API_URL": url, "DTS_API_TOKEN": token})

@@ -57,7 +57,7 @@ def test_an_invalid_login_file_is_refused_with_what_to_write(tmp_path: Path, fie
     assert "not-for-messages" not in str(refusal.value)
 
 
-def test_the_login_files_in_the_documentation_are_valid(tmp_path: Path) -> None:
+def test_the_login_file_in_the_documentation_is_valid(tmp_path: Path) -> None:
     first = (ROOT / "docs/login.md").read_text().split("```yaml\n")[1].partition("```")[0]
     (tmp_path / "login.yaml").write_text(first)
     assert read_config(tmp_path / "login.yaml").groups["sales"].jobs == ("report*",)
@@ -71,7 +71,7 @@ def test_a_login_file_closes_the_api_and_its_secret_is_masked(team: Team) -> Non
 
 def test_without_the_extra_the_api_does_not_start(team: Team, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "authlib", None)
-    with pytest.raises(BadSetting, match=r"login needs authlib; .* 'dts\[oidc\]'"):
+    with pytest.raises(BadSetting, match=r"login needs authlib; .* 'dts-scheduler\[oidc\]'"):
         team.another_api()
 
 
@@ -89,6 +89,7 @@ print([name for name in sys.modules if name.startswith(("authlib", "joserfc", "s
     assert done.stdout == "[]\n", done.stderr
 
 
+@pytest.mark.long
 def test_the_doctor_names_what_is_wrong(team: Team) -> None:
     def findings(**changes: Any) -> list[str]:
         found = doctor.checks(team.backend.store, team.api.settings.model_copy(update=changes))
@@ -108,6 +109,7 @@ def test_the_doctor_names_what_is_wrong(team: Team) -> None:
     assert findings() == ["bad login file"]
 
 
+@pytest.mark.long
 def test_the_unit_names_the_login_file_and_has_no_secret(
     home: Path, server_unit: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
