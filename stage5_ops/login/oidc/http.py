@@ -15,7 +15,7 @@ from stage5_ops.login.calls import BoundedCalls
 from stage5_ops.login.config import is_private_url
 from stage5_ops.login.errors import ProviderRefused, ProviderUnavailable, printable
 
-TIMEOUT = 5.0
+TIMEOUT = 10.0
 """Seconds for one request, from the lookup of the name to the end of the answer."""
 MAX_CALLS = 16
 MAX_ANSWER = 1_048_576
