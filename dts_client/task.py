@@ -88,6 +88,9 @@ class Task:
     """While dts waits for its agent: since when that is unreachable."""
     job: JobRun | None = None
     """Its job, if it is a run of one, or a task of such a run."""
+    late_at: str = ""
+    """With `late_after`: when it is late unless it has ended."""
+    late: bool = False
 
 
 _TEXTS = (
@@ -105,6 +108,7 @@ _TEXTS = (
     "finished_at",
     "wait_until",
     "unreachable_since",
+    "late_at",
 )
 _PLAIN = ("task_id", "attempt", "failures", "lost", "cancel_requested")
 _RESULT = ("result", "reason", "exit_code", "error", "output_bytes", "background_ended", "returned")
@@ -122,7 +126,7 @@ def task_of(document: Mapping[str, Any]) -> Task:
             tuple(name for name in cut if name != "result"),
             fields.pop("waiting", "") or "",
         )
-        job = fields.pop("job", None)
+        job, state["late"] = fields.pop("job", None), bool(fields.pop("late", False))
         state["job"] = job and JobRun(
             job["jobId"], job["revision"], job["params"], job["startedBy"], job.get("approval")
         )

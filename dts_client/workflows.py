@@ -37,15 +37,18 @@ class Workflows:
         workflow_id: str = "",
         *,
         notify: Receivers | None = None,
+        late_after: Duration | str | None = None,
     ) -> str:
         """Submit tasks by their names, all or none, and return the workflow's id. Fields are those of `submit`.
 
         `submit_workflow({"build": {"content": "make"}, "test": {"content": "make test", "needs": ["build"]}})`
 
-        `notify` says who is notified when the workflow fails: `{"url": "https://example.com/hook"}`.
+        `notify` says who is notified when the workflow fails: `{"url": "https://example.com/hook"}`. With `late_after`
+        (stage 5), the workflow is reported as late if it has not ended within that time.
         """
         workflow_id = workflow_id or uuid.uuid4().hex
-        body = workflow_document({"workflowId": workflow_id, "tasks": tasks, "notify": notify or None})
+        fields = {"workflowId": workflow_id, "tasks": tasks, "notify": notify or None, "lateAfter": late_after}
+        body = workflow_document(fields)
         try:
             return str(self._submit_workflow(body)["workflowId"])
         except Unanswered as lost:

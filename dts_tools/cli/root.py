@@ -33,7 +33,7 @@ SHOW_CURSOR = "\x1b[?25h"
 COMPLETE = "_DTS_COMPLETE"
 """The environment variable by which a shell asks for completions; the scripts of `dts completion` set it."""
 SECTIONS = {
-    "Tasks": ("submit", "get", "list", "logs", "cancel", "retry", "schedule", "workflow", "notify", "dlq"),
+    "Tasks": ("submit", "get", "list", "logs", "cancel", "retry", "schedule", "workflow", "late", "notify", "dlq"),
     "Jobs": ("run", "job", "approve", "reject", "apply", "secret"),
     "Run a server": ("server", "service", "login", "logout", "token", "backup", "restore", "archive"),
     "Run a stage": ("up", "ps", "env", "fault", "down", "infra"),

@@ -54,7 +54,7 @@ def late(found: Mapping[str, Any] | None) -> list[Alarm]:
     if not (found and found["runs"]):
         return []
     names = ", ".join(dict.fromkeys(run["job"] or run["id"] for run in found["runs"]))
-    more = ", …" if found["open"] > len(found["runs"]) else ""
+    more = f" + {others}" if (others := found["open"] - len(found["runs"])) > 0 else ""
     return [Alarm("late", "runslate", {"n": found["open"], "names": names + more}, "/late")]
 
 

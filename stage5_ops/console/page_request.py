@@ -117,12 +117,9 @@ class PageRequest:
 
     def _own_late_runs(self) -> list[Alarm]:
         try:
-            # All visitors share the overview, so a runner causes a call only while some run is late.
-            if late(self.console.context.service.overview().get("late")):
-                return late(StoreLateRuns.on(self.context.service).late_runs(NAMED))
+            return late(StoreLateRuns.on(self.context.service).late_runs(NAMED))
         except DtsError:
-            pass
-        return []
+            return []
 
     def then(self, where: str, *messages: FlashMessage) -> Response:
         """Redirect to another page, which shows the messages."""

@@ -92,7 +92,7 @@ def _run_row(run: Run, now: float) -> Row:
     values = " ".join(f"{name}={shlex.quote(as_text(value))}" for name, value in run.params.items())
     return (
         run.run_id,
-        status_cell(run.status),
+        Cell(f"{run.status} (late)", "yellow", plain=run.status) if run.late else status_cell(run.status),
         _time(run.created_at, now),
         "" if seconds is None else Cell(format_duration(seconds), plain=f"{seconds:.3f}"),
         run.started_by,
@@ -112,6 +112,7 @@ def run_document(run: Run) -> dict[str, Any]:
         "startedAt": run.started_at or None,
         "finishedAt": run.finished_at or None,
         "deleted": run.deleted,
+        "late": run.late,
     }
 
 

@@ -93,6 +93,7 @@ class JobRunBrief(ApiModel):
     started_at: str | None
     finished_at: str | None
     deleted: bool
+    late: bool = False
 
 
 class JobRunShown(JobRunBrief):

@@ -103,7 +103,7 @@ def _brief(run: Document) -> Document:
         "startedAt": run.get("startedAt"),
         "finishedAt": None if run.get("open") else run.get("finishedAt"),
         "deleted": "deleted" in run,
-        **({"late": True} if run.get("late") else {}),
+        "late": bool(run.get("late")),
     }
 
 

@@ -78,7 +78,7 @@ def _row(run: Mapping[str, Any], now: float) -> list[Any]:
 
     state = status_cell(run["status"] or "deleted")
     if run["kind"] == "schedule":
-        runs = "no run" if run["count"] == 1 else f"no run for {run['count']:,} times"
+        runs = "not started" if run["count"] == 1 else f"{run['count']:,} runs not started"
         state = Cell(f"{runs}: {CAUSES.get(run['cause'], run['cause'])}", "yellow" if run["open"] else "")
     times = (Cell(ago(run[name], now), plain=run[name]) for name in ("dueAt", "lateAt"))
     return [run["kind"], run["id"], run["job"] or "", *times, state]

@@ -16,7 +16,7 @@ SEARCHED = 10_000
 class StoreLateRuns(Operations):
     """The operations on late runs."""
 
-    @reads(Role.VIEWER, "GET /api/v1/late-runs", fresh=1.0)
+    @reads(Role.VIEWER, "GET /api/v1/late-runs")
     def late_runs(
         self, limit: int, ended: bool = False, job: str = "", patterns: Sequence[str] | None = None
     ) -> Document:

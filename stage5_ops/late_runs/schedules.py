@@ -13,7 +13,6 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import parse_time
 from common.domain.status import Answer
 from common.domain.task import TaskSpec
-from common.domain.workflows.workflow import Workflow
 from common.service.calendars import with_calendar
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
@@ -22,15 +21,20 @@ from stage5_ops.jobs.errors import InvalidJob
 from stage5_ops.jobs.store import JobStore, StoredJob
 from stage5_ops.late_runs.model import Cause, Check, LateRun, seconds_of, stamp
 from stage5_ops.late_runs.runs import RunReader
-from stage5_ops.late_runs.store import Checked, LateStore, MissingRuns
+from stage5_ops.late_runs.store import Checked, LateStore, MissingRuns, Progress
 
 BATCH = 1000
 """How many times of a schedule one check looks at."""
-TOGETHER = 3600
-"""Missing runs within so many seconds are reported once, or a schedule that runs each minute would flood a chat."""
+TOGETHER = 3540
+"""Missing runs in a row are reported once in so many seconds, or a schedule that runs each minute would flood a chat.
+
+It is less than an hour, so that each run of an hourly schedule is reported.
+"""
 CALENDAR_EVERY = 60.0
 """Seconds between two checks of a schedule with a calendar, because that can get more working days."""
 REASONS = {"no-scheduler": "no scheduler has started it", "waiting": "it waits for the run before it"}
+CHANGED = {"outcome": "missed", "reason": "the schedule or its calendar was changed before a scheduler started it"}
+"""The outcome of a time that a change has dropped without an entry in the history."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,22 +64,26 @@ class ScheduleChecks:
             return None
         schedule, revision = with_calendar(self._store, stored.schedule), stored.fields["revision"]
         jobs = self._jobs_of(schedule)
-        late_after = shortest(*_spans(schedule), *(span for one in jobs for span in _spans(one.job)))
-        if late_after is None or stored.paused is True:
-            self._late.mark_missing(Checked(check), revision, None, None)
+        late_after = _late_after(schedule, jobs)
+        until = parse_time(stored.paused) if isinstance(stored.paused, str) else 0
+        if late_after is None or stored.paused is True or until > now:
+            self._late.mark_missing(Checked(check, until if until > now else None), revision, Progress(), None)
             return None
         # Times from before the schedule or its job got a lateAfter are not late.
-        known = stored.fields.get("lateChecked") or max((int(_changed_at(one)) for one in jobs), default=0)
-        checked = max(parse_time(stored.fields["since"]), int(known))
+        since = parse_time(stored.fields["since"])
+        checked = int(stored.fields.get("lateChecked") or max([since, *map(_changed_at, jobs)]))
         times = list(islice(takewhile(lambda time: time + late_after < now, schedule.timing.times(checked)), BATCH))
         checked = max(times, default=checked)
         following = schedule.timing.next(checked)
         again = None if following is None else following + late_after
+        # A time from before the last change may only be one of the new definition.
+        expected = following and (following > since or str(following) == stored.fields.get("lateNext"))
+        progress = Progress(str(checked), str(following) if expected else "")
         if schedule.calendar:
             again = min(now + CALENDAR_EVERY, again or float("inf"))
         absent = list(self._without_run(stored, times, late_after))
         missing = self._entry(stored, absent, late_after, now) if absent else None
-        answer = self._late.mark_missing(Checked(check, again), revision, checked, missing)
+        answer = self._late.mark_missing(Checked(check, again), revision, progress, missing)
         return missing if answer is Answer.OK else None
 
     def is_open(self, entry: LateRun) -> bool:
@@ -92,8 +100,10 @@ class ScheduleChecks:
         while names:
             with suppress(InvalidJob):
                 if stored := self._jobs.get(name := names.pop()):
-                    steps = stored.job.workflow.jobs if stored.job.workflow and name == schedule.job else []
-                    names += [step for step in steps if step != name]
+                    workflow = stored.job.workflow
+                    names += (
+                        [step for step in workflow.jobs if step != name] if workflow and name == schedule.job else []
+                    )
                     found.append(stored)
         return found
 
@@ -110,11 +120,14 @@ class ScheduleChecks:
             if time > state.last or PendingRun(time) in state.waiting:
                 cause: Cause = "trouble" if trouble else "no-scheduler" if time > state.last else "waiting"
                 yield _Missing(time, cause, trouble or REASONS[cause])
-            # Without such an outcome, its run was deleted.
-            elif outcome := next((one for first, last, one in given_up if first <= time <= last), None):
-                later = next((run for at, run in fired if at > time), None)
-                if not (later and ended_at(later) <= time + late_after):
-                    yield _Missing(time, outcome["outcome"], f"it was {outcome['outcome']}: {outcome.get('reason')}")
+                continue
+            outcome = next((one for first, last, one in given_up if first <= time <= last), None)
+            if not outcome and str(time) == stored.fields.get("lateNext") and time not in dict(fired):
+                outcome = CHANGED
+            later = next((run for at, run in fired if at > time), None)
+            # Without an outcome, its run was deleted, or it was not a time of the schedule then.
+            if outcome and not (later and ended_at(later) <= time + late_after):
+                yield _Missing(time, outcome["outcome"], f"it was {outcome['outcome']}: {outcome.get('reason')}")
 
     def _ended_at(self, run: Check) -> float:
         state = self._runs.state(run, self._runs.fields([run])[0])
@@ -125,7 +138,7 @@ class ScheduleChecks:
         run_ids = [PendingRun(one.time).run_of(schedule_id) for one in absent]
         name = stored.fields.get("lateEntry", "")
         (before,) = self._late.entries([name])
-        if before and _belongs_to(before, stored, first.time + late_after):
+        if before and self._continues(before, stored, first.time, late_after):
             entry = replace(before, count=before.count + len(absent), until=stamp(last.time), cause=last.cause)
             return MissingRuns(name, replace(entry, open=self.is_open(entry)), run_ids, None)
         entry = LateRun(
@@ -143,24 +156,33 @@ class ScheduleChecks:
         data = {"count": entry.count, "until": entry.until, "cause": last.cause, "reason": last.reason}
         return MissingRuns(f"missing:{run_ids[0]}", replace(entry, open=self.is_open(entry)), run_ids, data)
 
-
-def _belongs_to(entry: LateRun, stored: StoredSchedule, late_at: float) -> bool:
-    """Return whether a time that becomes late at `late_at` is covered by the notification about this entry."""
-    # A minute less, so that each run of an hourly schedule is reported, although checks come a moment after their time.
-    return stored.fields["updatedAt"] <= entry.noticed_at and late_at < seconds_of(entry.noticed_at) + TOGETHER - 60
+    def _continues(self, entry: LateRun, stored: StoredSchedule, time: int, late_after: float) -> bool:
+        """Return whether a time follows those of a recent entry, with no run and no change between them."""
+        if (
+            stored.fields["updatedAt"] > entry.noticed_at
+            or time + late_after >= seconds_of(entry.noticed_at) + TOGETHER
+        ):
+            return False
+        last = seconds_of(entry.until or entry.due_at)
+        return not any(last <= at < time for at, _ in _fired(self._store.schedule_history(entry.id)))
 
 
 def _changed_at(job: StoredJob) -> float:
     return seconds_of(job.fields["updatedAt"])
 
 
-def _spans(owner: Any) -> Iterator[float | None]:
-    """Yield each lateAfter in a schedule or job, counted from the time of a run."""
-    workflow: Workflow | None = owner.workflow
-    tasks: list[TaskSpec] = [*workflow.tasks.values()] if workflow else [owner.task] if owner.task else []
-    yield owner.late_after and owner.late_after + (owner.task.delay if owner.task else 0)
-    yield workflow.late_after if workflow else None
-    yield from (task.late_after + task.delay for task in tasks if task.late_after)
+def _late_after(schedule: Schedule, jobs: Sequence[StoredJob]) -> float | None:
+    """Return how long after its nominal time a run, or the first of its tasks, would be late."""
+    own = next((one.job for one in jobs if one.job_id == schedule.job), schedule)
+    spans = [schedule.late_after and schedule.late_after + (own.task.delay if own.task else 0)]
+    for owner in (own, *(one.job for one in jobs)):
+        tasks: list[TaskSpec] = [*owner.workflow.tasks.values()] if owner.workflow else []
+        spans += [task.late_after + task.delay for task in tasks if task.late_after]
+        if owner.workflow:
+            spans += [owner.late_after, owner.workflow.late_after]
+        elif owner.task and (span := shortest(owner.late_after, owner.task.late_after)):
+            spans.append(span + owner.task.delay)
+    return shortest(*spans)
 
 
 def _fired(history: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, Check]]:

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from common.domain.status import Answer
 from common.store.scripts import Scripts
@@ -37,6 +37,13 @@ class MissingRuns:
     run_ids: Sequence[str]
     data: Mapping[str, Any] | None
     """The data of their notification; None if they are added to an entry that was reported."""
+
+
+class Progress(NamedTuple):
+    """The last time of a schedule that was checked, and the next one, in seconds; '' while it is not watched."""
+
+    checked: str = ""
+    following: str = ""
 
 
 class LateStore:
@@ -74,10 +81,10 @@ class LateStore:
         args: list[str | int] = [check.name, check.at, _json(run), _note(run, data)]
         return Answer(self._scripts.call("mark_late", self._by, keys, args))
 
-    def mark_missing(self, result: Checked, revision: str, until: int | None, missing: MissingRuns | None) -> Answer:
-        """Store that a schedule's times are checked up to `until`, and report those that are `missing`."""
+    def mark_missing(self, result: Checked, revision: str, progress: Progress, missing: MissingRuns | None) -> Answer:
+        """Store how far a schedule's times are checked, and report those that are `missing`."""
         check = result.check
-        args: list[str | int] = [check.name, check.at, _ms(result.again), revision, "" if until is None else until]
+        args: list[str | int] = [check.name, check.at, _ms(result.again), revision, *progress]
         if missing:
             note = "" if missing.data is None else _note(missing.entry, missing.data)
             args += [missing.name, _json(missing.entry), note, *missing.run_ids]

@@ -69,6 +69,9 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
         written = json.loads(found.fields.get("spec", "{}"))
         data |= {"job": written.get("job")} if kind == "schedule" else {"schedule": schedule_id}
         notify += [written.get("notify"), *(_of_runs(store, written) if kind == "schedule" else ())]
+    if kind != "schedule" and data.get("job"):
+        # Many jobs name their receivers only there, also for runs that people start.
+        notify.append(_job(store, data["job"]).get("schedule", {}).get("notify"))
     return Subject(kind, data, [parse_receivers(one) for one in notify])
 
 
@@ -81,11 +84,16 @@ def _of_tasks(workflow: Mapping[str, Any]) -> Iterator[NotifyValue]:
     return (task["notify"] for task in workflow.get("tasks", {}).values() if "notify" in task)
 
 
+def _job(store: TaskStore, job_id: str) -> Mapping[str, Any]:
+    """Return the definition of a job; empty if it is missing or damaged."""
+    with suppress(InvalidJob):
+        if stored := JobStore(store).get(job_id):
+            return stored.job.document()
+    return {}
+
+
 def _of_runs(store: TaskStore, schedule: Mapping[str, Any]) -> list[NotifyValue | None]:
     """Return the `notify` fields that a run of the schedule would have."""
-    runs = schedule
-    with suppress(InvalidJob):
-        if "job" in schedule and (stored := JobStore(store).get(schedule["job"])):
-            runs = stored.job.document()
+    runs = _job(store, schedule["job"]) if "job" in schedule else schedule
     run = runs.get("task") or runs.get("workflow") or {}
     return [run.get("notify"), *_of_tasks(run)]

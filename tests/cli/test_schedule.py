@@ -99,6 +99,12 @@ def test_a_schedule_is_created_in_one_line_and_not_replaced_by_accident(dts: Dts
     assert (stored["task"]["content"], stored["task"]["retries"]) == ("other", 2)
 
 
+def test_a_line_with_late_after_needs_stage_5(dts: Dts) -> None:
+    assert (
+        "`lateAfter` needs stage 5" in dts("schedule", "add", "s", "--every", "1h", "--late-after", "5m", "true").stderr
+    )
+
+
 def test_a_line_without_a_time_says_what_to_give(dts: Dts) -> None:
     refused = dts("schedule", "add", "nightly", "backup")
     assert refused.exit_code == ExitCode.USAGE

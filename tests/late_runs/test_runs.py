@@ -6,8 +6,11 @@ import pytest
 
 from common.domain.errors import InvalidTask, InvalidWorkflow
 from common.domain.result import Reason, failure
+from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
+from common.process.settings import Settings
+from stage5_ops.late_runs.doctor import checks
 from stage5_ops.late_runs.services import LateScan
 from stage5_ops.notifications.delivery.formats import FORMATS, message_lines, render_body
 from tests.late_runs.conftest import HOOK, HOUR, MINUTE, LateHarness
@@ -109,6 +112,7 @@ def test_a_retry_by_hand_counts_only_before_the_time(harness: LateHarness, retri
     harness.store.retry(["backup"], "tester")
     harness.looks(after=HOUR)
     assert len(harness.messages()) == reports
+    assert harness.store.retry(["backup"], "tester") == [Answer.SAME]
 
 
 def test_a_workflow_is_late_as_a_whole_and_its_tasks_by_themselves(harness: LateHarness) -> None:
@@ -209,3 +213,17 @@ def test_people_are_told_what_is_late_and_what_to_do() -> None:
         "parameters: version=1.4",
         "next: dts approve t1",
     ]
+
+
+def test_the_doctor_warns_of_late_runs_and_if_nobody_looks(harness: LateHarness) -> None:
+    def seen() -> str:
+        return str(list(checks(harness.store, Settings.load({}))))
+
+    assert seen() == "[]"
+    harness.service.submit_all([Submission.of(content="true", late_after=60)], "tester")
+    assert "none is late" in seen()
+    harness.now += HOUR
+    assert "no task-manager checks" in seen()
+    harness.looks()
+    assert "late and not ended: 1" in seen()
+    assert "no task-manager" not in seen()

@@ -138,6 +138,9 @@ def test_the_shortest_time_applies_and_the_job_shows_its_late_runs(harness: Late
     runs = (jobs.job_runs("hourly", 10) or {})["runs"]
     assert {one["taskId"]: one.get("late", False) for one in runs} == {NINE: True, by_hand: False}
     assert (harness.service.document(by_hand) or {})["lateAfter"] == 2 * HOUR
+    harness.service.pause_schedule("hourly", "tester")
+    harness.looks(after=2 * HOUR)
+    assert [(one["taskId"], one["url"]) for one in harness.messages()] == [(NINE, HOOK), (by_hand, HOOK)]
 
 
 def test_a_day_off_is_not_late(harness: LateHarness) -> None:
@@ -150,3 +153,63 @@ def test_a_day_off_is_not_late(harness: LateHarness) -> None:
 def test_a_jitter_that_would_make_runs_late_is_refused(harness: LateHarness) -> None:
     with pytest.raises(InvalidSchedule, match="jitter: it must be less than lateAfter"):
         harness.schedule(lateAfter="5m", jitter=300)
+
+
+def test_a_second_outage_after_a_recovery_is_reported(harness: LateHarness) -> None:
+    harness.schedule(every="10m", lateAfter="2m", overlap="allow")
+    harness.looks(after=13 * MINUTE)  # 08:10 is missing
+    harness.leads()
+    harness.finishes("hourly.20270115T081000Z")
+    harness.leads(after=7 * MINUTE)  # 08:20 runs in time
+    harness.finishes("hourly.20270115T082000Z")
+    harness.looks(after=3 * MINUTE)
+    assert not harness.listed()
+    harness.looks(after=10 * MINUTE)  # the leader is gone again: 08:30 is missing
+    harness.leads()
+    harness.looks(after=MINUTE)
+    assert [due for _, due, _ in told(harness)] == ["08:10", "08:30"]
+
+
+def test_a_delayed_job_of_a_schedule_is_reported_once_and_not_early(harness: LateHarness) -> None:
+    harness.job("report", task=TASK | {"delay": 20 * MINUTE})
+    harness.schedule(job="report", lateAfter="10m")
+    harness.looks(after=HOUR + 11 * MINUTE)
+    harness.leads()
+    harness.looks(after=30 * MINUTE)
+    assert len(told(harness)) == 1, told(harness)
+
+
+def test_a_changed_calendar_does_not_hide_a_missed_run(harness: LateHarness) -> None:
+    calendars = StoreCalendars.on(harness.service)
+    calendars.put_calendar("cn", {}, "ann")
+    harness.schedule(lateAfter="30m", calendar="cn", catchUp="none")
+    harness.leads(after=HOUR + 10 * MINUTE)  # 09:00 is missed
+    calendars.put_calendar("cn", {"holidays": ["2027-10-01"]}, "ann")
+    harness.leads()
+    harness.looks(after=25 * MINUTE)
+    assert [due for _, due, _ in told(harness)] == ["09:00"]
+
+
+def test_a_changed_schedule_does_not_hide_a_run_that_no_scheduler_created(harness: LateHarness) -> None:
+    harness.schedule(lateAfter="30m")
+    harness.looks(after=HOUR + 10 * MINUTE)
+    harness.schedule(lateAfter="30m", task={"content": "true # from git"})
+    harness.looks(after=25 * MINUTE)
+    assert [due for _, due, _ in told(harness)] == ["09:00"]
+
+
+def test_a_change_does_not_make_past_times_late(harness: LateHarness) -> None:
+    harness.schedule(every="2h", lateAfter="30m")
+    harness.looks(after=HOUR + 10 * MINUTE)
+    harness.schedule(every="1h", lateAfter="30m")
+    harness.looks(after=25 * MINUTE)
+    assert harness.messages() == []
+
+
+@pytest.mark.parametrize(("resumed", "due"), [(True, "09:00"), (False, "12:00")])
+def test_a_pause_until_a_time_ends_then_or_earlier(harness: LateHarness, resumed: bool, due: str) -> None:
+    harness.schedule(lateAfter="30m", paused="2027-01-15T12:00:00Z")
+    if resumed:
+        harness.service.resume_schedule("hourly", "tester")
+    harness.looks(after=5 * HOUR)
+    assert told(harness) == [("schedule.late", due, "no-scheduler")]

@@ -158,11 +158,14 @@ local function retry(ids)
   return 'OK'
 end
 
--- Returns whether nothing has happened to a task since a retry, except that it has asked for an approval.
+-- Returns whether nothing has happened to a task since a retry, except that it has asked for an approval or become late.
 local function just_retried(history)
-  local last = redis.call('LINDEX', history, -1) or ''
-  last = string.find(last, '"verb":"ask"', 1, true) and redis.call('LINDEX', history, -2) or last
-  return string.find(last, '"verb":"retry"', 1, true)
+  local retried = false
+  for _, one in ipairs(redis.call('LRANGE', history, -3, -1)) do
+    local verb = string.match(one, '"verb":"(%a+)"')
+    retried = verb == 'retry' or retried and (verb == 'ask' or verb == 'late')
+  end
+  return retried
 end
 
 -- Returns OK if the task's own status allows a retry.

@@ -90,6 +90,7 @@ def _fields(
     if len(dict(params)) < len(params):
         raise click.UsageError("a parameter is given twice: give each only once")
     notify = notify_from(given.pop("notify"), given.pop("notify_on"), given.pop("notify_header"))
+    given["lateAfter"] = given.pop("late_after")
     fields = {"cron": list(cron), **given, "params": dict(params), "notify": notify, "task": task}
     return {name: value for name, value in fields.items() if value or value == 0}
 

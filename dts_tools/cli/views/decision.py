@@ -17,6 +17,8 @@ def decision_details(decision: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         "unreachableSince",
         "until",
         "expires",
+        "lateAt",
+        "lateSince",
     ):
         if decision.get(name):
             yield name, str(decision[name])

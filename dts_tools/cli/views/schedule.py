@@ -81,6 +81,8 @@ def schedule_details(schedule: Mapping[str, Any]) -> Iterator[tuple[str, Cell | 
     yield from _times(schedule)
     yield "overlap", str(schedule["overlap"])
     yield "catch up", str(schedule["catchUp"])
+    if schedule.get("lateAfter"):
+        yield "late after", f"{schedule['lateAfter']:.15g} s"
     yield "runs", "  ".join(f"{schedule[name]} {name}" for name in COUNTS)
     if extra := sum(run["outcome"] == "fired" and bool(_manual_trigger(run)) for run in schedule.get("runs", ())):
         yield "by hand", f"{extra} of the last runs; they are not counted above"

@@ -41,6 +41,8 @@ def show_workflow(workflow: Mapping[str, Any], now: float) -> None:
     took = _took(workflow, now)
     seconds = took.text if isinstance(took, Cell) else took
     print_note(str(workflow["workflowId"]), status_cell(str(workflow["status"])), seconds, f"({progress_of(workflow)})")
+    if workflow.get("late") or (workflow.get("lateAt") and not workflow["finishedAt"]):
+        print_note(f"{'late since' if workflow['late'] else 'late at'} {workflow['lateAt']}")
     if job := workflow.get("job"):
         print_note(", ".join(f"{name} {value}" for name, value in job_details(job)))
     # The tree shows what each task needs; the message has the reason why it did not run.

@@ -13,6 +13,7 @@ from stage5_ops.archive.reading.source import ArchiveUnavailable, milliseconds
 from stage5_ops.archive.reading.tasks import TaskReads
 from stage5_ops.archive.sql.records import ArchivedRun, TaskKey
 from stage5_ops.jobs.history import Detail, JobHistory
+from stage5_ops.late_runs.store import LateStore
 
 if TYPE_CHECKING:
     from stage5_ops.archive.sql.database import ArchiveDatabase
@@ -66,6 +67,13 @@ class ArchivedJobHistory(JobHistory):
             return merged
 
         answers |= self._source.ask(read) if lacking else {}
+        if detail == "brief":
+            # The archive's index of runs lacks this mark.
+            archived = [run for job in lacking for run in answers[job]["runs"] if "key" in run]
+            for run, late in zip(
+                archived, LateStore(self._store).entries([run["run"] for run in archived]), strict=True
+            ):
+                run["late"] = bool(late)
         return [answers[job] for job in job_ids]
 
 

@@ -20,12 +20,14 @@ from common.domain.workflows.workflow import Workflow
 from common.process.settings import Settings
 from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
+from dts_tools.lab.until import until
 from stage4_api.api.app import create_app
 from stage5_ops.archive.moving.mover import Mover, Timing
 from stage5_ops.archive.opening import Archive
 from stage5_ops.archive.reading.store import ArchivedStore
 from stage5_ops.console.blueprint import add_to
 from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.late_runs.services import LateScan
 from tests.runners.world import World
 
 BROKE = failure(Reason.EXIT_CODE, "exit code 3", exit_code=3)
@@ -136,6 +138,10 @@ class History(World):
             self.finish(f"{run}.a", b"a\n")
             self.finish(f"{run}.b", b"b\n", result)
         self.finish(f"{self.start('report-nested')}.step", b"a step of another job\n")
+        self.put("report-late", task={"content": "true"}, lateAfter=0.001)
+        run, scan = self.start("report-late"), LateScan(self.store, "m1")
+        until(lambda: scan.step() and self.redis.hget(self.keys.task(run), "late"))
+        self.finish(run)
         self.put("report-removed", task={"content": "true"})
         self.finish(self.start("report-removed"))
         assert self.jobs.delete_job("report-removed", "api-1/ada") is Answer.OK
