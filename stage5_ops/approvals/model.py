@@ -1,6 +1,6 @@
 """The field `approval` of a job, and what each task of a run records of it. Internal."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 
 from pydantic import BaseModel, Field, field_validator
@@ -34,6 +34,11 @@ class Approval(BaseModel):
     def rule(self, scope: Scope) -> dict[str, Any]:
         """Return it as a task stores it, with `within` in seconds."""
         return {"role": self.role, "within": parse_duration(self.within), "scope": scope}
+
+
+def strictest(approvals: Sequence[Approval]) -> Approval:
+    """Return the first one with the highest role."""
+    return max(approvals, key=lambda one: one.role == "admin")
 
 
 def combined(inner: Mapping[str, Any] | None, outer: Mapping[str, Any] | None) -> Mapping[str, Any] | None:

@@ -68,7 +68,7 @@ def _decide(visit: PageRequest, decide: Callable[..., Document]) -> Response:
     except InvalidTask as error:
         raise Problem(INVALID_BODY, str(error)) from error
     if "request" in done:
-        message = FlashMessage(f"approvals.done-{done['request']['state']}")
+        message = FlashMessage(f"approvals.done.{done['request']['state']}")
     elif "refusal" in done:
         message = FlashMessage("approvals.refused", "note", {"why": translated(done["refusal"]["detail"], visit.words)})
     else:

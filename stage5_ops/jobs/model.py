@@ -198,14 +198,16 @@ class Job(BaseModel):
         return any(names for task in self.tasks.values() for names in _secrets_of(task).values())
 
     @property
-    def has_approval(self) -> bool:
-        """Whether it, or one of its tasks, needs an approval."""
-        return bool(self.approval or (self.workflow and any(task.approval for task in self.workflow.tasks.values())))
+    def approvals(self) -> list[Approval]:
+        """Its own approval, and those of its tasks."""
+        return [
+            part.approval for part in (self, *(self.workflow.tasks.values() if self.workflow else ())) if part.approval
+        ]
 
     @property
     def needs_admin(self) -> bool:
         """Whether only admins may write or delete it."""
-        return self.has_secrets or self.has_approval or self.hook is not None
+        return self.has_secrets or bool(self.approvals) or self.hook is not None
 
     @property
     def timezone(self) -> str:

@@ -37,7 +37,7 @@ def check_job(store: TaskStore, job_id: str, job: Job, *_: object) -> None:
     job.check_size()
     tasks = job.tasks.values()
     notify = [part.notify for part in (*tasks, job.workflow, job.schedule) if part]
-    own = [name for name, used in ((JOBS, True), (APPROVAL, job.has_approval), (HOOK, job.hook)) if used]
+    own = [name for name, used in ((JOBS, True), (APPROVAL, job.approvals), (HOOK, job.hook)) if used]
     # Features stay in use for ever, so runs need not check them again.
     store.require([*own, *features_used(notify, tasks, [job, job.workflow, job.schedule])], InvalidJob)
 

@@ -15,6 +15,7 @@ from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
+from stage5_ops.approvals.model import strictest
 from stage5_ops.jobs.errors import InvalidJob, NeedsAdmin
 from stage5_ops.jobs.keys import JobKeys
 from stage5_ops.jobs.model import Job
@@ -167,6 +168,8 @@ def summary_of(job: Job) -> Document:
         "hasParams": bool(job.params),
         "timezone": job.schedule.timezone if job.schedule else None,
         "keep": parse_duration(job.keep) if job.keep else None,
+        # For retries of earlier runs (common/store/scripts/approval.lua).
+        **({"approval": strictest(job.approvals).rule("task")} if job.approvals else {}),
     }
 
 

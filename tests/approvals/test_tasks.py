@@ -14,6 +14,8 @@ from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
+from dts_tools.doctor.history.approvals import check_approvals
+from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.task_data import TaskInspector
 from stage5_ops.jobs.model import Job
 from stage5_ops.login.identity import person_name
@@ -108,6 +110,19 @@ def test_automatic_attempts_need_no_approval_but_a_retry_does(store: Store) -> N
     assert (store.state(run), store.ready()) == ("PENDING waiting", [])
     assert [store.approve(run, one) for one in (ANN, BOB, CAT)] == ["OWN_APPROVAL", "OWN_APPROVAL", "OK"]
     assert store.ready() == [run]
+
+
+@pytest.mark.parametrize("before", [{}, {"approval": {}}])
+def test_the_retry_of_an_old_run_needs_the_approval_that_the_job_has_now(store: Store, before: dict[str, Any]) -> None:
+    run = store.start(store.put("ship", task={"content": "./ship"}, **before))
+    store.approve(run)
+    store.finish(run, fails=True)
+    store.put("ship", task={"content": "./ship"}, approval={"role": "admin"})
+    store.store.retry([run], ANN)
+    assert [store.ready(), store.approve(run), store.approve(run, admin=True)] == [[], "FORBIDDEN", "OK"]
+    store.finish(run)
+    (records,) = TaskRecordsReader(store.redis, store.keys).of([run])
+    assert list(check_approvals(records)) == []
 
 
 def test_a_decision_on_an_earlier_request_is_refused(store: Store) -> None:

@@ -8,6 +8,7 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.workflows.workflow import Workflow
+from stage5_ops.jobs.model import Job
 from tests.approvals.conftest import ANN, BOB, CAT, DEPLOY, Store, steps
 from tests.schedules.conftest import ScheduleHarness, harness
 
@@ -162,3 +163,41 @@ def test_a_request_expires_by_the_clock_of_the_store(scheduled: Store, harness: 
     assert (scheduled.ready(), scheduled.state(run)) == ([], "PENDING waiting")
     harness.at("04:00")
     assert (scheduled.ready(), scheduled.state(run)) == ([], "FAILED expired")
+
+
+def test_who_wraps_the_job_in_a_scheduled_one_can_not_approve_it(scheduled: Store, harness: ScheduleHarness) -> None:
+    mine = Job.of({"workflow": steps(go={"job": "deploy"}), "schedule": {"cron": "0 * * * *"}})
+    scheduled.jobs.put_job("mine", mine, ANN)
+    scheduled.service.pause_schedule("mine", BOB)
+    scheduled.service.resume_schedule("mine", BOB)
+    harness.all_due("01:00")
+    (run,) = scheduled.waiting()
+    assert [scheduled.approve(run, ANN), scheduled.approve(run)] == ["OWN_APPROVAL", "OK"]
+
+
+def test_a_retried_task_joins_the_open_request_and_does_not_extend_it(
+    scheduled: Store, harness: ScheduleHarness
+) -> None:
+    run = scheduled.start(scheduled.put("whole", workflow=WHOLE, approval={"within": "1h"}))
+    harness.at("00:30")
+    scheduled.store.cancel([f"{run}.a"], ANN)
+    scheduled.store.retry([f"{run}.a"], ANN)
+    harness.at("01:00")
+    assert (scheduled.approve(f"{run}.a"), len(notes(scheduled))) == ("APPROVAL_EXPIRED", 1)
+
+
+def test_a_workflow_from_before_the_approval_needs_one_for_its_retry(store: Store) -> None:
+    store.put("plain", task={"content": "./plain"})
+    run = store.start(store.put("old", workflow=steps(a={"job": "plain"}, b={"needs": ["a"]})))
+    store.finish(f"{run}.a", fails=True)
+    store.put("old", workflow=GATED)
+    assert (store.ready(), store.service.retry_workflow(run, BOB)) == ([], Answer.OK)
+    assert (store.ready(), store.approve(run), store.approve(run, CAT)) == ([], "OWN_APPROVAL", "OK")
+    assert states(store, run, "a b") == ["PENDING approved"] * 2
+
+
+def test_a_retry_of_a_task_before_the_approval_of_its_workflow_needs_none(store: Store) -> None:
+    run = store.start(store.put("gated", workflow=GATED))
+    store.finish(f"{run}.build", fails=True)
+    store.store.retry([f"{run}.build"], BOB)
+    assert store.ready() == [f"{run}.build"]

@@ -74,20 +74,34 @@ local function close_request(members, outcome)
   end
 end
 
+-- Returns the approval of a task that waits in the open request of this one's workflow or shards, or nil. The workflow
+-- remembers such a task, so that 1,000 shards need not each look through all.
+local function open_request(id, scope)
+  local workflow = fields(space .. 'task:' .. id, 'workflow')[1]
+  local prefix = approval_prefix(id, workflow, scope)
+  if not prefix then
+    return
+  end
+  local key, field = space .. 'workflow:' .. workflow, 'approval:' .. prefix
+  local known = fields(space .. 'task:' .. (fields(key, field)[1] or id), 'status', 'approval')
+  if known[1] == 'PENDING' and decoded(known[2]).state == 'waiting' then
+    return decoded(known[2])
+  end
+  redis.call('HSET', key, field, id)
+  for _, member in ipairs(approval_members(id, scope)) do
+    if member.approval.state == 'waiting' then
+      return member.approval
+    end
+  end
+end
+
 -- Opens a request for a task, or adds the task to the open one of its workflow or shards.
 local function ask_approval(id, task, approval)
-  local workflow = fields(task, 'workflow')[1]
-  local prefix = approval_prefix(id, workflow, approval.scope)
-  local first = prefix and fields(space .. 'workflow:' .. workflow, 'approval:' .. prefix)[1]
-  local found = first and fields(space .. 'task:' .. first, 'status', 'approval') or {}
-  local open = found[1] == 'PENDING' and decoded(found[2]) or {}
-  if open.state ~= 'waiting' then
+  local open = open_request(id, approval.scope)
+  if not open then
     open = { askedAt = stamp, ['until'] = iso(now + math.floor((tonumber(approval.within) or 0) * 1000)) }
     notable({ event = 'approval', taskId = id,
       data = { role = approval.role, expiresAt = open['until'], scope = approval.scope } })
-    if prefix then
-      redis.call('HSET', space .. 'workflow:' .. workflow, 'approval:' .. prefix, id)
-    end
   end
   approval.state, approval.askedAt, approval['until'] = 'waiting', open.askedAt, open['until']
   approval.decidedBy, approval.decidedAt, approval.comment = nil, nil, nil
@@ -118,4 +132,26 @@ local function await_approval(id, task)
   else
     wait_for_approval(id, task)
   end
+end
+
+-- Returns the rule of the job that a task or workflow is a run of, if it has an approval and has changed since the run.
+local function newer_rule(run)
+  local job, revision = unpack(fields(run, 'job', 'jobRevision'), 1, 2)
+  local current = job and fields(space .. 'job:' .. job, 'revision', 'summary') or {}
+  return current[1] ~= revision and decoded(current[2]).approval or nil
+end
+
+-- Makes a retried task of a job unapproved if it had an approval (`text`), or if its job has one by now: an old run
+-- must not be a way around that. Returns whether it needs one, and whether that is new.
+local function renew_approval(task, text, workflow)
+  local own, whole = newer_rule(task), workflow and newer_rule(space .. 'workflow:' .. workflow)
+  local rule = text and decoded(text) or whole or own
+  if not rule then
+    return false, false
+  end
+  local admin = own and own.role == 'admin' or whole and whole.role == 'admin'
+  redis.call('HSET', task, 'unapproved', 1, 'linked', 1, 'stage5', 1, 'approval', cjson.encode({ within = rule.within,
+    role = admin and 'admin' or rule.role, scope = not text and whole and 'workflow' or rule.scope,
+    scheduledBy = rule.scheduledBy, retriedBy = by }))
+  return true, not text
 end

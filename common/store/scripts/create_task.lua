@@ -58,12 +58,13 @@ end
 
 -- Records who has written the schedule of a run that needs an approval, or has asked it for runs. They can't approve it.
 local function note_schedulers(task)
-  local started_by, text = unpack(fields(task, 'jobStartedBy', 'approval'), 1, 2)
+  local started_by, text, job = unpack(fields(task, 'jobStartedBy', 'approval', 'job'), 1, 3)
   local schedule = string.match(started_by, '^schedule:(.+)$')
   local found = schedule and fields(space .. 'schedule:' .. schedule, 'ownedByJob', 'writtenBy', 'updatedBy', 'askedBy')
   local people = decoded(found and found[4])
-  if found and not found[1] then
-    people[#people + 1] = found[2] or found[3] or nil
+  -- The job's own schedule is a part of what admins have written. That of another job, which names this one, is not.
+  if found and not (found[1] and schedule == job) then
+    people[#people + 1] = found[1] and fields(space .. 'job:' .. schedule, 'updatedBy')[1] or found[2] or found[3] or nil
   end
   if people[1] then
     local approval = decoded(text)

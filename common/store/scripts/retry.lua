@@ -1,5 +1,5 @@
 -- retry: runs a FAILED or CANCELLED task again, with all its retries. Attempt numbers continue. It needs a new approval
--- if it had one.
+-- if it had one, or its job has one now.
 -- Its followers wait for their needs again: tasks that need it and were skipped, or have `when: always` or
 -- `when: failure`, and the followers of those. No other SUCCESS becomes PENDING.
 -- KEYS    8 queue:pending  9 bell:pending  10 queue:delayed  11 tasks:expiring
@@ -101,22 +101,21 @@ local function reopen(id, follows)
   reopened[id] = true
   local task = key_of(id)
   local found = fields(task, 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'needs', 'workflow',
-    'returned', 'approval')
+    'returned', 'approval', 'job')
   local status, needs, workflow = found[1], found[7], found[8]
+  local unapproved, added = false, false
+  if found[11] then
+    unapproved, added = renew_approval(task, found[10], workflow)
+  end
   -- The old result leaves the hash; the history keeps it.
   local detail = ',"was":{"reason":' .. cjson.encode(found[3] or '') .. ',"exitCode":' .. cjson.encode(found[4] or '')
     .. ',"error":' .. cjson.encode(found[5] or '') .. ',"result":' .. cjson.encode(found[6] or '')
     .. (found[9] and ',"returned":' .. cjson.encode(found[9]) or '') .. '}'
-    .. (follows and ',"follows":' .. cjson.encode(follows) or '')
+    .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. (added and ',"approvalAdded":true' or '')
   forget_result(task)
   redis.call('HDEL', task, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy')
   move(id, task, status, 'PENDING', 'failures', 0, 'lost', 0)
   redis.call('RPUSH', task .. ':history', entry('retry', status, 'PENDING', found[2], detail))
-  if found[10] then
-    local old = decoded(found[10])
-    redis.call('HSET', task, 'unapproved', 1, 'approval', cjson.encode({ role = old.role, within = old.within,
-      scope = old.scope, scheduledBy = old.scheduledBy, retriedBy = by }))
-  end
   set_deadline(KEYS[11], task, id, true)
   if workflow then
     -- The next cancel is a first one again, and spares the clean-up.
@@ -124,8 +123,8 @@ local function reopen(id, follows)
   end
   if needs then
     wait_for_needs(KEYS[10], task, id, needs, workflow)
-  elseif found[10] then
-    await_approval(id, task)
+  elseif unapproved then
+    wait_for_approval(id, task)
   else
     -- One that was cancelled before its time waits for it still.
     wait_in_turn(KEYS[10], KEYS[8], KEYS[9], id, turn(task))

@@ -18,7 +18,9 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
     retried: Entry | None = None
     asked: Entry | None = None
     approved = False
-    for entry in life.entries:
+    # A retry adds the approval that the job has got meanwhile. Earlier attempts needed none.
+    first = next((at for at, entry in enumerate(life.entries) if entry.more.get("approvalAdded")), 0)
+    for entry in life.entries[first:]:
         if entry.verb is Verb.RETRY:
             retried, asked, approved = entry, None, False
         elif entry.verb is Verb.ASK:

@@ -49,6 +49,7 @@ MADE = (
     "board.",
     "join.",
     "severity.",
+    *("approvals.by.", "approvals.state.", "approvals.done."),
     *("daykind.", "daymark.", "weekday.", "late-cause.", "sessions.ended", "sessions.gone"),
 )
 """The beginnings of ids that are completed by statuses, roles, errors or answers."""
