@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from dts_tools.lab.cluster.cluster import Cluster
 
 ROLES = ("redis", "zookeeper", "kafka")
-ARCHIVE = ("postgres", "s3")
+OPTIONAL = ("postgres", "s3", "keycloak")
 
 
 class RolesType(click.ParamType):  # type: ignore[type-arg]  # generic only since click 8.4
@@ -37,9 +37,9 @@ class RolesType(click.ParamType):  # type: ignore[type-arg]  # generic only sinc
         if isinstance(value, tuple):
             return value
         named = [name.strip() for name in value.split(",") if name.strip()]
-        unknown = [name for name in named if name not in (*ROLES, *ARCHIVE)]
+        unknown = [name for name in named if name not in (*ROLES, *OPTIONAL)]
         if unknown or not named:
-            self.fail(f"{', '.join(unknown) or 'nothing'} is not one of {', '.join((*ROLES, *ARCHIVE))}.", param, ctx)
+            self.fail(f"{', '.join(unknown) or 'nothing'} is not one of {', '.join((*ROLES, *OPTIONAL))}.", param, ctx)
         return tuple(named)
 
 
@@ -48,7 +48,7 @@ only_option = click.option(
     type=RolesType(),
     default=ROLES,
     metavar="LIST",
-    help="Some of redis,zookeeper,kafka,postgres,s3; the first three if not given.",
+    help="Some of redis,zookeeper,kafka,postgres,s3,keycloak; the first three if not given.",
 )
 
 
@@ -65,7 +65,7 @@ def infra() -> None:
 
     They are configured to be small and to start quickly, for learning, development and tests. `dts up --profile real`
     uses the same servers. Their state is stored in $DTS_HOME/infra (.dts/infra). PostgreSQL and an S3 server, for the
-    archive, run only if --only names them.
+    archive, and Keycloak, for the login, run only if --only names them.
 
     \b
     Examples:
@@ -88,7 +88,7 @@ def install(only: tuple[str, ...], as_json: bool) -> None:
     server is started once, so that Java can note which classes it loads: later starts are faster.
 
     For s3, micromamba installs SeaweedFS from conda-forge beside the jars, unless `weed` is on PATH. For postgres, it
-    checks that PostgreSQL is installed.
+    checks that PostgreSQL is installed. For keycloak, it downloads Keycloak (176 MB) like the jars, and builds it.
 
     \b
       dts infra install
@@ -114,7 +114,7 @@ def install(only: tuple[str, ...], as_json: bool) -> None:
                 done = install_jars(all_jars(), folder, maven, received, total)
             prepare(folder)
             found = show_installed(done, folder, maven.remote.url, as_json=as_json)
-        show_programs(found | install_programs(only, folder), as_json=as_json)
+        show_programs(found | install_programs(only, folder, maven), as_json=as_json)
 
 
 @infra.command(short_help="Start real servers.")
@@ -199,7 +199,8 @@ def env(as_json: bool) -> None:
     """Print the servers' addresses as shell variables: DTS_REDIS_URL, DTS_ZOOKEEPER, DTS_KAFKA.
 
     The password of Redis is in its URL, and in REDISCLI_AUTH for `redis-cli -p $REDISCLI_PORT`. With postgres
-    or s3, it also prints the settings of the archive, DTS_ARCHIVE_*.
+    or s3, it also prints the settings of the archive, DTS_ARCHIVE_*. With keycloak, it prints KEYCLOAK_URL, and the
+    password of its user admin in KC_BOOTSTRAP_ADMIN_PASSWORD.
 
     \b
       eval "$(dts infra env)"

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
     from dts_tools.lab.cluster.cluster import Cluster
     from dts_tools.lab.home import ClusterMember
     from dts_tools.lab.servers.java.install import Installed
+    from dts_tools.lab.servers.java.jars import Jar
+    from dts_tools.lab.servers.java.maven import Maven
 
 Bytes = Callable[[int], None]
 
@@ -72,14 +74,21 @@ def show_installed(done: "Installed", folder: Path, source: str, *, as_json: boo
     }
 
 
-def install_programs(roles: Sequence[str], jars: Path) -> dict[str, Any]:
-    """Install SeaweedFS if it is asked for, and return the paths of these servers. Raises MissingServer."""
+def install_programs(roles: Sequence[str], jars: Path, maven: "Maven") -> dict[str, Any]:
+    """Install SeaweedFS and Keycloak if they are asked for, and return the servers' paths. Raises MissingServer."""
     from dts_tools.lab.profile import Profile
+    from dts_tools.lab.servers.java.install import install
+    from dts_tools.lab.servers.keycloak import install_keycloak
     from dts_tools.lab.servers.postgres import postgres_programs
     from dts_tools.lab.servers.redis import redis_binary
     from dts_tools.lab.servers.s3 import install_weed
 
+    def download(file: "Jar", folder: Path) -> None:
+        with downloading() as (received, total):
+            install([file], folder, maven, received, total)
+
     ways: dict[str, Callable[[], Path]] = {
+        "keycloak": lambda: install_keycloak(jars, download, lambda: print_note("Building Keycloak, once ...")),
         "s3": lambda: install_weed(jars, lambda: print_note("Installing SeaweedFS with micromamba ...")),
         "redis": lambda: redis_binary(Profile.REAL),
         "postgres": lambda: postgres_programs() / "postgres",
@@ -92,7 +101,7 @@ def show_programs(found: Mapping[str, Any], *, as_json: bool) -> None:
     if as_json:
         print_json(found)
         return
-    titles = {"redis": "redis-server", "postgres": "PostgreSQL", "s3": "SeaweedFS"}
+    titles = {"redis": "redis-server", "postgres": "PostgreSQL", "s3": "SeaweedFS", "keycloak": "Keycloak"}
     if "java" in found:
         titles = {"java": f"Java {found['java']['version']}", **titles}
     print_line(", ".join(f"{title} at {found[name]['path']}" for name, title in titles.items() if name in found))

@@ -25,6 +25,7 @@ from dts_tools.lab.cluster.starter import ClusterStarter, Progress, refuse_runni
 from dts_tools.lab.cluster.teardown import TeardownResult, tear_down
 from dts_tools.lab.home import ClusterMember, Home, LocalClusterState
 from dts_tools.lab.profile import Profile
+from dts_tools.lab.servers.keycloak import kept_password
 from dts_tools.lab.servers.kinds import PASSWORDS
 from dts_tools.lab.stages import USUAL, RoleCounts, StageSpec
 
@@ -267,7 +268,8 @@ class Cluster:
 
         def prepare() -> None:
             self.cleared = take_over(self._home, state)
-            state.environment = {name: secrets.token_hex(32) for name in state.secrets} | state.environment
+            kept = kept_password(self._home.data) if "keycloak" in roles else {}
+            state.environment = {name: secrets.token_hex(32) for name in state.secrets} | state.environment | kept
 
         self._home.claim(state, prepare)
 

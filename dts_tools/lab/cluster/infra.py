@@ -1,4 +1,4 @@
-"""The servers of `dts infra up`: Redis, ZooKeeper and Kafka, and those of the archive, without a stage."""
+"""The servers of `dts infra up`: Redis, ZooKeeper and Kafka, and optional ones, without a stage."""
 
 from collections.abc import Collection
 from pathlib import Path
@@ -8,7 +8,14 @@ from dts_tools.lab.stages import MemberSpec, StageSpec
 
 ROLES = ("redis", "zookeeper", "kafka")
 """The servers that are started unless others are asked for."""
-TITLES = {"redis": "Redis", "zookeeper": "ZooKeeper", "kafka": "Kafka", "postgres": "PostgreSQL", "s3": "S3"}
+TITLES = {
+    "redis": "Redis",
+    "zookeeper": "ZooKeeper",
+    "kafka": "Kafka",
+    "postgres": "PostgreSQL",
+    "s3": "S3",
+    "keycloak": "Keycloak",
+}
 """All servers, in the order in which they are started and shown."""
 
 

@@ -45,7 +45,7 @@ def install(
 
     Raises DownloadFailed, WrongChecksum, UnusableHome.
     """
-    with _locked(folder):
+    with locked(folder):
         missing = [jar for jar in jars if not jar.is_at(folder / jar.name)]
         wanted = [jar for jar in missing if not _copied(jar, maven.local, folder)]
         total(sum(jar.size for jar in wanted))
@@ -54,7 +54,8 @@ def install(
 
 
 @contextlib.contextmanager
-def _locked(folder: Path) -> Iterator[None]:
+def locked(folder: Path) -> Iterator[None]:
+    """Create the folder, and keep other installers out during the block. Turns OSError into UnusableHome."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
         handle = os.open(folder / ".lock", os.O_RDWR | os.O_CREAT, 0o600)

@@ -22,11 +22,12 @@ class Jar:
     version: str
     size: int
     sha256: str
+    extension: str = "jar"
 
     @property
     def name(self) -> str:
         """The name of the file."""
-        return f"{self.artifact}-{self.version}.jar"
+        return f"{self.artifact}-{self.version}.{self.extension}"
 
     @property
     def path(self) -> str:
