@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from dts_client.client import Client
+    from dts_client.device_login import log_in
     from dts_client.errors import DtsError, Rejected, TaskFailed, Unanswered, Unavailable, Untrusted
     from dts_client.functions import Function, submittable
     from dts_client.http import Refused
@@ -48,6 +49,7 @@ __all__ = [
     "Unanswered",
     "Unavailable",
     "Untrusted",
+    "log_in",
     "submittable",
 ]
 
@@ -69,12 +71,13 @@ _MODULES = {
     "Unanswered": "errors",
     "Unavailable": "errors",
     "Untrusted": "errors",
+    "log_in": "device_login",
     "submittable": "functions",
 }
 
 
 def __getattr__(name: str) -> Any:
-    """Load a class on first use. All processes of dts import the errors, and most need no HTTP library."""
+    """Load a name on first use. All processes of dts import the errors, and most need no HTTP library."""
     if name not in _MODULES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(import_module(f"{__name__}.{_MODULES[name]}"), name)

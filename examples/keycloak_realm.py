@@ -1,5 +1,5 @@
 # ruff: noqa: INP001  a script
-"""Creates the realm `dts` in a Keycloak, with four people in four groups, and writes the settings for dts.
+"""Creates the realm `dts` in a Keycloak, with five people in five groups, and writes the settings for dts.
 
     eval "$(dts infra up -d --only keycloak)"
     python3 examples/keycloak_realm.py
@@ -19,8 +19,8 @@ from urllib.error import HTTPError
 from urllib.parse import urlencode
 from urllib.request import Request, urlopen
 
-PEOPLE = {"alice": "developers", "bob": "release-managers", "carol": "dts-admins", "dave": "visitors"}
-"""dts doesn't know the group `visitors`, so it refuses dave."""
+PEOPLE = {"alice": "developers", "bob": "release-managers", "carol": "dts-admins", "dave": "sales", "eve": "visitors"}
+"""dts doesn't know the group `visitors`, so it refuses eve."""
 SETTINGS = """\
 issuer: {keycloak}/realms/dts
 clientId: dts
@@ -28,7 +28,8 @@ url: {url}
 groups:
   dts-admins: admin
   release-managers: operator
-  developers: {{role: runner, jobs: ["*"]}}
+  developers: operator
+  sales: {{role: runner, jobs: [sales-*]}}
 """
 
 
@@ -40,8 +41,8 @@ def client(url: str, secret: str) -> dict[str, Any]:
         "secret": secret,
         "redirectUris": [f"{url}/login/callback"],
         "directAccessGrantsEnabled": False,
-        # For `dts login`.
-        "attributes": {"oauth2.device.authorization.grant.enabled": "true"},
+        # The device flow is for `dts login`.
+        "attributes": {"oauth2.device.authorization.grant.enabled": "true", "pkce.code.challenge.method": "S256"},
         # Without it, the ID token has no groups.
         "protocolMappers": [
             {

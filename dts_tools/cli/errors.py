@@ -89,7 +89,9 @@ def report_error(error: BaseException) -> ExitCode:
     """Print the error as one paragraph on stderr and return the exit code."""
     for kind, (code, advice) in _OUTCOMES.items():
         if isinstance(error, kind):
-            print_error(f"{error}", _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice))
+            # The API's answer to a session that has ended names the command itself.
+            advised = isinstance(error, NotAllowed) and f"{error}".endswith("dts login")
+            print_error(f"{error}", "" if advised else _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice))
             return code
     click.echo(_without_secrets("".join(traceback.format_exception(error))), err=True, nl=False)
     print_error("this is a bug in dts", "Please report it with the lines above.")

@@ -201,6 +201,12 @@ def test_missing_jars_are_reported_with_the_command_to_install_them(dts: Dts, ho
     assert nothing_left_of(home / "infra")
 
 
+def test_a_missing_keycloak_is_reported_with_the_command_to_install_it(dts: Dts, home: Path, tmp_path: Path) -> None:
+    done = dts("up", "-d", "--only", "keycloak", DTS_JARS=str(tmp_path / "none"))
+    assert (done.returncode, "dts infra install --only keycloak" in done.stderr) == (ExitCode.UNREACHABLE, True)
+    assert nothing_left_of(home / "infra")
+
+
 def test_a_missing_java_is_reported_with_what_to_install(dts: Dts, home: Path, tmp_path: Path) -> None:
     done = dts("up", "-d", "--only", "zookeeper", PATH=str(tmp_path))
     assert done.returncode == ExitCode.UNREACHABLE

@@ -3,6 +3,7 @@
 COMMANDS = {
     "login": "dts_tools.cli.commands.login:login",
     "logout": "dts_tools.cli.commands.login:logout",
+    "whoami": "dts_tools.cli.commands.whoami:whoami",
     "submit": "dts_tools.cli.commands.submit:submit",
     "get": "dts_tools.cli.commands.tasks:get",
     "list": "dts_tools.cli.commands.tasks:list_tasks",

@@ -1,18 +1,20 @@
-"""`dts login` and `dts logout`: save a server's address, token and CA for this user."""
+"""`dts login` and `dts logout`: save a server's address, a token or a session, and the CA for this user."""
 
 import os
 import re
 import sys
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING, BinaryIO
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, BinaryIO
 from urllib.parse import urlsplit
 
 import click
 
-from dts_client.errors import BadSetting, NotAllowed, Unavailable, Untrusted
+from dts_client.errors import BadSetting, DtsError, NotAllowed, Unavailable, Untrusted
 from dts_tools.cli.errors import Refused, Unreachable
 from dts_tools.cli.options import json_option
-from dts_tools.cli.views.console import print_json, print_note
+from dts_tools.cli.sso import described, earlier_login, end_session, is_session, log_in_by_sso, offers_sso
+from dts_tools.cli.views.console import print_json, print_line, print_note
 
 if TYPE_CHECKING:
     from dts_client.login import Login
@@ -31,9 +33,10 @@ def _fingerprint(ctx: click.Context, param: click.Parameter, value: str | None) 
 
 
 @click.command(
-    short_help="Save a server's address and token for this user.", context_settings={"allow_extra_args": True}
+    short_help="Log in to a server, with a token or in a browser.", context_settings={"allow_extra_args": True}
 )
-@click.argument("url")
+@click.argument("url", required=False)
+@click.option("--sso", is_flag=True, help="Log in with the server's OpenID provider, in any browser.")
 @click.option("--token-file", type=click.File("rb"), help="Read the token from this file.")
 @click.option("--ca", metavar="FILE", help="Trust the CA in this PEM file.  [default: $DTS_API_CA]")
 @click.option("--fingerprint", callback=_fingerprint, help="Trust the server's CA if it has this SHA-256 fingerprint.")
@@ -42,7 +45,8 @@ def _fingerprint(ctx: click.Context, param: click.Parameter, value: str | None) 
 @click.pass_context
 def login(
     ctx: click.Context,
-    url: str,
+    url: str | None,
+    sso: bool,
     token_file: BinaryIO | None,
     ca: str | None,
     fingerprint: str | None,
@@ -51,6 +55,9 @@ def login(
 ) -> None:
     """Check the server at URL and a token, and save them for later commands and for dts_client. The token is read from
     --token-file, from standard input, or from a hidden prompt. Separate several addresses of one system by commas.
+
+    With --sso, it shows an address and a code instead. Confirm the code in a browser, also on another device, and you
+    get a session with the role of your groups. Without URL, it logs in again to the server of the saved login.
 
     If the server has a CA of its own, give --ca or --fingerprint, or confirm the fingerprint when you are asked. The
     token is sent only after that.
@@ -62,56 +69,105 @@ def login(
     Examples:
       dts login http://127.0.0.1:8080 --token-file ~/.local/state/dts-server/admin-token
       dts login https://dts.example:8443
+      dts login https://dts.example:8443 --sso
       dts login https://dts.example:8443 --ca ca.pem < token
 
     \b
-    Exit codes: 0 saved · 2 wrong usage · 4 the token is refused · 5 the server can't be reached or is not trusted
+    Exit codes: 0 saved · 2 wrong usage · 4 the token or the login is refused ·
+    5 the server or its provider can't be reached, or the server is not trusted
     """
     from dts_client.login import Login, save_login
 
-    if ctx.args:
-        ctx.fail(
-            "Give only the URL. Other users can see arguments, so enter the token at the prompt, or use --token-file."
-        )
-    if ca and fingerprint:
-        ctx.fail("Give either --ca or --fingerprint.")
+    _check_usage(ctx)
+    earlier = earlier_login()
+    if url is None:
+        if earlier is None:
+            ctx.fail("Missing argument 'URL'.")
+        # Plain HTTP was accepted when that login was saved.
+        url, allow_http = earlier.url, True
+        sso = sso or (is_session(earlier) and not token_file and sys.stdin.isatty())
     urls = [_checked_url(one.strip(), allow_http=allow_http, with_ca=bool(ca or fingerprint)) for one in url.split(",")]
     try:
         trusted = _trusted_ca(urls[0], ca, fingerprint)
         for one in urls:
             _check_server(Login(one, "", trusted))
-        checked = Login(",".join(urls), _read_token(token_file), trusted)
-        _check_token(checked)
+        checked, session = _authenticate(Login(",".join(urls), "", trusted), token_file, sso=sso)
     except Unavailable as error:
         advice = "" if isinstance(error, Untrusted) else " Check the address, and that the server runs."
         raise Unreachable(f"{str(error).rstrip('.')}.{advice} Nothing was saved") from error
     file = save_login(checked)
     if as_json:
-        print_json({"url": checked.url, "file": str(file)})
+        print_json({"url": checked.url, "file": str(file), **session})
     else:
-        click.echo(f"Logged in to {checked.url}. The login is saved in {file}.")
+        print_line(f"Logged in to {checked.url}{described(session) if session else ''}. The login is saved in {file}.")
+    if earlier and earlier.token != checked.token and earlier.covers(checked.url):
+        with suppress(DtsError):
+            end_session(replace(earlier, ca=checked.ca))
     _warn_if_overridden()
 
 
-@click.command(short_help="Delete the saved login.")
+def _check_usage(ctx: click.Context) -> None:
+    if ctx.args:
+        ctx.fail(
+            "Give only the URL. Other users can see arguments, so enter the token at the prompt, or use --token-file."
+        )
+    for one, other in (("ca", "fingerprint"), ("sso", "token_file")):
+        if ctx.params[one] and ctx.params[other]:
+            ctx.fail(f"Give either --{one} or --{other.replace('_', '-')}.")
+
+
+def _authenticate(server: "Login", token_file: BinaryIO | None, *, sso: bool) -> tuple["Login", dict[str, Any]]:
+    """Return the login with a valid token, and what the server says about its session; {} for an ordinary token."""
+    prompts = token_file is None and sys.stdin.isatty()
+    offered = sso or (prompts and offers_sso(server))
+    token = (
+        "" if sso else _read_token(token_file, "to log in with a browser" if offered else "if the server needs none")
+    )
+    if offered and not token:
+        session = log_in_by_sso(server)
+        return replace(server, token=session.pop("token")), session
+    _check_token(checked := replace(server, token=token))
+    return checked, {}
+
+
+@click.command(short_help="Delete the saved login, and end its session.")
 @json_option
 def logout(as_json: bool) -> None:
-    """Delete the login that `dts login` saved. The token stays valid until `dts token revoke`.
+    """Delete the login that `dts login` saved. A session of `dts login --sso` is ended on the server, too; your
+    login at the provider stays. A token stays valid until `dts token revoke`.
 
     \b
     Example:
       dts logout
 
     \b
-    Exit codes: 0 deleted, or there was none · 2 the file can't be deleted
+    Exit codes: 0 deleted, or there was none · 2 the file can't be deleted · 5 deleted, but the session was not ended
     """
     from dts_client.login import delete_login
 
+    earlier = earlier_login()
+    # First, so that neither a server that is away nor Ctrl-C leaves the secret on this machine.
     deleted = delete_login()
-    if as_json:
+    if earlier and is_session(earlier):
+        _end(earlier, as_json=as_json)
+    elif as_json:
         print_json({"deleted": deleted})
     else:
         click.echo("Logged out. The token itself stays valid." if deleted else "No login is saved.")
+
+
+def _end(login: "Login", *, as_json: bool) -> None:
+    try:
+        end_session(login)
+    except DtsError as error:
+        raise Unreachable(
+            f"the saved login is deleted, but its session was not ended: {str(error).rstrip('.')}. It stays valid "
+            "until it expires. To end it sooner, log in again later, and use `dts session list` and `dts session end`"
+        ) from error
+    if as_json:
+        print_json({"deleted": True, "ended": True})
+    else:
+        click.echo("Logged out. The session has ended.")
 
 
 def _checked_url(url: str, *, allow_http: bool, with_ca: bool) -> str:
@@ -177,14 +233,12 @@ def _confirmed_ca(url: str, *, changed: bool) -> str:
     return certificate
 
 
-def _read_token(file: BinaryIO | None) -> str:
+def _read_token(file: BinaryIO | None, when_empty: str) -> str:
     from common.domain.errors import BadText
     from common.domain.text import decode_text, trimmed
 
     if file is None and sys.stdin.isatty():
-        text = click.prompt(
-            "Token (empty if the server needs none)", hide_input=True, default="", show_default=False, err=True
-        )
+        text = click.prompt(f"Token (empty {when_empty})", hide_input=True, default="", show_default=False, err=True)
     else:
         try:
             text = decode_text((file or sys.stdin.buffer).read(), "the token")
@@ -212,6 +266,8 @@ def _check_token(login: "Login") -> None:
     except NotAllowed as error:
         why = f"refuses the token: {error}" if login.token else "needs a token, but none was given"
         advice = "The first one is in the file admin-token in the server's data directory; `dts token new` creates more"
+        if offers_sso(login):
+            advice = f"To log in with a browser, run `dts login --sso {login.url}`. An admin can also create a token"
         raise Refused(f"{login.url} {why}. {advice}. Nothing was saved") from error
 
 
