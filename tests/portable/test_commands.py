@@ -85,6 +85,7 @@ WITH_A_SERVER = {
     "agent revoke unknown": 3,
     "agent revoke-token 3f2a9c41d07b": 3,
     "audit": 0,
+    "whoami": 0,
     "logout": 0,
 }
 """Command lines in the order in which they run, with their exit codes."""
