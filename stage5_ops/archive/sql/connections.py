@@ -45,7 +45,7 @@ class Connections:
             self.engine = sa.create_engine(self._url, **options)
         except ImportError:
             raise BadSetting(
-                "DTS_ARCHIVE_URL names PostgreSQL, but psycopg is missing; install dts[postgres]"
+                "DTS_ARCHIVE_URL names PostgreSQL, but psycopg is missing; install dts-scheduler[postgres]"
             ) from None
         sa.event.listen(self.engine, "do_connect", self._connect)
 
