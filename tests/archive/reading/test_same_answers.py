@@ -73,7 +73,7 @@ class Reader:
                 f"tasks?{asked}&order={order}&limit={17 if self._thorough else 40}" for order in ("newest", "oldest")
             )
         for task in (*self._tasks, "unknown"):
-            yield from (f"tasks/{task}{part}" for part in ("", "/history", "/attempts", "/explain"))
+            yield from (f"tasks/{task}{part}" for part in ("", "/history", "/attempts", "/explain", "/approval"))
         for task in WITH_OUTPUT if self._thorough else WITH_OUTPUT[:2]:
             yield from (f"tasks/{task}/log?{part}" for part in LOG_PARTS)
             yield from (f"tasks/{task}?logs=50", f"tasks/{task}/log/raw", f"tasks/{task}/log/stream")
