@@ -137,9 +137,8 @@ class HookReceiver:
     def _refuse(self, arrival: Arrival, hook: Hook | None, why: str, *, answer: str) -> Document:
         """Nothing that a stranger has written is stored, not even the name in the path unless it is a hook's."""
         if hook:
-            self._record(
-                arrival, f"{arrival.delivery.sender}:{id_of(why)}", {"outcome": Outcome.REFUSED, "reason": why}
-            )
+            key = f"{arrival.delivery.sender}:{id_of(why)}"
+            self._record(arrival, key, {"outcome": Outcome.REFUSED, "reason": why})
         if (count := self._hooks.count_refusal(arrival.job_id if hook else "")) and self._recorder:
             entry = audit_entry(REFUSED, [arrival.job_id] if hook else [], arrival.by)
             tried = "POST /api/v1/hooks/<jobId>"
@@ -173,8 +172,5 @@ def _failed(code: str, reason: str) -> Document:
 
 
 def _invalid(hook: Hook, problems: Document) -> str:
-    english = "the parameter {0}, from {1}, {2}"
-    each = (
-        phrase("hook.param", english, name, hook.params.get(name, "its default"), why) for name, why in problems.items()
-    )
-    return in_sequence(list(each)[:5])
+    english, first = "the parameter {0}, from {1}, {2}", list(problems.items())[:5]
+    return in_sequence(phrase("hook.param", english, name, hook.params.get(name, "-"), why) for name, why in first)
