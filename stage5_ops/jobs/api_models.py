@@ -155,6 +155,7 @@ class JobShown(JobFields):
     workflow: dict[str, Any] | None = None
     schedule: dict[str, Any] | None = None
     approval: dict[str, Any] | None = None
+    hook: dict[str, Any] | None = None
     keep: str | None = None
     runs: list[JobRunShown]
 

@@ -24,7 +24,7 @@ postgres = databases.postgres
 README = (ROOT / "examples" / "README.md").read_text()
 BLOCKS = re.findall(r"^```sh\n(.*?)^```", README, flags=re.MULTILINE | re.DOTALL)
 SET_UP, RUNS, TOKEN = map(str.splitlines, BLOCKS)
-PASSWORDS = {"backup-password": "correct horse's $taple", "reports-password": "battery-7f3a9c"}
+PASSWORDS = {"backup-password": "correct horse's $taple", "reports-password": "battery-7f3a9c", "build-hook": "b9c1"}
 SHOP = """
 CREATE TABLE orders (day date, region text, product text, amount int);
 INSERT INTO orders VALUES ('2027-01-03', 'us', 'tea', 5), ('2027-01-03', 'us', 'tea', 7),
@@ -91,6 +91,10 @@ def test_the_readme_runs_each_job(examples: Examples) -> None:
     with examples.site.client() as client:
         assert {job["jobId"] for job in client.jobs() if job["source"]} >= {line.split()[2] for line in RUNS}
     assert len(RUNS) == len(list((ROOT / "examples").glob("*.yaml")))
+
+
+def test_the_build_also_runs_without_a_push(examples: Examples) -> None:
+    assert examples.run("build") == "building 4f2a9c1 for somebody\n"
 
 
 def test_the_dump_can_be_restored(examples: Examples, postgres: Postgres) -> None:
