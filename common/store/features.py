@@ -1,7 +1,9 @@
 """Features that all schedulers and task-managers must have, because each runs its own scripts. Internal."""
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
@@ -10,6 +12,17 @@ from common.store.writing import TaskWriter, milliseconds
 from common.transports.redis.client import redis_errors
 
 UPGRADE = "`dts docs upgrade` explains it"
+_marking = ContextVar("marking", default=True)
+
+
+@contextmanager
+def only_checking() -> Iterator[None]:
+    """For dry runs: in this block, `require` marks nothing as used, so older processes can still start."""
+    before = _marking.set(False)
+    try:
+        yield
+    finally:
+        _marking.reset(before)
 
 
 class Features(TaskWriter):
@@ -28,7 +41,8 @@ class Features(TaskWriter):
         """Mark features as used, before anything that needs them is stored. Raises `refusal` if a process lacks one."""
         for feature in features:
             of_stage_5 = feature in STAGE_5_FEATURES
-            answer, *lacking = self._scripts.call("enable", "", self._feature_keys(), [feature, int(of_stage_5)])
+            args: list[str | int] = [feature, int(of_stage_5), int(_marking.get())]
+            answer, *lacking = self._scripts.call("enable", "", self._feature_keys(), args)
             if Answer(answer).done:
                 continue
             if of_stage_5:

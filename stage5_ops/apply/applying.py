@@ -74,7 +74,7 @@ class Applying:
         for start in range(0, len(plan.changes), BATCH):
             batch = plan.changes[start : start + BATCH]
             self._service.renew_apply(self._id)
-            problems = self._service.apply_problems([change.step for change in batch], self._admin)
+            problems = self._service.apply_problems([one.step for one in batch], self._admin, self._request.dry_run)
             for change, problem in zip(batch, problems, strict=True):
                 if problem:
                     deleting = f"{change.step['kind']} {change.step['id']} can't be deleted: {problem}"

@@ -3,6 +3,7 @@
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from functools import partial
 from itertools import takewhile
 
@@ -13,6 +14,7 @@ from common.process.failpoints import failpoint
 from common.process.tokens import Role
 from common.service.audit import audit_entry
 from common.service.operations import Document, Operations, changes, reads
+from common.store.features import only_checking
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
 from stage5_ops.apply.keys import lock_key
@@ -37,9 +39,10 @@ class StoreApply(Operations):
         return {"objects": KINDS[kind].read(self._store, ids[:PAGE]), "cursor": ids[PAGE - 1] if ids[PAGE:] else ""}
 
     @reads(Role.OPERATOR)
-    def apply_problems(self, steps: Sequence[Step], admin: bool) -> list[str]:
+    def apply_problems(self, steps: Sequence[Step], admin: bool, dry_run: bool = False) -> list[str]:
         """Return for each step why it would be refused, or ''. References are left to `apply_references`."""
-        return [self._problem(step, admin=admin) for step in steps]
+        with only_checking() if dry_run else nullcontext():
+            return [self._problem(step, admin=admin) for step in steps]
 
     @reads(Role.OPERATOR)
     def apply_references(self, steps: Sequence[Step]) -> list[str]:

@@ -149,6 +149,15 @@ def test_a_plan_is_refused_once_another_apply_has_changed_its_objects(site: Site
     assert list(commands(client, "d-")) == ["d-b"]
 
 
+def test_a_dry_run_keeps_no_older_process_out(site: Site) -> None:
+    text = job("late-a", more="lateAfter: 1h\n")
+    with site.store() as store:
+        assert post(site, "late", text, dryRun=True).status == 200
+        assert "lateAfter" not in store.used_features()
+        assert post(site, "late", text).status == 200
+        assert "lateAfter" in store.used_features()
+
+
 def test_editors_get_the_schema_without_a_token(site: Site) -> None:
     with urllib3.PoolManager(ca_certs=site.ca) as pool:
         assert "Job" in pool.request("GET", f"{site.url}/api/v1/apply/schema").json()["definitions"]

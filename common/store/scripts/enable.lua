@@ -1,6 +1,6 @@
 -- enable: marks a feature as used, if all schedulers and task-managers have it. Others are kept out from then on.
 -- KEYS    8 features:processes  9 features:used  10 leader:epoch
--- ARGV    3 the feature  4 '1' if only stage 5 has it: then a process that has it must be running
+-- ARGV    3 the feature  4 '1' if only stage 5 has it: then a process that has it must be running  5 '0' to only check
 -- Returns {'OK'}; {'SAME'}: it is in use already; {'CONFLICT', name, ...}: these processes lack it;
 --         {'NOT_FOUND'}: no process can say now which ones run, and schedulers have run here or must run
 if redis.call('SISMEMBER', KEYS[9], ARGV[3]) == 1 then
@@ -25,6 +25,8 @@ if #lacking > 1 then
   return lacking
 elseif (led or ARGV[4] == '1') and not witnessed then
   return { 'NOT_FOUND' }
+elseif ARGV[5] == '0' then
+  return { 'OK' }
 end
 redis.call('SADD', KEYS[9], ARGV[3])
 if led then
