@@ -290,6 +290,12 @@ class Settings(BaseModel):
     )
     oidc_config: Path | None = Field(None, description="stage 5: the login file; turns login by OpenID Connect on")
     oidc_client_secret: str = Field("", repr=False, description="the secret of the client that this file names")
+    console_url: str = Field(
+        "",
+        max_length=300,
+        pattern=r"^(https?://[A-Za-z0-9.:\[\]-]+/?)?$",
+        description="where people open the console, like https://dts.example.com; notifications then link to it",
+    )
     notify_url: str = Field(
         "",
         repr=False,
@@ -347,7 +353,8 @@ class Settings(BaseModel):
     )
 
     @field_validator(
-        "redis_url", "archive_s3_endpoint", "api_url", "maven_url", "prometheus_url", "grafana_url", mode="before"
+        *("redis_url", "archive_s3_endpoint", "api_url", "maven_url", "prometheus_url", "grafana_url", "console_url"),
+        mode="before",
     )
     @classmethod
     def _scheme_in_lower_case(cls, url: Any) -> Any:

@@ -7,8 +7,11 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
+from common.clock import SystemClock
 from common.domain.notify_options import detect_format
-from stage5_ops.notifications.delivery.formats import FORMATS, chat_error, message_lines, render_body
+from common.process.settings import Settings
+from stage5_ops.notifications.delivery.formats import FORMATS, chat_error, message_lines, render_body, with_link
+from stage5_ops.notifications.delivery.sender import NotificationSender
 from tests.notifications.conftest import NotificationHarness
 from tests.notifications.receiver import WebhookReceiver
 
@@ -30,6 +33,36 @@ def test_a_hostile_name_stays_text_in_every_chat(
     assert "markdown" not in text
     assert "mrkdwn" not in text
     assert harness.sent()[0]["state"] == "sent"
+
+
+@pytest.mark.parametrize("form", ["", *FORMATS])
+def test_a_message_links_to_the_console_even_if_its_text_is_cut(form: str, receiver: WebhookReceiver) -> None:
+    receiver.status, receiver.answer = 200, b'{"errcode": 0, "ok": true}'
+    sender = NotificationSender(
+        Settings.load({"DTS_CONSOLE_URL": "https://dts.example.com/", "DTS_NOTIFY_NETWORKS": "127.0.0.0/8"}),
+        SystemClock(),
+    )
+    data = {"taskId": "job", **dict.fromkeys(("name", "reason", "error", "agent"), "错" * 300)}
+    sender.send("id", f"{form}+{receiver.url}&chat_id=7".lstrip("+"), {"type": "task.failed", "data": data})
+    (payload,) = receiver.said
+    assert "https://dts.example.com/tasks/job" in json.dumps(payload)
+    if form == "wecom":
+        assert len(payload["text"]["content"].encode()) <= 2048
+
+
+@pytest.mark.parametrize(
+    ("kind", "data", "page"),
+    [
+        ("task.approval", {"taskId": "run.deploy"}, "approvals/run.deploy"),
+        ("workflow.late", {"workflowId": "run"}, "workflows/run"),
+        ("schedule.missed", {"scheduleId": "a b>"}, "schedules/a%20b%3E"),
+        ("test", {}, ""),
+    ],
+)
+def test_the_link_leads_to_what_the_message_is_about(kind: str, data: dict[str, str], page: str) -> None:
+    body = {"type": kind, "data": data}
+    assert with_link(body, "http://dts:8080")["url"] == f"http://dts:8080/{page}"
+    assert with_link(body, "") == body
 
 
 def test_control_characters_are_removed_and_long_texts_cut() -> None:

@@ -1,12 +1,14 @@
 """The forms of messages: JSON for programs, and what each chat takes.
 
 Names and errors come from users. In chats they stay plain text: they can't mention people, link or format anything.
+The only link is that to the console.
 """
 
 import json
 import re
 from collections.abc import Callable, Mapping
 from typing import Any
+from urllib.parse import quote
 
 from common.domain.text import UNSAFE
 from stage5_ops.notifications.delivery.responses import response_error, response_fields
@@ -48,6 +50,16 @@ def message_lines(body: Mapping[str, Any]) -> list[str]:
     return [f"dts: {kind} {_plain(about)} {what[event]}", *rows]
 
 
+def with_link(body: Mapping[str, Any], console: str) -> Mapping[str, Any]:
+    """Return the message with the `url` of its page in the console at this address; unchanged if that is ''."""
+    if not console:
+        return body
+    kind, _, event = str(body["type"]).partition(".")
+    about = quote(str(body["data"].get(f"{kind}Id", "")), safe="")
+    page = f"{'approval' if event == 'approval' else kind}s/{about}" if about else ""
+    return {**body, "url": f"{console.rstrip('/')}/{page}"}
+
+
 def _request_lines(kind: str, event: str, data: Mapping[str, Any]) -> list[str]:
     """Return a message that asks people to act. Its last line is the command to begin with."""
     about = _plain(data.get(f"{kind}Id", ""))
@@ -70,7 +82,7 @@ def _text(value: object) -> object:
 
 def render_body(form: str, body: Mapping[str, Any], proof: Mapping[str, str] | None = None) -> bytes:
     """Return the request body for a form of message, with more fields, like those of a signature."""
-    payload = {**(proof or {}), **FORMATS[form](message_lines(body))} if form else body
+    payload = {**(proof or {}), **FORMATS[form](message_lines(body), body.get("url", ""))} if form else body
     return json.dumps(payload, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
 
 
@@ -109,36 +121,46 @@ def _cut(text: str, most: int) -> str:
     return text if len(raw) <= most else f"{raw[: most - 3].decode(errors='ignore')}…"
 
 
-def _slack(lines: list[str]) -> Any:
+def _room(link: str) -> int:
+    return len(_ending_with(link, ""))
+
+
+def _ending_with(link: str, text: str) -> str:
+    return f"{text}\n{link}" if link else text
+
+
+def _slack(lines: list[str], link: str = "") -> Any:
     # Slack shows the block, and uses `text` only for push notifications. Mattermost and Rocket.Chat show `text`, as
     # Markdown. Every < is followed by ZERO_WIDTH_SPACE, but Slack's rule for this field is to escape it.
     text = _code_block([line.replace("<", "&lt;") for line in lines], 4000)
     plain = "\n".join(lines)
     plain = plain if len(plain) <= 3000 else f"{plain[:2999]}…"
     block = {"type": "section", "text": {"type": "plain_text", "text": plain, "emoji": False}}
-    return {"text": text, "blocks": [block]}
+    linked = [{"type": "section", "text": {"type": "mrkdwn", "text": f"<{link}>"}}] if link else []
+    return {"text": _ending_with(link, text), "blocks": [block, *linked]}
 
 
-def _mattermost(lines: list[str]) -> Any:
-    return {"text": _code_block(lines, 4000)}
+def _mattermost(lines: list[str], link: str = "") -> Any:
+    return {"text": _ending_with(link, _code_block(lines, 4000 - _room(link)))}
 
 
-def _discord(lines: list[str]) -> Any:
-    return {"content": _code_block(lines, 2000), "allowed_mentions": {"parse": []}}
+def _discord(lines: list[str], link: str = "") -> Any:
+    return {"content": _ending_with(link, _code_block(lines, 2000 - _room(link))), "allowed_mentions": {"parse": []}}
 
 
-def _telegram(lines: list[str]) -> Any:
-    text = _cut("\n".join(lines), 4096)
+def _telegram(lines: list[str], link: str = "") -> Any:
+    text = _cut("\n".join(lines), 4096 - _room(link))
     # Telegram finds links and commands in plain text, but not in a `pre` entity. It counts in UTF-16.
     whole = {"type": "pre", "offset": 0, "length": len(text.encode("utf-16-le")) // 2}
-    return {"text": text, "entities": [whole], "link_preview_options": {"is_disabled": True}}
+    return {"text": _ending_with(link, text), "entities": [whole], "link_preview_options": {"is_disabled": True}}
 
 
-def _wecom(lines: list[str]) -> Any:
-    return {"msgtype": "text", "text": {"content": _cut(_unlinked("\n".join(lines)), 2048)}}
+def _wecom(lines: list[str], link: str = "") -> Any:
+    text = _cut(_unlinked("\n".join(lines)), 2048 - _room(link))
+    return {"msgtype": "text", "text": {"content": _ending_with(link, text)}}
 
 
-def _teams(lines: list[str]) -> Any:
+def _teams(lines: list[str], link: str = "") -> Any:
     # A TextRun has no Markdown, unlike a TextBlock.
     runs = [{"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": line}]} for line in lines]
     card = {
@@ -146,21 +168,24 @@ def _teams(lines: list[str]) -> Any:
         "type": "AdaptiveCard",
         "version": "1.2",
         "body": runs,
+        **({"actions": [{"type": "Action.OpenUrl", "title": "Open in dts", "url": link}]} if link else {}),
     }
     content = {"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": None, "content": card}
     return {"type": "message", "attachments": [content]}
 
 
-def _dingtalk(lines: list[str]) -> Any:
-    return {"msgtype": "text", "text": {"content": _unlinked("\n".join(lines))}, "at": {"isAtAll": False}}
+def _dingtalk(lines: list[str], link: str = "") -> Any:
+    text = _ending_with(link, _unlinked("\n".join(lines)))
+    return {"msgtype": "text", "text": {"content": text}, "at": {"isAtAll": False}}
 
 
-def _feishu(lines: list[str]) -> Any:
+def _feishu(lines: list[str], link: str = "") -> Any:
     rows = [[{"tag": "text", "text": _unlinked(line)}] for line in lines[1:]]
+    rows += [[{"tag": "a", "text": link, "href": link}]] if link else []
     return {"msg_type": "post", "content": {"post": {"zh_cn": {"title": lines[0], "content": rows or [[]]}}}}
 
 
-FORMATS: Mapping[str, Callable[[list[str]], Any]] = {
+FORMATS: Mapping[str, Callable[..., Any]] = {
     "slack": _slack,
     "teams": _teams,
     "dingtalk": _dingtalk,

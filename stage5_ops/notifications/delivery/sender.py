@@ -13,7 +13,7 @@ from common.domain.notify_headers import HIDDEN_URL
 from common.domain.notify_options import KNOWN, detect_format, notify_from_options
 from common.process.settings import Settings
 from stage5_ops.notifications.delivery.addresses import parse_networks
-from stage5_ops.notifications.delivery.formats import chat_error, message_lines, render_body
+from stage5_ops.notifications.delivery.formats import chat_error, message_lines, render_body, with_link
 from stage5_ops.notifications.delivery.mail import MailServer
 from stage5_ops.notifications.delivery.proxies import Proxies
 from stage5_ops.notifications.delivery.responses import redact, request_secrets, response_error, retry_after
@@ -42,7 +42,7 @@ class NotificationSender:
         reveal: Reveal | None = None,
     ) -> None:
         """`environ` has the proxies; by default it is that of this process. `reveal` is for `secret:NAME`."""
-        self._reveal = reveal
+        self._reveal, self._console = reveal, settings.console_url
         self._clock, self._within, self._defaults = clock, within, default_receivers(settings)
         try:
             self._secrets = parse_secrets(settings.notify_secret)
@@ -132,12 +132,14 @@ class NotificationSender:
 
     def _send_to(self, receiver: Receiver, webhook_id: str, body: Mapping[str, Any]) -> str:
         url, headers, now = receiver.url, receiver.headers, self._clock.time()
+        body = with_link(body, self._console)
         if is_hidden(url):
             raise NotSent(HIDDEN_URL, final=True)
         if urlsplit(url).scheme == MAIL:
             if self._mail is None:
                 raise NotSent("there is no mail server: DTS_SMTP_URL is not set")
-            return self._mail.send(url.partition(":")[2], webhook_id, message_lines(body), now, self._within)
+            lines = message_lines(body) + ([body["url"]] if "url" in body else [])
+            return self._mail.send(url.partition(":")[2], webhook_id, lines, now, self._within)
         if HIDDEN in headers.values():
             raise NotSent(f"a header is {HIDDEN}, as copied from an answer of dts: write its value again", final=True)
         form, address = detect_format(url)
