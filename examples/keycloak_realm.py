@@ -67,6 +67,7 @@ def realm(url: str, secret: str, passwords: dict[str, str]) -> dict[str, Any]:
     return {
         "realm": "dts",
         "enabled": True,
+        "oauth2DevicePollingInterval": 2,
         "internationalizationEnabled": True,
         "supportedLocales": ["en", "zh-CN"],
         "groups": [{"name": group} for group in PEOPLE.values()],
