@@ -35,7 +35,7 @@ COMPLETE = "_DTS_COMPLETE"
 SECTIONS = {
     "Tasks": ("submit", "get", "list", "logs", "cancel", "retry", "schedule", "workflow", "late", "notify", "dlq"),
     "Jobs": ("run", "job", "approve", "reject", "apply", "secret", "hook"),
-    "Run a server": ("server", "service", "login", "logout", "token", "backup", "restore", "archive"),
+    "Run a server": ("server", "service", "login", "whoami", "logout", "token", "backup", "restore", "archive"),
     "Run a stage": ("up", "ps", "env", "fault", "down", "infra"),
     "Learn and look": ("tiny", "demo", "learn", "verify", "look", "diff", "doctor"),
 }
