@@ -36,6 +36,8 @@ WAITING, WAITING_LONG, HANGING = 0.4, 0.15, 0.03
 that run until their timeout.
 """
 WAIT_TIMEOUT = 8.0
+LATE_AFTER, LATE_EVERY = (0.1, 0.6, 3.0), 5
+"""In stage 5, one task in five has one of these values as its `lateAfter`."""
 RETRY_WITHIN = 2.0
 """Seconds after its submission within which a client retries the failed tasks of a workflow."""
 NEEDS = {"a": "", "b": "", "c": "a", "d": "a b", "e": "c d"}
@@ -152,7 +154,10 @@ class Load:
         if self._waiting and random.random() < WAITING:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
             seconds = self._waiting_seconds(seconds) if code == "0" and not cancelled else seconds
-        return Submission.of(content=f"run {seconds} {code}", **fields), cancelled
+        return Submission.of(content=f"run {seconds} {code}", late_after=self._late_after(), **fields), cancelled
+
+    def _late_after(self) -> float | None:
+        return LATE_AFTER[self._number % len(LATE_AFTER)] if self._waiting and self._number % LATE_EVERY == 0 else None
 
     def _waiting_seconds(self, usual: float) -> float:
         chance = self._random.random()

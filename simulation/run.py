@@ -21,7 +21,7 @@ from simulation.patching import patched
 from simulation.plan import Plan
 from simulation.roles import PACKAGES
 from simulation.threads import now
-from simulation.verdict import SimulationResult, all_tasks_ended, check_run
+from simulation.verdict import SimulationResult, all_checked_for_lateness, all_tasks_ended, check_run
 
 LATE = ("common.registries.redis_lease", "common.transports.redis.bus", "stage4_api.api.process")
 """Modules that roles import late. They must be imported before their objects are replaced."""
@@ -91,7 +91,9 @@ def _watch(cluster: Cluster, load: Load) -> None:
     plan, loop = cluster.plan, cluster.loop
 
     def look() -> None:
-        done = not load.busy and loop.now > plan.healed and all_tasks_ended(cluster)
+        done = (
+            not load.busy and loop.now > plan.healed and all_tasks_ended(cluster) and all_checked_for_lateness(cluster)
+        )
         if done or loop.now > plan.healed + PATIENCE:
             latest = loop.now + SETTLE + (STRAYS if plan.stage == 3 else 0.0)
             loop.at(loop.now + SETTLE, lambda: stop(latest))

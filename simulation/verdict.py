@@ -1,5 +1,6 @@
 """Checks the records of a run with the checker of `dts doctor --history`."""
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -7,6 +8,7 @@ from common.domain.status import Status
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.fault_periods import FaultPeriods
+from dts_tools.doctor.history.lateness import check_lateness
 from dts_tools.doctor.history.leftovers import Leftovers
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.records import ClientCall, JournalLine
@@ -44,6 +46,11 @@ def all_tasks_ended(cluster: Cluster) -> bool:
     return not any(call("ZCARD", cluster.keys.index(status)) for status in Status if not status.final)
 
 
+def all_checked_for_lateness(cluster: Cluster) -> bool:
+    """Return whether no task-manager has a task left that may be late."""
+    return not cluster.servers["redis"].call("ZCARD", f"{cluster.keys.namespace}late:watched")
+
+
 def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tuple[float, float]]) -> SimulationResult:
     """Compare the histories in the store, the journal of the commands, and the log of the clients.
 
@@ -74,6 +81,9 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
         found += _forgotten(cluster, redis)
     if cluster.plan.stage == 5:
         found += [*cluster.overlaps, *_not_outlasted(cluster)]
+        # I26 allows some time for a mark, and a run ends earlier: as soon as all checks are done.
+        late = (one for life in lives.of(ids) for one in check_lateness(life, now=math.inf, quiet=terms.quiet))
+        found += sorted({*map(str, late)} - {*found})
     starts = sum(line.what == "start" for line in cluster.journal)
     return SimulationResult(
         cluster.plan.seed, checker.looked, starts, len(cluster.plan.faults), cluster.loop.now, found

@@ -152,6 +152,9 @@ class RedisCommands:
         words += ["WITHSCORES"] if withscores else []
         return self._do(tuple(words), _scored if withscores else _identity)
 
+    def zrangebyscore(self, key: str, first: Any, last: Any, start: int, num: int, *, withscores: bool = False) -> Any:
+        return self.zrange(key, first, last, withscores=withscores, byscore=True, offset=start, num=num)
+
 
 class SimulatedRedis(RedisCommands):
     """A client of one process. `line` is its connection to the server."""

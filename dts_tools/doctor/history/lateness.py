@@ -27,7 +27,7 @@ def check_lateness(life: TaskRecords, *, now: float, quiet: FaultPeriods) -> Ite
     elif marks and ended:
         yield Violation(I26, life.task_id, "it had ended in time, and was marked as late", (ended.raw, *evidence))
     elif not (marks or ended) and now > quiet.later(max(stored.late_at, life.created), WITHIN):
-        seen = f"it has been late for {now - stored.late_at:.0f} s, and is not marked"
+        seen = "it had not ended in time, and is not marked as late"
         yield Violation(I26, life.task_id, seen, tuple(entry.raw for entry in life.entries[-1:]))
 
 

@@ -80,7 +80,7 @@ BAD = {
     "I26 t: it was marked as late 2 times": [timed(*RUN, DONE, marks=(3.5, 4))],
     "I26 t: it was marked as late 0.5 s too early": [timed(*RUN, DONE, marks=(2.5,))],
     "I26 t: it had ended in time, and was marked as late": [timed(*RUN, DONE, marks=(7,), late_at=6)],
-    "I26 t: it has been late for 997 s, and is not marked": [timed(*RUN, DONE)],
+    "I26 t: it had not ended in time, and is not marked as late": [timed(*RUN, DONE)],
     "I26 t: it has no time at which it is late": [task(SUBMIT, *RUN, DONE, late_after=3)],
     "I28 b: one delivery to the job build has started a and b": [hooked("a"), hooked("b", 50)],
     "I28 a: one delivery to the job build has started a and a": [hooked("a", 1 - MONTH), hooked("a")],
