@@ -12,6 +12,7 @@ import tempfile
 import time
 from contextlib import AbstractContextManager, ExitStack, closing
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import chain
 from pathlib import Path
 
@@ -35,6 +36,8 @@ from tests.chaos.jobs import JobLoad, make_key_file
 from tests.chaos.joined import JOINED, JoinedFaults, Setting
 from tests.chaos.leaks import Contents, archive_contents, file_contents, find_leaks, store_contents, topic_contents
 from tests.chaos.load import WAITING, Load, task_client
+from tests.chaos.teams.loads import SETTINGS as TEAM_SETTINGS
+from tests.chaos.teams.loads import TeamLoad
 from tests.chaos.verdict import Verdict, check_run, table_of
 from tests.chaos.witnesses import check_witnesses
 from tests.stage1.journal import Journal
@@ -108,6 +111,7 @@ def chaos(
     PostgreSQL or S3. With an archive, ended tasks leave Redis after seconds, while a reader pages through the list.
     Joined agents are also cut off, revoked and declared lost, while a task with `onAgentLost: wait` runs on them.
     In stage 5, a job with a secret is started and edited all the time; at the end, all data is searched for its value.
+    Approvals race with rejections and their expiry, runs are late, a webhook is repeated, and a calendar is changed.
 
     \b
       python -m tests.chaos --minutes 10
@@ -202,7 +206,8 @@ class Run:
                 else None
             )
             files = _archive_load(setting, load, cleanup) if records else None
-            for one in filter(None, (jobs, load, files)):
+            team = _team_load(setting, load, jobs, cleanup) if jobs else None
+            for one in filter(None, (jobs, load, files, team)):
                 one.start()
             try:
                 storm.rage(
@@ -216,19 +221,21 @@ class Run:
                 _noted(storm, folder / "faults.jsonl")
                 faults.heal_all()
                 joined.heal_all()
-                if jobs:
+                if jobs and team:
                     jobs.stop(FaultPeriods([(one.begun, one.healed) for one in storm.blows]))
+                    team.stop()
                 if files:
-                    files.stop()
+                    files.join()
                 log = load.stop()
             ended = GRACE + 4.0 + 2 * self._lease + 5.0
             verdict = check_run(
                 cluster, folder / "home", queue_client, journal, log, storm.blows,
                 gate=self._number != UNGATED, cancel_within=ended, max_lost=MAX_LOST,
-                other_tasks=jobs.run_ids if jobs else tuple,
+                other_tasks=lambda: [*jobs.run_ids(), *team.task_ids()] if jobs and team else [],
                 archive=records, when_idle=files.wait_until_all_have_left if files else lambda: None,
             )  # fmt: skip
-            if jobs:
+            if jobs and team:
+                verdict = replace(verdict, features=team.verdicts())
                 archived = archive_contents(records, queue_client.store) if records else None
                 verdict = _with_jobs(verdict, jobs, _places(cluster, redis, folder, archived))
             if files:
@@ -244,6 +251,7 @@ class Run:
         env = {name: str(value) for name, value in settings.items()}
         if self._number == "5":
             env["DTS_SECRET_KEYS"] = str(make_key_file(home.parent))
+            env |= TEAM_SETTINGS
         spec = stage(self._number)
         if self._archive != "none":
             env |= {"DTS_RETENTION": str(RETENTION), **self._local_archive(home.parent)}
@@ -267,15 +275,21 @@ class Run:
         return cleanup.enter_context(archive_records(queue_client.redis, queue_client.keys, settings))
 
 
-def _api_client(cluster: Cluster) -> Client:
+def _api_client(cluster: Cluster, token: str = "") -> Client:
     apis = [f"http://127.0.0.1:{member.port}" for member in cluster.members() if member.role == "api"]
-    return Client(",".join(apis), cluster.environment["DTS_API_TOKEN"])
+    return Client(",".join(apis), token or cluster.environment["DTS_API_TOKEN"])
 
 
 def _archive_load(setting: Setting, load: Load, cleanup: ExitStack) -> ArchiveLoad:
     environment, client = setting.cluster.environment, cleanup.enter_context(_api_client(setting.cluster))
     api = environment["DTS_API_URL"].partition(",")[0], environment["DTS_API_TOKEN"]
     return ArchiveLoad(client, api, setting.store, load, setting.journal)
+
+
+def _team_load(setting: Setting, load: Load, jobs: JobLoad, cleanup: ExitStack) -> TeamLoad:
+    # The webhook's secret has the same value as the job's, so one search covers both.
+    team = TeamLoad(partial(_api_client, setting.cluster), setting.store, load, setting.journal, jobs.value)
+    return cleanup.enter_context(closing(team))
 
 
 def _places(cluster: Cluster, redis: Redis, folder: Path, archived: Contents | None) -> dict[str, Contents]:

@@ -1,12 +1,10 @@
 """Tasks with long output and files, a reader of the list, and the check of all output, while tasks leave Redis."""
 
 import hashlib
-import itertools
 import random
 import sys
-import threading
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 
 import urllib3
@@ -17,6 +15,7 @@ from common.store.tasks import TaskStore
 from dts_client import Client
 from dts_tools.lab.until import WaitTimeout, until
 from stage5_ops.archive.backlog import read_backlog
+from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import PRINT, Load, answered
 from tests.stage1.journal import Journal
 
@@ -35,30 +34,18 @@ PAGE, PAGES = 50, 12
 """The reader follows so many pages, which reach well into the archive."""
 
 
-class ArchiveLoad:
+class ArchiveLoad(BackgroundLoad):
     """`store` reads both places. `api` is the address of an API, with the token of `client`."""
 
     def __init__(self, client: Client, api: tuple[str, str], store: TaskStore, load: Load, journal: Journal) -> None:
         self._client, self._api, self._store, self._load, self._journal = client, api, store, load, journal
-        self._stop = threading.Event()
         work = ((self._submit, SUBMIT_EVERY), (self._retry, RETRY_EVERY), (self._list, LIST_EVERY))
-        self._threads = [threading.Thread(target=self._repeat, args=one) for one in work]
+        super().__init__("the archive", *work)
         self._makers: list[str] = []
         self._users: list[str] = []
         self._failing: list[str] = []
         self._retried: list[str] = []
         self.lists = 0
-        self.wrong: list[str] = []
-
-    def start(self) -> None:
-        for thread in self._threads:
-            thread.start()
-
-    def stop(self) -> None:
-        """Call it when all faults are healed, and before the load stops."""
-        self._stop.set()
-        for thread in self._threads:
-            thread.join()
 
     def wait_until_all_have_left(self) -> None:
         """Wait until all ended tasks are only in the archive."""
@@ -105,15 +92,6 @@ class ArchiveLoad:
         answer = urllib3.request("GET", path, headers=headers, timeout=60)
         if answer.data != content.encode():
             yield f"the file of {task_id} differs: {answer.status} {answer.data[:300]!r}"
-
-    def _repeat(self, work: Callable[[int], None], every: float) -> None:
-        try:
-            for number in itertools.count(1):
-                if self._stop.wait(every):
-                    return
-                work(number)
-        except Exception as error:  # noqa: BLE001
-            self.wrong.append(f"a request about the archive has failed: {error!r}")
 
     def _submit(self, number: int) -> None:
         """Submit a task that makes a file, one that needs the file of an earlier one, and one that fails at first."""

@@ -1,19 +1,19 @@
 """Runs of a job with a secret, by the API and by schedules, while the job is edited again and again."""
 
 import hashlib
-import itertools
 import secrets
-import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 from common.domain.status import Status
 from common.store.tasks import TaskStore
 from dts_client import Client
+from dts_tools.doctor.history.days_off import check_days_off
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.schedule_times import check_schedule_times, read_schedules
 from stage5_ops.secrets.key_file import add_keys, new_key
+from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import WAIT_TIMEOUT, answered
 from tests.stage1.journal import Journal
 
@@ -27,19 +27,14 @@ def make_key_file(folder: Path) -> Path:
     return folder / "secret-keys"
 
 
-class JobLoad:
+class JobLoad(BackgroundLoad):
     """`value` is that of the secret. `marker` is a harmless text that all runs get and print beside it."""
 
     def __init__(self, client: Client, store: TaskStore, journal: Journal) -> None:
         self._client, self._store, self._journal = client, store, journal
         self.value, self.marker = f"value-{secrets.token_hex(16)}", f"marker-{secrets.token_hex(16)}"
-        self._stop = threading.Event()
-        self._threads = [
-            threading.Thread(target=self._repeat, args=work)
-            for work in ((self._run, RUN_EVERY), (self._edit, EDIT_EVERY))
-        ]
+        super().__init__("the job", (self._run, RUN_EVERY), (self._edit, EDIT_EVERY))
         self._confirmed: list[str] = []
-        self.wrong: list[str] = []
 
     def start(self) -> None:
         answered(lambda: self._client.put_secret(SECRET, self.value, jobs=[JOB]))
@@ -47,17 +42,15 @@ class JobLoad:
         step = {"job": JOB, "params": {"marker": self.marker}}
         workflow = {"tasks": {"first": step, "second": step | {"needs": ["first"]}}}
         answered(lambda: self._client.apply_schedule(CHAIN, every="3s", overlap="allow", workflow=workflow))
-        for thread in self._threads:
-            thread.start()
+        super().start()
 
     def stop(self, quiet: FaultPeriods) -> None:
         """Call it when all faults are healed."""
-        self._stop.set()
-        for thread in self._threads:
-            thread.join()
+        self.join()
         # Before the pause, because only the times since a schedule's last change are checked.
         for plan in answered(lambda: list(read_schedules(self._store.redis, self._store.keys))):
             self.wrong += map(str, check_schedule_times(plan, now=time.time(), quiet=quiet))
+            self.wrong += map(str, check_days_off(plan, self._store.redis, self._store.keys))
         for schedule_id in (JOB, CHAIN):
             answered(lambda: self._client.pause_schedule(schedule_id))  # noqa: B023
 
@@ -79,15 +72,6 @@ class JobLoad:
                 yield f"the run {run.run_id} is {run.status}: {result}"
             elif f"{self.marker} {run.params['number']} *** ***" not in result.output:
                 yield f"the run {run.run_id} has printed {result.output!r}"
-
-    def _repeat(self, work: Callable[[int], None], every: float) -> None:
-        try:
-            for number in itertools.count(1):
-                if self._stop.wait(every):
-                    return
-                work(number)
-        except Exception as error:  # noqa: BLE001
-            self.wrong.append(f"a request about the job has failed: {error!r}")
 
     def _run(self, number: int) -> None:
         params: dict[str, str | int] = {"marker": self.marker, "number": number}

@@ -74,7 +74,7 @@ class Load:
         self._path, self._lock = path, threading.Lock()
         self._stop = threading.Event()
         self._threads = [
-            threading.Thread(target=self._submit, args=(number, random.Random(f"{seed}-{number}")))
+            threading.Thread(target=self._submit, args=(number, random.Random(f"{seed}-{number}")), daemon=True)
             for number in range(THREADS)
         ]
         self.calls: list[ClientCall] = []

@@ -35,6 +35,16 @@ RETENTION = 7 * 86_400.0
 
 
 @dataclass(frozen=True, slots=True)
+class FeatureVerdict:
+    """The result for the load of one feature."""
+
+    name: str
+    holds: str
+    tasks: int
+    problems: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
 class Verdict:
     """The results of one run."""
 
@@ -57,11 +67,13 @@ class Verdict:
     job_problems: Sequence[str] = ()
     archive_problems: Sequence[str] | None = None
     """None without an archive."""
+    features: Sequence[FeatureVerdict] = ()
 
     @property
     def violations(self) -> list[str]:
         """The violations with their evidence."""
         found = [str(violation) for outcome in self.outcomes for violation in outcome.violations]
+        found += [problem for feature in self.features for problem in feature.problems]
         return [*found, *self.harmed, *self.job_problems, *(self.archive_problems or ())]
 
 
@@ -168,5 +180,7 @@ def table_of(verdict: Verdict) -> Iterator[tuple[str, ...]]:
         yield "wait", f"{len(verdict.harmed)} of {verdict.witnesses}", HOLDS
     if verdict.job_runs:
         yield "jobs", f"{len(verdict.job_problems)} of {verdict.job_runs}", JOBS_HOLD
+    for feature in verdict.features:
+        yield feature.name, f"{len(feature.problems)} of {feature.tasks}", feature.holds
     if verdict.archive_problems is not None:
         yield "archive", f"{len(verdict.archive_problems)} of {verdict.tasks}", ARCHIVE_HOLDS

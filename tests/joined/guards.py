@@ -3,19 +3,14 @@
 python -m tests.joined.guards          or with words from their names, to try only these
 """
 
-from tests.stage1.guards import Guard, guards_command
+from tests.stage1.guards import guards_command, tested_by
 
 OUTAGE, BOOTS = "stage5_ops/unreachable/agent/outage.py", "stage5_ops/unreachable/agent/boots.py"
 WAIT, GATEWAY = "common/store/scripts/wait.lua", "stage5_ops/gateway"
 
 
-def _tested_by(tests: str, *checks: tuple[str, str, str, str]) -> list[Guard]:
-    """Each check is its name, its file, its code, and what replaces that."""
-    return [Guard(name, file, ((old, new),), (f"tests/{tests}",)) for name, file, old, new in checks]
-
-
 GUARDS = (
-    *_tested_by(
+    *tested_by(
         "unreachable/agent/test_outage.py",
         ("other tasks end when the lease does", OUTAGE, "sorted(self._others, key=", "sorted((), key="),
         ("other tasks count as lost", OUTAGE, "if lost and result.reason is Reason.FENCED:", "if False:"),
@@ -27,7 +22,7 @@ GUARDS = (
         ("a suspension counts", OUTAGE, "if slept > SHORTEST_SUSPENSION:", "if False:"),
         ("an attempt that was given up is stopped", OUTAGE, "for run in given_up:", "for run in ():"),
     ),
-    *_tested_by(
+    *tested_by(
         "unreachable/agent/test_boot_records.py",
         ("a live boot is not proved dead", BOOTS, "if not _unlocked(file.fileno()):", "if False:"),
         ("a copied record proves nothing", BOOTS, "record.inode == os.fstat(file.fileno()).st_ino", "True"),
@@ -36,7 +31,7 @@ GUARDS = (
         ("only empty control groups prove an end", BOOTS, "any(map(_has_attempts, groups))", "False"),
         ("only a certain fence proves an end", BOOTS, " and fenced.proof.certain", ""),
     ),
-    *_tested_by(
+    *tested_by(
         "unreachable/test_store.py",
         ("a wait attempt is not taken back", "common/store/scripts/requeue.lua", "waits and not released", "false"),
         ("the store waits until the bound", WAIT, "elseif bound <= now then", "elseif true then"),
@@ -45,7 +40,7 @@ GUARDS = (
         ("the store accepts only a certain proof", WAIT, " and proof.certain ~= false", ""),
         ("a result on disk is awaited", WAIT, "if other == id then", "if false then"),
     ),
-    *_tested_by(
+    *tested_by(
         "unreachable/test_lost.py",
         (
             "a connected agent can't be declared lost",
@@ -55,7 +50,7 @@ GUARDS = (
         ),
         ("a declaration counts for one attempt", WAIT, "'unreachableSince', 'declaredLostBy')", "'unreachableSince')"),
     ),
-    *_tested_by(
+    *tested_by(
         "gateway/test_leases.py",
         ("a revoked agent is refused", f"{GATEWAY}/operations.py", "if who.revoked:", "if False:"),
         (
@@ -72,13 +67,13 @@ GUARDS = (
         ),
         ("a poll needs the lease", f"{GATEWAY}/scripts/desired_state.lua", "if lease[1] ~= boot then", "if false then"),
     ),
-    *_tested_by(
+    *tested_by(
         "gateway/test_attempts.py",
         ("output is only for own attempts", f"{GATEWAY}/scripts/append_output.lua", " or found[3] ~= by", ""),
         ("output has no gaps", f"{GATEWAY}/scripts/append_output.lua", "if offset > have then", "if false then"),
         ("output has a limit", f"{GATEWAY}/scripts/append_output.lua", "math.max(0, most - offset))", "#text)"),
     ),
-    *_tested_by(
+    *tested_by(
         "joined/test_scheduling.py",
         (
             "agents get one lease after an outage",

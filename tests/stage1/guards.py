@@ -41,6 +41,11 @@ class Guard:
         path.write_text(text)
 
 
+def tested_by(tests: str, *checks: tuple[str, str, str, str]) -> list[Guard]:
+    """Each check is its name, its file, its code, and what replaces that."""
+    return [Guard(name, file, ((old, new),), (f"tests/{tests}",)) for name, file, old, new in checks]
+
+
 def _crashing(*points: str) -> tuple[str, ...]:
     return tuple(f"{CRASH_POINTS}[{point}]" for point in points)
 

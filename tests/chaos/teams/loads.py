@@ -1,0 +1,61 @@
+"""The load for the features for teams, in stage 5: approvals, late runs, a webhook and a calendar."""
+
+import itertools
+from collections.abc import Callable
+from contextlib import ExitStack
+
+from common.store.tasks import TaskStore
+from dts_client import Client
+from tests.chaos.load import Load, answered
+from tests.chaos.teams.approvals import ApprovalLoad
+from tests.chaos.teams.calendars import CalendarLoad
+from tests.chaos.teams.hooks import HookLoad
+from tests.chaos.teams.late_runs import LateLoad
+from tests.chaos.verdict import FeatureVerdict
+from tests.notifications.receiver import receiving
+from tests.stage1.journal import Journal
+
+SETTINGS = {"DTS_NOTIFY_NETWORKS": "127.0.0.1"}
+"""The receiver of notifications is on this machine."""
+
+
+class TeamLoad:
+    """`connect` returns a client with a token; the admin's for ''. `secret` is the value for the webhook."""
+
+    def __init__(
+        self, connect: Callable[[str], Client], store: TaskStore, load: Load, journal: Journal, secret: str
+    ) -> None:
+        self._cleanup = cleanup = ExitStack()
+        admin = cleanup.enter_context(connect(""))
+        ann, bob = (cleanup.enter_context(connect(_operator_token(admin, name))) for name in ("ann", "bob"))
+        self._parts = (
+            ApprovalLoad(admin, ann, bob, journal),
+            LateLoad(admin, store, load, journal, cleanup.enter_context(receiving())),
+            HookLoad(admin, journal, secret),
+            CalendarLoad(admin, journal),
+        )
+
+    def start(self) -> None:
+        for part in self._parts:
+            part.start()
+
+    def stop(self) -> None:
+        """Call it when all faults are healed, and before the load stops."""
+        for part in self._parts:
+            part.stop()
+
+    def task_ids(self) -> list[str]:
+        return [task_id for part in self._parts for task_id in part.task_ids()]
+
+    def verdicts(self) -> list[FeatureVerdict]:
+        """Call it when all tasks have ended."""
+        return [FeatureVerdict(one.name, one.holds, len(one.task_ids()), list(one.problems())) for one in self._parts]
+
+    def close(self) -> None:
+        self._cleanup.close()
+
+
+def _operator_token(admin: Client, name: str) -> str:
+    # A new name for each try, because a token whose answer was lost can't be read again.
+    names = (f"{name}-{number}" for number in itertools.count())
+    return str(answered(lambda: admin.create_token(next(names), "operator"))["token"])

@@ -1,0 +1,53 @@
+"""The verdicts on approvals, late runs, webhooks and calendars can fail."""
+
+from collections import Counter
+
+from dts_client import Status
+from tests.chaos.teams.approvals import Decisions, wrong_decisions
+from tests.chaos.teams.calendars import runs_on_holidays
+from tests.chaos.teams.hooks import wrong_runs
+from tests.chaos.teams.late_runs import wrong_reports
+
+
+def test_a_run_must_end_as_its_confirmed_decision_says() -> None:
+    runs = {
+        "approved": (Decisions(["approve"]), Status.SUCCESS),
+        "expired": (Decisions(), Status.FAILED),
+        "unanswered": (Decisions(unknown=True), Status.SUCCESS),
+        "both": (Decisions(["approve", "reject"]), Status.SUCCESS),
+        "forgotten": (Decisions(["approve"]), Status.FAILED),
+        "unasked": (Decisions(), Status.SUCCESS),
+        "rejected": (Decisions(["reject"], unknown=True), Status.SUCCESS),
+        "waiting": (Decisions(), Status.PENDING),
+    }
+    statuses = {name: status for name, (_, status) in runs.items()}
+    started = {name for name, status in statuses.items() if status is Status.SUCCESS}
+    assert list(wrong_decisions({name: told for name, (told, _) in runs.items()}, statuses, started)) == [
+        "both an approval and a rejection of both were confirmed",
+        "the run forgotten was approved, and is FAILED",
+        "the run unasked has started without an approval",
+        "the run rejected has started without an approval",
+        "the run waiting is still PENDING",
+    ]
+
+
+def test_a_late_run_must_be_reported_once_and_no_other() -> None:
+    overdue = {"late": 1.0, "punctual": -1.0, "lost": 0.002, "doubled": 1.0, "early": -0.002}
+    assert list(wrong_reports(overdue, Counter(late=1, doubled=2, early=1))) == [
+        "lost ended 0.002 s too late, and was reported as late 0 times",
+        "doubled ended 1.000 s too late, and was reported as late 2 times",
+        "early ended 0.002 s before its time, and was reported as late 1 times",
+    ]
+
+
+def test_a_delivery_must_have_the_one_run_that_its_answers_name() -> None:
+    assert list(wrong_runs({1: {"a"}, 2: {"b", "c"}, 3: {"d"}}, {1: {"a"}, 2: {"b", "c"}, -2: {"e"}})) == [
+        "delivery -2 has the runs ['e'], and its answers named []",
+        "delivery 2 has the runs ['b', 'c'], and its answers named ['b', 'c']",
+        "delivery 3 has the runs [], and its answers named ['d']",
+    ]
+
+
+def test_no_run_may_be_created_on_a_holiday() -> None:
+    created = {"s.19700101T000009Z": 11.0, "s.19700101T000012Z": 12.1, "s.19700101T000021Z": 21.1}
+    assert list(runs_on_holidays(created, [(10, 20)])) == ["the run s.19700101T000012Z was created on a holiday"]
