@@ -9,6 +9,7 @@ from typing import Any, Protocol, cast
 
 from common.domain.errors import InvalidSchedule
 from common.domain.notify_headers import hide_headers
+from common.domain.phrases import decode_phrases, phrase, with_phrases
 from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.schedules.summary import command_of as command_of  # noqa: PLC0414  released here
 from common.domain.schedules.timing import Timing, WorkingDays, format_time, parse_time
@@ -22,7 +23,7 @@ SHOWN = 5
 LONGEST_CACHED = 2000
 """The longest definition that is cached, in characters."""
 _TIMES = ("createdAt", "updatedAt", "updatedBy")
-_OF_JOBS = {"job", "params", "calendar", "workday"}
+_OF_JOBS = {"job", "params", "calendar", "workday", "late_after"}
 """Fields that a document has only if it uses them, because older versions refuse them."""
 RECENT = 7 * 86_400
 """For how many seconds a schedule shows a day that its calendar has skipped."""
@@ -63,7 +64,11 @@ def schedule_document(
         read = (_cached_definition if len(spec) <= LONGEST_CACHED else _Definition)(spec, calendar)
         definition = json.loads(read.text)
     except InvalidSchedule as error:
-        definition, read, problem = dict.fromkeys(_NAMES), None, f"it can't be read back: {error}"
+        definition, read, problem = (
+            dict.fromkeys(_NAMES),
+            None,
+            phrase("trouble.stored", "it can't be read back: {}", str(error)),
+        )
     following = read.next_times(max(int(now), state.last)) if read and fields.get("next") else []
     if explained and read and calendar and calendar is read.timing.calendar:
         since = max(int(now) - RECENT, parse_time(fields.get("since") or format_time(0)))
@@ -82,7 +87,7 @@ def schedule_document(
         **{name: int(fields.get(name) or 0) for name in OUTCOMES},
         "running": kept.runs,
         "waiting": waiting,
-        "trouble": problem or fields.get("trouble") or None,
+        "trouble": problem or with_phrases(fields.get("trouble") or None, decode_phrases(fields.get("troubleId"))),
     }
 
 
@@ -120,7 +125,7 @@ def run_document(entry: dict[str, Any], state: RunState) -> dict[str, Any]:
 def _created(schedule: Schedule) -> dict[str, Any]:
     definition = schedule.document()
     named = {"job": schedule.job, "params": definition.get("params", {})} if schedule.job else {}
-    named |= {name: definition[name] for name in ("calendar", "workday") if name in definition}
+    named |= {name: definition[name] for name in ("calendar", "workday", "lateAfter") if name in definition}
     return {name: definition.get(name) for name in ("task", "workflow")} | named
 
 

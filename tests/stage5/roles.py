@@ -63,9 +63,10 @@ class Roles:
         self.stop(name)
         self.start(name, **how)
 
-    def dts(self, *words: str) -> "subprocess.CompletedProcess[str]":
-        """Run a command of this release with the same settings. It works on the store itself."""
+    def dts(self, *words: str, source: Path | None = None) -> "subprocess.CompletedProcess[str]":
+        """Run a command of this release, or that in `source`, with the same settings. It works on the store itself."""
         command, home = Path(sys.executable).with_name("dts"), {"DTS_HOME": str(self._directory / "client")}
+        home |= {"PYTHONPATH": str(source)} if source else {}
         return subprocess.run(
             [command, *words], env=self._environ | home, capture_output=True, text=True, timeout=WITHIN, check=False
         )
