@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from common.domain.errors import InvalidWorkflow
+from common.domain.phrases import encode_phrases
 from common.domain.schedules.decision import Decision, MissedRange, ScheduleState
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
@@ -254,7 +255,7 @@ class ScheduleOperations(ResultReader):
             *(_members(missed), missed.count if missed else 0),
             *(_words(due), how),
             *(_words(decided.given_up if decided else ()), "its startWithin was over before its turn came"),
-            problem,
+            *(problem, encode_phrases([problem])),
             *(str(run[0]) if run else "", digest, len(fields), *fields),
         ]
         return keys, args

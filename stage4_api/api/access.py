@@ -11,6 +11,7 @@ from werkzeug.datastructures import Headers
 
 from common.clock import Clock
 from common.domain.errors import BadSetting, Unavailable
+from common.domain.phrases import phrase
 from common.domain.text import trimmed
 from common.process.settings import Settings
 from common.process.tokens import NAME, Role, Token, Tokens
@@ -97,7 +98,7 @@ class AccessControl:
     def unread(self) -> str:
         """Return why the file of tokens can't be read, in which case all requests are refused; '' if it can."""
         why = self._tokens.unread()
-        return f"the API can't read its file of tokens: {why}. Its log names the file" if why else ""
+        return why and phrase("access.unread", "the API can't read its file of tokens: {}. Its log names the file", why)
 
     def check_caller(self, headers: Headers) -> None:
         """Refuse requests that web pages of others send through a browser on this machine. Call it if `open`.
@@ -105,10 +106,15 @@ class AccessControl:
         They have a foreign origin, or a foreign host name that points to this machine (DNS rebinding).
         """
         if not is_local(_host_of(headers.get("Host", "localhost"))):
-            raise self._refusal(FOREIGN_CALLER, "without tokens, only requests to localhost are allowed")
+            raise self._refusal(
+                FOREIGN_CALLER, phrase("access.localhost", "without tokens, only requests to localhost are allowed")
+            )
         origin = headers.get("Origin")
         if origin and origin not in self._origins and not is_local(_host_of(re.sub("^https?://", "", origin))):
-            raise self._refusal(FOREIGN_CALLER, f"without tokens, requests from {origin[:100]!r} are not allowed")
+            raise self._refusal(
+                FOREIGN_CALLER,
+                phrase("access.origin", "without tokens, requests from {} are not allowed", repr(origin[:100])),
+            )
 
     def admit(self, headers: Headers, role: Role, address: str) -> str:
         """Return the name of the request's token; '' if none is needed."""
@@ -154,8 +160,8 @@ class AccessControl:
         if token.role is Role.RUNNER and self._runners and self._runners.allows(route):
             return
         if not token.role.covers(role):
-            who = f"token {token.name!r}" if NAME.fullmatch(token.name) else token.name
-            why = f"{who} has the role {token.role}; this needs the role {role}"
+            who = phrase("access.token", "token {}", repr(token.name)) if NAME.fullmatch(token.name) else token.name
+            why = phrase("access.role", "{} has the role {}; this needs the role {}", who, token.role, role)
             raise self._refusal(FORBIDDEN, why, token.name)
 
     def _whose(self, secret: str) -> Token:
@@ -177,15 +183,20 @@ class AccessControl:
         try:
             return find(self._stored) if self._stored else None
         except Unavailable as error:
-            raise Problem(UNAVAILABLE, f"the token can't be checked now: {error}. Nothing was done") from error
+            raise Problem(
+                UNAVAILABLE,
+                phrase("access.unchecked", "the token can't be checked now: {}. Nothing was done", str(error)),
+            ) from error
 
     def _holding(self, token: Token | None) -> Token:
         if token is None and (unread := self.unread()):
             raise Problem(NOT_READY, unread)
         if token is None:
-            raise self._refusal(UNAUTHENTICATED, "unknown token")
+            raise self._refusal(UNAUTHENTICATED, phrase("access.unknown", "unknown token"))
         if token.expired(self._clock.time()):
-            raise self._refusal(UNAUTHENTICATED, f"the token expired on {token.until}", token.name)
+            raise self._refusal(
+                UNAUTHENTICATED, phrase("access.expired", "the token expired on {}", str(token.until)), token.name
+            )
         return token
 
     def _count(self, caller: str, token: str) -> None:
@@ -222,7 +233,11 @@ class RateLimiter:
                 del self._left[next(iter(self._left))]
         if left < 1:
             wait = (1 - left) / self._rate
-            raise Problem(RATE_LIMITED, f"the limit is {self._rate:g} requests per second", retry_after=wait)
+            raise Problem(
+                RATE_LIMITED,
+                phrase("access.rate", "the limit is {} requests per second", f"{self._rate:g}"),
+                retry_after=wait,
+            )
 
 
 def is_local(host: str) -> bool:

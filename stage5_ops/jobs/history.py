@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any, Literal
 
 from common.domain.errors import InvalidTask
-from common.domain.phrases import phrase
+from common.domain.phrases import decode_phrases, phrase, with_phrases
 from common.domain.schedules.schedule import load_zone
 from common.domain.schedules.timing import format_time, parse_time
 from common.domain.status import Status
@@ -69,7 +69,7 @@ class JobHistory:
         zones = {job.job_id: zone for job in jobs if (zone := job.summary.get("timezone"))}
         with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
             for job_id in zones:
-                pipe.hmget(self._store.keys.schedule(job_id), "next", "paused", "trouble")
+                pipe.hmget(self._store.keys.schedule(job_id), "next", "paused", "trouble", "troubleId")
             rows = dict(zip(zones, pipe.execute(), strict=True))
         found = {job_id: _timetable(zones[job_id], *row) for job_id, row in rows.items()}
         return [found.get(job.job_id, _UNSCHEDULED) for job in jobs]
@@ -118,7 +118,8 @@ def _run(run: Document) -> Document:
     }
 
 
-def _timetable(zone: str, following: str | None, paused: str | None, trouble: str | None) -> Document:
+def _timetable(zone: str, following: str | None, paused: str | None, trouble: str | None, ids: str | None) -> Document:
+    trouble = with_phrases(trouble, decode_phrases(ids))
     found = {"next": None, "paused": json.loads(paused or "false"), "trouble": trouble or None}
     if following:
         time = parse_time(following)

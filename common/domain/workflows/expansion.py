@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from common.domain.errors import InvalidWorkflow
+from common.domain.phrases import phrase
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec, check_count
 
@@ -68,7 +69,8 @@ def select_agents(workflow: Workflow, agents: Sequence[Agent]) -> dict[str, Agen
             )
             if not found[name].agents:
                 reasons = "; ".join(f"{agent}: {why}" for agent, why in left_out.items())
-                raise InvalidWorkflow(f"{name}: no agent can run it now{f' ({reasons[:300]})' if reasons else ''}")
+                why = f" ({reasons[:300]})" if reasons else ""
+                raise InvalidWorkflow(phrase("trouble.no-agent", "{}: no agent can run it now{}", name, why))
     try:
         check_count(
             sum(len(found[name].agents) if name in found else task.shards or 1 for name, task in workflow.tasks.items())

@@ -11,15 +11,15 @@
 --          3 its next and 4 its last time from now on  5 when to check it for its next time (ms, '' for never)
 --          6 overlap policy  7 times that were missed, as JSON members ('' for none), and 8 their number
 --          9 times that are due now, and 10 how: 'due'; 'late': wait whatever the overlap policy; 'asked': by a person
---         11 waiting times to give up, and 12 the reason  13 why it can't run now, or ''
---         14 the time of the run to start, or ''  15 its digest, or '' for a workflow  16 how many arguments follow
+--         11 waiting times to give up, and 12 the reason  13 why it can't run now, or '', and 14 that message's id
+--         15 the time of the run to start, or ''  16 its digest, or '' for a workflow  17 how many arguments follow
 --            for a task: field, value, ...; for a workflow: see create_workflow.lua
 --         A time is text like 20270328T010000Z; several are separated by blanks. Times requested by a person end in .run,
 --         and times of a backfill in *.
 -- Returns per schedule {answer, fired, skipped, missed, runs that must end before the next one, times accepted}
 --         OK; SAME: the schedule has another next time by now; STALE_STATE: it was changed; FENCED: the epoch is old;
 --         SHUT: a leader calls while the system is on hold; NOT_FOUND
-local FIXED = 17
+local FIXED = 18
 local KEPT = 1000
 local MOST_WAITING = 2000
 local AFTER_TROUBLE = 10000
@@ -203,7 +203,7 @@ local function fire(schedule, history, task, task_history)
   if asked then
     note_asker(schedule, found[9])
   end
-  start(one, task, task_history, at + 14)
+  start(one, task, task_history, at + 15)
   -- Only the times that people have asked for have '.' or '*'.
   if (asked or found[9]) and not string.find(table.concat(one.waiting), '[.*]') then
     redis.call('HDEL', schedule, 'askedBy')
@@ -219,7 +219,7 @@ local function fire(schedule, history, task, task_history)
   end
   local since = one.waiting[1] and (found[3] ~= table.concat(one.waiting, ' ') and now or found[6] or now) or ''
   redis.call('HSET', schedule, 'waiting', table.concat(one.waiting, ' '), 'runs', table.concat(one.runs, ' '),
-    'waitsSince', since, 'replacing', one.replacing, 'trouble', ARGV[at + 13])
+    'waitsSince', since, 'replacing', one.replacing, 'trouble', ARGV[at + 13], 'troubleId', ARGV[at + 14])
   redis.call('LTRIM', history, -KEPT, -1)
   -- Check again soon if a run waits, or at once if it could start.
   local again = one.waiting[1] and ((#one.runs == 0 or overlap == 'allow') and now or now + 100)
@@ -234,6 +234,6 @@ end
 
 while at <= #ARGV do
   answers[#answers + 1] = fire(KEYS[k], KEYS[k + 1], KEYS[k + 2], KEYS[k + 3])
-  at, k = at + FIXED + tonumber(ARGV[at + 16]), k + 4
+  at, k = at + FIXED + tonumber(ARGV[at + 17]), k + 4
 end
 return answers

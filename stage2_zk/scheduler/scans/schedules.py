@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 
 from common.clock import Clock
 from common.domain.errors import InvalidSchedule, Rejected
+from common.domain.phrases import phrase
 from common.domain.schedules.decision import decide
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
@@ -73,7 +74,7 @@ class ScheduleScan(Service):
     def _decided(self, due: DueSchedule, now: float) -> ScheduleChange:
         schedule = self._known.get((due.schedule_id, due.revisions))
         if schedule is None:
-            problem = "this scheduler can't read it: `dts schedule show` says why"
+            problem = phrase("trouble.unreadable", "this scheduler can't read it: `dts schedule show` says why")
             log.error("schedule %s does not run: %s", due.schedule_id, problem)
             return ScheduleChange(due.schedule_id, due.revisions, "skip", trouble=problem)
         decision = decide(schedule, due.schedule_id, due.state, now)

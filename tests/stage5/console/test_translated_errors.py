@@ -5,14 +5,20 @@ import re
 
 import pytest
 
+from common.clock import SystemClock
 from common.domain.schedules.schedule import Schedule
-from tests.stage5.console.conftest import Browser, ConsoleBackend
+from common.domain.term import Term
+from common.domain.versions import STAGE_5_FEATURES
+from stage2_zk.scheduler.scans.schedules import ScheduleScan
+from stage5_ops.jobs.model import Job
+from stage5_ops.jobs.operations import StoreJobs
+from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
 
 CHINESE = {"Accept-Language": "zh"}
 
 
 def detail_of(page: str) -> str:
-    found = re.search(r'role="alert">[^<]*<small>(.*?)</small>|</h1>\s*<p class="text">(.*?)</p>', page)
+    found = re.search(r'role="alert"[^>]*>[^<]*<small>(.*?)</small>|</h1>\s*<p class="text">(.*?)</p>', page)
     assert found, page
     return html.unescape(found[1] or found[2])
 
@@ -43,3 +49,25 @@ def test_a_refused_backfill_is_explained(browser: Browser, backend: ConsoleBacke
     for first, why in (("2020-01-01T00:00", "请缩短时间范围"), ("soon", "请输入带时区的时间")):
         period = {"from": first, "until": "2020-02-01T00:00"}
         assert why in browser.followed(browser.post("/schedules/often/backfill", None, None, **period)).text
+
+
+def test_a_refused_token_is_explained(guarded: ConsoleApp) -> None:
+    browser = guarded.browser()
+    browser.get("/language?to=zh-CN&back=/login")
+    assert detail_of(browser.log_in("dts_unknown").text) == "令牌不存在"
+
+
+def test_the_trouble_of_a_schedule_is_explained(browser: Browser, backend: ConsoleBackend) -> None:
+    backend.store.announce("scheduler s1", STAGE_5_FEATURES, [], 600)
+    jobs = StoreJobs.on(backend.service)
+    jobs.put_job("step", Job.of({"task": {"content": "x"}}), "tester")
+    nightly = {"workflow": {"tasks": {"a": {"job": "step"}}}, "schedule": {"cron": "@daily"}}
+    jobs.put_job("nightly", Job.of(nightly), "tester")
+    backend.redis.delete("job:step")
+    backend.redis.hset("schedule:nightly", mapping={"last": "2020-01-01T00:00:00Z", "next": "2020-01-02T00:00:00Z"})
+    backend.redis.hset("schedule:nightly", "waiting", "20200101T000000Z")
+    backend.redis.zadd("schedules:next", {"nightly": 0})
+    ScheduleScan(backend.store, Term("leader", 1), SystemClock()).step()
+    for path in ("/", "/jobs/nightly", "/schedules", "/schedules/nightly"):
+        assert "tasks.a：作业 'step' 不存在" in html.unescape(browser.get(path, **CHINESE).text), path
+        assert "tasks.a: there is no job 'step'" in html.unescape(browser.get(path).text)
