@@ -1,7 +1,6 @@
 """The lists of safety checks name code that exists. Switching the checks off takes minutes, and is done by hand."""
 
 from tests.chaos.teams.guards import GUARDS as TEAMS
-
 from tests.joined.guards import GUARDS as JOINED
 from tests.simulation.guards import GUARDS as SIMULATED
 from tests.stage1.guards import GUARDS as STAGE_1
