@@ -48,10 +48,22 @@ def roles(settings: Settings, valkey: Valkey | None, data: Path | None) -> dict[
 def _run_manager_and_scheduler(settings: Settings, client: Client) -> None:
     """They share a process, because each fork takes about 20 MiB (benchmarks/server.py). If one fails, both end."""
     signals = running.start(settings, logging.getLogger("dts.manager"), "manager")
-    scheduler = ThreadPoolExecutor(1).submit(running.run, partial(compose_scheduler, settings, client), signals)
+    compose = partial(compose_scheduler, _later_metrics_port(settings, 2), client)
+    scheduler = ThreadPoolExecutor(1).submit(running.run, compose, signals)
     scheduler.add_done_callback(lambda _: signals.stop.set())
-    running.run(partial(compose_manager, settings, client), signals)
+    running.run(partial(compose_manager, _later_metrics_port(settings, 1), client), signals)
     scheduler.result()
+
+
+def _later_metrics_port(settings: Settings, by: int) -> Settings:
+    """The parts can't share a port. If it is fixed, the API has it, and the others take the next ones."""
+
+    def later(address: str) -> str:
+        host, colon, port = address.rpartition(":")
+        return f"{host}{colon}{int(port) + by}" if port.isdecimal() and int(port) else address
+
+    moved = {"metrics_listen": later(settings.metrics_listen), "metrics_advertise": later(settings.metrics_advertise)}
+    return settings.model_copy(update=moved)
 
 
 def _run_api(settings: Settings, client: Client, data: Path | None) -> None:
