@@ -45,5 +45,5 @@ class ApprovalNotes:
                 self._noted.add("")
                 name = "The run"
             expires = ago(approval["until"], self._place.clock.time())
-            print_note(f"{name} waits for approval by another {approval['role']}, who can run (expires {expires}):")
+            print_note(f"{name} waits for approval (expires {expires}). Another {approval['role']} can run:")
             print_note(f"  dts approve {task_id}")

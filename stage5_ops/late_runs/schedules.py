@@ -4,7 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache
-from itertools import islice, takewhile
+from heapq import merge
+from itertools import groupby, islice, takewhile
 from typing import Any
 
 from common.domain.lateness import shortest
@@ -72,9 +73,10 @@ class ScheduleChecks:
         # Times from before the schedule or its job got a lateAfter are not late.
         since = parse_time(stored.fields["since"])
         checked = int(stored.fields.get("lateChecked") or max([since, *map(_changed_at, jobs)]))
-        times = list(islice(takewhile(lambda time: time + late_after < now, schedule.timing.times(checked)), BATCH))
+        waiting = stored.due.state.waiting
+        times = list(islice(takewhile(lambda time: time + late_after < now, _times(schedule, waiting, checked)), BATCH))
         checked = max(times, default=checked)
-        following = schedule.timing.next(checked)
+        following = next(_times(schedule, waiting, checked), None)
         again = None if following is None else following + late_after
         # A time from before the last change may only be one of the new definition.
         expected = following and (following > since or str(following) == stored.fields.get("lateNext"))
@@ -165,6 +167,12 @@ class ScheduleChecks:
             return False
         last = seconds_of(entry.until or entry.due_at)
         return not any(last <= at < time for at, _ in _fired(self._store.schedule_history(entry.id)))
+
+
+def _times(schedule: Schedule, waiting: Sequence[PendingRun], after: int) -> Iterator[int]:
+    """Yield the times after this one. A run that waits keeps its turn, even if its day has become a holiday."""
+    kept = sorted(run.time for run in waiting if not run.how and run.time > after)
+    return (time for time, _ in groupby(merge(kept, schedule.timing.times(after))))
 
 
 def _changed_at(job: StoredJob) -> float:

@@ -62,7 +62,12 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
     if workflow_id and (stored := store.workflows([workflow_id])[0]):
         written = json.loads(stored.fields.get("spec", "{}"))
         data["job"] = data.get("job") or stored.fields.get("job")
-        notify += [written.get("notify"), *(_of_tasks(written) if kind == "workflow" else ())]
+        if (note.get("data") or {}).get("scope") == "workflow" and (run := stored.job):
+            # The approval is for the whole workflow. The task only names it, and may be a run of another job.
+            data |= {"name": run.job_id, "job": run.job_id, "params": dict(run.params), "startedBy": run.started_by}
+            notify = [written.get("notify"), *_of_tasks(written), *notify]
+        else:
+            notify += [written.get("notify"), *(_of_tasks(written) if kind == "workflow" else ())]
         for one in written.get("tasks", {}).values():
             schedule_id = schedule_id or _schedule_of(workflow_id, one.get("tags", {}))
     if schedule_id and (found := store.schedules([schedule_id])[0]):

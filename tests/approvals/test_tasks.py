@@ -68,11 +68,15 @@ def _person(subject: str, name: str) -> str:
         (_person("17", "ann"), _person("17", "renamed"), "OWN_APPROVAL"),
         (_person("17", "ann"), _person("18", "ann"), "OK"),
         (_person("17", "ann"), ANN, "OK"),
+        (_person("17", "安~1"), _person("17", "a/b").replace("api-1", "api-2"), "OWN_APPROVAL"),
+        (_person("17", "ann"), f"api-1/{_person('17', 'ann')[-16:]}", "OK"),
+        ("schedule:ann", ANN, "OK"),
         (ANN, "api-1", "FORBIDDEN"),
         ("api-1", "cli", "FORBIDDEN"),
     ],
 )
 def test_only_another_known_caller_decides(store: Store, starter: str, approver: str, outcome: str) -> None:
+    """The pages ask login/identity.py, and the decision is made by decide.lua. They must agree."""
     run = store.start(by=starter)
     foreseen = store.approvals.approval(run, approver, admin=True)["request"]["refusal"]
     assert (foreseen["code"] if foreseen else "OK") == outcome

@@ -9,6 +9,7 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.workflows.workflow import Workflow
 from stage5_ops.jobs.model import Job
+from stage5_ops.notifications.audience import find_subject
 from tests.approvals.conftest import ANN, BOB, CAT, DEPLOY, Store, steps
 from tests.schedules.conftest import ScheduleHarness, harness
 
@@ -201,3 +202,15 @@ def test_a_retry_of_a_task_before_the_approval_of_its_workflow_needs_none(store:
     store.finish(f"{run}.build", fails=True)
     store.store.retry([f"{run}.build"], BOB)
     assert store.ready() == [f"{run}.build"]
+
+
+@pytest.mark.parametrize(("own", "told"), [({"notify": "mailto:leads@example.com"}, "leads"), ({}, "builders")])
+def test_the_request_of_a_workflow_is_announced_as_that_of_its_job(
+    store: Store, own: dict[str, str], told: str
+) -> None:
+    store.put("build", task={"content": "./build", "notify": "mailto:builders@example.com"})
+    workflow = steps(first={"job": "build"}) | own
+    run = store.start(store.put("release", params=DEPLOY["params"], workflow=workflow, approval={}))
+    subject = find_subject(store.store, {"event": "approval", "taskId": f"{run}.first", "data": {"scope": "workflow"}})
+    assert (subject.data["job"], subject.data["params"]) == ("release", {"version": "1.4.2"})
+    assert [one.url for one in subject.receivers("approval", [])] == [f"mailto:{told}@example.com"]

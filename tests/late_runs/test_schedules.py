@@ -213,3 +213,18 @@ def test_a_pause_until_a_time_ends_then_or_earlier(harness: LateHarness, resumed
         harness.service.resume_schedule("hourly", "tester")
     harness.looks(after=5 * HOUR)
     assert told(harness) == [("schedule.late", due, "no-scheduler")]
+
+
+@pytest.mark.parametrize("holiday", ["2027-10-01", "2027-01-15"])
+def test_a_run_that_waits_is_late_whatever_its_calendar_says_by_then(harness: LateHarness, holiday: str) -> None:
+    calendars = StoreCalendars.on(harness.service)
+    calendars.put_calendar("cn", {}, "ann")
+    harness.schedule(lateAfter="30m", calendar="cn", overlap="queue")
+    harness.leads(after=HOUR)
+    harness.leads(after=HOUR)  # 10:00 waits for 09:00
+    harness.looks(after=10 * MINUTE)
+    calendars.put_calendar("cn", {"holidays": [holiday]}, "ann")
+    harness.leads()
+    harness.looks(after=10 * MINUTE)
+    harness.looks(after=11 * MINUTE)
+    assert told(harness) == [("task.late", "09:00", ""), ("schedule.late", "10:00", "waiting")]
