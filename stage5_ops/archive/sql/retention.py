@@ -55,7 +55,12 @@ class Retention:
         with self._database.reading() as connection:
             rule = _Rule(connection, now_ms, self._seconds, keeps)
             rows = self._candidates(connection, rule)
-            groups = [group for group in _groups(connection, rows) if all(map(rule.has_expired, group))]
+            parents = lookups.workflow_rows(connection, (row.workflow for row in rows if row.workflow))
+            groups = [
+                group
+                for group in _groups(connection, rows)
+                if rule.has_expired(group, parents.get(TaskKey(group[0].workflow, group[0].created_ms)))
+            ]
         return Expired([[_entry(row) for row in group] for group in groups], more=bool(self._owners))
 
     def delete(self, groups: Sequence[Sequence[ListEntry]], now_ms: int) -> list[ListEntry]:
@@ -145,8 +150,13 @@ class _Rule:
         self._connection, self._now, self._seconds, self._keeps = connection, now_ms, seconds, keeps
         self._oldest_kept: dict[str, int] = {}
 
-    def has_expired(self, row: Any) -> bool:
-        old = row.ended_ms < self._ended_before(row.job) and row.created_ms < self.created_before(row.job)
+    def has_expired(self, group: Sequence[Any], workflow: Any) -> bool:
+        """The job of the tasks' workflow counts, too, because each of them can be a run of another job."""
+        outer = [workflow.job] if workflow and workflow.job else []
+        return all(self._is_old(row, job) for row in group for job in (row.job, *outer))
+
+    def _is_old(self, row: Any, job: str | None) -> bool:
+        old = row.ended_ms < self._ended_before(job) and row.created_ms < self.created_before(job)
         return bool(old) and not _is_protected(row, self._now)
 
     def created_before(self, job: str | None) -> int:

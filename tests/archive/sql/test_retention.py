@@ -63,6 +63,17 @@ def test_a_deleted_job_keeps_its_runs_for_its_own_time_and_the_last_ten_for_the_
     assert left == {*(f"brief-{n}" for n in range(4, 14)), *(f"long-{n}" for n in range(14))}
 
 
+def test_a_job_whose_steps_are_all_runs_of_other_jobs_keeps_its_runs(archive: Archive) -> None:
+    runs = {f"{job}-{n}": (job, OLD + n) for job in ("long", "usual") for n in range(12)}
+    archive.tables.store(
+        [task(f"{run}.a", at, workflow=run, job="step") for run, (_, at) in runs.items()],
+        [workflow(run, "a", at, job=job) for run, (job, at) in runs.items()],
+    )
+    archive.tables.store([task(f"step-{n}", NOW - n, job="step") for n in range(10)])
+    left = left_after_a_pass(archive, {"step": 3600, "long": 60 * 86_400, "usual": None})
+    assert {f"{run}.a" for run in runs} - left == {"usual-0.a", "usual-1.a"}
+
+
 def test_a_new_job_with_the_same_id_replaces_the_keep_of_a_deleted_one(store: TaskStore) -> None:
     jobs, writer, plain = JobStore(store), Writer("test"), {"task": {"content": "true"}, "description": '"keep": 1'}
     jobs.put("a", Job.of(plain | {"keep": "30d"}), writer)
