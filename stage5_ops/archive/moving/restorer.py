@@ -45,7 +45,12 @@ class Restorer:
         for workflow_id, created in parents:
             if workflow_id in workflows and workflows[workflow_id].created_ms != created:
                 return Answer.CONFLICT
-            rows |= {row.key: row for row in tables.workflow_tasks(ArchivedWorkflow(workflow_id, created, {}))}
+            members = tables.workflow_tasks(ArchivedWorkflow(workflow_id, created, {}))
+            # The script sees only the newer tasks that are in Redis.
+            newest = tables.newest([row.task_id for row in members if row.key not in rows], with_outputs=False)
+            if any(row.created_ms > created for row in newest.values()):
+                return Answer.CONFLICT
+            rows |= {row.key: row for row in members}
         tables.protect(list(rows))
         if len(tables.revisions(list(rows))) < len(rows):
             # Their retention in the archive ended just now.

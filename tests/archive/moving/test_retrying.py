@@ -9,6 +9,7 @@ from common.domain.errors import Unavailable
 from common.domain.status import Answer, Status
 from common.domain.versions import STAGE_5_FEATURES
 from common.service.store_service import StoreService
+from dts_tools.lab.until import until
 from stage5_ops.archive.moving import mover, restorer, writer
 from stage5_ops.archive.moving.mover import Timing
 from stage5_ops.jobs.model import Job
@@ -126,6 +127,17 @@ def test_a_workflow_does_not_come_back_over_a_newer_task(world: World) -> None:
     world.driver.submit("w.b", content="newer")
     assert world.store.retry(["w.a"], "ann") == [Answer.STALE_STATE]
     assert (world.hash("w.a"), world.hash("w.b")["content"]) == ({}, "newer")
+
+
+def test_a_workflow_does_not_hide_a_newer_task_that_is_archived_too(world: World) -> None:
+    world.workflow("w", a={}, b={"needs": ["a"]})
+    world.run("w.a", fails=True)
+    world.settle(STUB_LEAVES)
+    until(lambda: world.mover().link.now_ms() > world.row("w.b").created_ms)
+    world.ended("w.b", content="newer")
+    world.settle(STUB_LEAVES)
+    assert world.store.retry(["w.a"], "ann") == [Answer.STALE_STATE]
+    assert (world.store.task_hash("w.b") or {})["content"] == "newer"
 
 
 def test_the_run_of_a_job_is_among_its_runs_again(world: World) -> None:
