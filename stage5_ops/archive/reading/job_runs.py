@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from common.domain.status import Status
+from common.domain.versions import LATE_AFTER
 from common.service.operations import Document
 from common.store.search import IndexEntry, entry_of
 from common.store.tasks import TaskStore
@@ -13,7 +14,6 @@ from stage5_ops.archive.reading.source import ArchiveUnavailable, milliseconds
 from stage5_ops.archive.reading.tasks import TaskReads
 from stage5_ops.archive.sql.records import ArchivedRun, TaskKey
 from stage5_ops.jobs.history import Detail, JobHistory
-from stage5_ops.late_runs.store import LateStore
 
 if TYPE_CHECKING:
     from stage5_ops.archive.sql.database import ArchiveDatabase
@@ -57,23 +57,18 @@ class ArchivedJobHistory(JobHistory):
         """Add the archive's runs to the answers of read_runs.lua."""
         border, answers = self._source.border(), dict(zip(job_ids, found, strict=True))
         lacking = {job: one for job, one in answers.items() if border and not _suffices(one, detail, border)}
+        may_be_late = bool(lacking) and detail == "brief" and LATE_AFTER in self._store.used_features()
         before = (min(int(after[0][:20]), 2**62), after[1]) if after[1] else None
 
         def read(database: "ArchiveDatabase") -> dict[str, Document]:
             rows = database.runs_of_jobs(list(lacking), count + 1, before)
             merged = {job: _merged(one, rows[job], detail, count) for job, one in lacking.items()}
-            if detail == "whole":
-                _add_details(database, [run for one in merged.values() for run in one["runs"] if "key" in run])
+            if detail == "whole" or may_be_late:
+                archived = [run for one in merged.values() for run in one["runs"] if "key" in run]
+                _add_details(database, archived, with_causes=detail == "whole")
             return merged
 
         answers |= self._source.ask(read) if lacking else {}
-        if detail == "brief":
-            # The archive's index of runs lacks this mark.
-            archived = [run for job in lacking for run in answers[job]["runs"] if "key" in run]
-            for run, late in zip(
-                archived, LateStore(self._store).entries([run["run"] for run in archived]), strict=True
-            ):
-                run["late"] = bool(late)
         return [answers[job] for job in job_ids]
 
 
@@ -106,14 +101,15 @@ def _run(row: ArchivedRun) -> Document:
     return run | {name: _stamp(ms) for name, ms in times.items() if ms}
 
 
-def _add_details(database: "ArchiveDatabase", runs: Sequence[Document]) -> None:
-    """Add the revision and the parameters of each run, and why it failed."""
+def _add_details(database: "ArchiveDatabase", runs: Sequence[Document], *, with_causes: bool) -> None:
+    """Add the revision and the parameters of each run, and whether it was late. `with_causes`: why workflows failed."""
     workflows = database.workflows_by_key([run["key"] for run in runs if run["run"].startswith("workflow:")])
     members = {
         key: [TaskKey(task_id, key.created_ms) for task_id in StoredWorkflow(dict(row.fields)).task_ids]
         for key, row in workflows.items()
     }
-    failed = [key for run in runs if run["tasks"][0][0] != Status.SUCCESS for key in members.get(run["key"], ())]
+    explained = [run for run in runs if with_causes and run["tasks"][0][0] != Status.SUCCESS]
+    failed = [key for run in explained for key in members.get(run["key"], ())]
     tasks = database.tasks([*(run["key"] for run in runs if run["key"] not in workflows), *failed], with_outputs=False)
     for run in runs:
         key = run["key"]

@@ -14,6 +14,7 @@ from common.domain.query import Query
 from common.domain.status import Answer, Status
 from dts_tools.cli.root import root
 from stage5_ops.archive.opening import Archive
+from stage5_ops.late_runs.keys import LateKeys
 from tests.archive.reading.history import BROKE, History
 from tests.servers import RedisServer
 
@@ -138,6 +139,8 @@ def test_the_most_common_reads_are_the_same_from_the_archive(history: History, l
     history.use(local_archive)
     history.moves.drop_stubs()
     assert _only_live_tasks_are_in_redis(history)
+    # The list of late runs forgets old ones.
+    assert history.redis.delete(LateKeys(history.keys).runs)
     _differences(reader.read(["admin"]), wanted)
 
 
