@@ -89,11 +89,14 @@ class Api(Generic[T]):
         The text is not a pattern, and its case is ignored. The first 512 bytes and the last 2 KiB of each attempt's
         output are searched. Raises InvalidTask if the text is empty, too long or has several lines.
         """
-        cursor = ""
+        cursor, seen = "", set[str]()
         while True:
             page = search_page(self._http, text, query or Query(), 100, cursor)
             for one in page["matches"]:
-                yield Match(self._read(one["task"]), one["attempt"], one["line"], one["start"], one["end"])
+                # A task that was running can be on a later page again, once it has ended.
+                if one["task"]["taskId"] not in seen:
+                    seen.add(one["task"]["taskId"])
+                    yield Match(self._read(one["task"]), one["attempt"], one["line"], one["start"], one["end"])
             if not (cursor := page["nextCursor"]):
                 return
 

@@ -64,7 +64,9 @@ class OutputSearch:
                 return MatchPage(matches, f"{name}:", timed_out=len(matches) < limit)
             while True:
                 found, position = parts[name](limit - len(matches), position)
-                matches += found
+                # A task can end, and be archived, between the two parts.
+                seen = {one.task.task_id for one in matches}
+                matches += [one for one in found if one.task.task_id not in seen]
                 if not position:
                     break
                 if len(matches) == limit or self._left() <= 0:

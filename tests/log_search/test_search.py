@@ -95,6 +95,21 @@ def test_a_search_that_is_out_of_time_says_so_and_can_be_continued(
             list(dts.grep(as_text("连接".encode("gbk"))))
 
 
+def test_a_task_that_ends_between_two_requests_is_found_once(
+    backend: ArchivedBackend, make_api: MakeApi, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    backend.ran("old", "needle\n")
+    running = backend.run(backend.submit("t"))
+    backend.prints(running, "needle\n")
+    monkeypatch.setattr("stage5_ops.log_search.search.SECONDS", 0.0)
+    with Client(make_api().serve()) as dts:
+        matches = dts.grep("needle")
+        assert next(matches).task.task_id == "t"
+        backend.ends(running)
+        backend.mover.settle()
+        assert [one.task.task_id for one in matches] == ["old"]
+
+
 def test_dts_list_prints_the_line_in_its_last_column(backend: ArchivedBackend) -> None:
     backend.ran("t", "connection\trefused\x07\n")
     backend.mover.settle()
