@@ -17,9 +17,9 @@ from common.store.search import matches_query
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.archive.handle import archive_of
-from stage5_ops.archive.reading.source import ArchiveSource, milliseconds
+from stage5_ops.archive.reading.source import ArchiveSource
 from stage5_ops.archive.reading.tasks import TaskReads
-from stage5_ops.archive.sql.records import TaskKey
+from stage5_ops.archive.sql.records import TaskKey, stamp_ms
 from stage5_ops.archive.sql.search.excerpts import excerpt_of
 from stage5_ops.archive.sql.search.search_text import MatchingLine, matching_line
 from stage5_ops.log_search.results import Match, MatchPage
@@ -132,7 +132,7 @@ class OutputSearch:
 
     def _is_current(self, task: Task, created_ms: int) -> bool:
         """Return whether to list an archived task. It may have been retried since, or its id used again."""
-        same = milliseconds(task.created_at) == created_ms
+        same = stamp_ms(task.created_at) == created_ms
         return same and task.status not in self._live.statuses and matches_query(self._query, task)
 
     def _left(self) -> float:

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from common.domain.status import Status
 from common.transports.redis.client import redis_errors
 from stage5_ops.archive.keys import NEEDED_BY, RESULT_LEFT, STUB
-from stage5_ops.archive.moving.link import Link, created_ms
-from stage5_ops.archive.sql.records import TaskKey
+from stage5_ops.archive.moving.link import Link
+from stage5_ops.archive.sql.records import TaskKey, stamp_ms
 
 _FIELDS = ("status", "createdAt", "workflow", "needs", "when", "reason", "waitsFor", STUB, RESULT_LEFT)
 
@@ -26,7 +26,7 @@ class Found:
 
     @property
     def key(self) -> TaskKey:
-        return TaskKey(self.task_id, created_ms(self.fields.get("createdAt")) or 0)
+        return TaskKey(self.task_id, stamp_ms(self.fields.get("createdAt")))
 
     @property
     def has_left(self) -> bool:
@@ -90,7 +90,7 @@ class TaskGraph:
         self._workflows.add(workflow)
         with redis_errors():
             created, names = store.redis.hmget(store.keys.workflow(workflow.task_id), "createdAt", "tasks")
-        if created_ms(str(created)) != workflow.created_ms:
+        if stamp_ms(str(created)) != workflow.created_ms:
             stored = self._link.archive.tables.workflows([workflow.task_id]).get(workflow.task_id)
             names = stored.fields.get("tasks") if stored else ""
         return [f"{workflow.task_id}.{name}" for name in str(names or "").split()]

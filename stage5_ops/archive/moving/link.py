@@ -1,7 +1,6 @@
 """Internal. Link: the store and its archive, as the steps of archiving use them."""
 
 from collections.abc import Sequence
-from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from common.store.scripts import Scripts
@@ -9,7 +8,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.archive.binding import SCRIPTS
 from stage5_ops.archive.keys import STUB, ArchiveKeys
-from stage5_ops.archive.sql.records import ArchivedWorkflow
+from stage5_ops.archive.sql.records import ArchivedWorkflow, stamp_ms
 
 if TYPE_CHECKING:
     from stage5_ops.archive.opening import Archive
@@ -45,19 +44,11 @@ def as_hash(flat: Sequence[str]) -> dict[str, str]:
     return dict(zip(flat[::2], flat[1::2], strict=True))
 
 
-def created_ms(text: str | None) -> int | None:
-    """Convert the field `createdAt` to the time in a row's key; None if it is invalid."""
-    try:
-        return round(datetime.fromisoformat(text or "").timestamp() * 1000)
-    except ValueError:
-        return None
-
-
 def workflow_records(found: Sequence[tuple[str, Sequence[str]]], now_ms: int) -> list[ArchivedWorkflow]:
     """Convert the ids and hashes of workflows that a script has read. Stubs and invalid ones are left out."""
     hashes = {workflow_id: as_hash(flat) for workflow_id, flat in found}
     return [
         ArchivedWorkflow(workflow_id, created, fields, now_ms)
         for workflow_id, fields in hashes.items()
-        if STUB not in fields and (created := created_ms(fields.get("createdAt")))
+        if STUB not in fields and (created := stamp_ms(fields.get("createdAt")))
     ]

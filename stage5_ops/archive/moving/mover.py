@@ -12,10 +12,10 @@ from common.transports.redis.client import redis_errors
 from stage5_ops.archive.binding import bind
 from stage5_ops.archive.keys import STUB
 from stage5_ops.archive.moving.counts import Recount, deleting
-from stage5_ops.archive.moving.link import BATCH, Link, created_ms, workflow_records
+from stage5_ops.archive.moving.link import BATCH, Link, workflow_records
 from stage5_ops.archive.moving.writer import QueueWriter
 from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql.records import AuditRecord, ListEntry, TaskKey
+from stage5_ops.archive.sql.records import AuditRecord, ListEntry, TaskKey, stamp_ms
 from stage5_ops.archive.sql.retention import Retention
 from stage5_ops.jobs.keep import job_keeps
 
@@ -176,5 +176,5 @@ class Mover:
         return {
             entry
             for entry, fields in zip(entries, found, strict=True)
-            if isinstance(fields, list) and not fields[1] and created_ms(fields[0]) == entry.created_ms
+            if isinstance(fields, list) and not fields[1] and stamp_ms(fields[0]) == entry.created_ms
         }

@@ -6,8 +6,9 @@ from common.domain.audit import AuditQuery
 from common.store.audit import Document, entry_document
 from common.transports.redis.client import redis_errors
 from stage5_ops.archive.keys import ArchiveKeys
-from stage5_ops.archive.reading.source import ArchiveUnavailable, milliseconds
+from stage5_ops.archive.reading.source import ArchiveUnavailable
 from stage5_ops.archive.reading.tasks import TaskReads
+from stage5_ops.archive.sql.records import stamp_ms
 
 
 class AuditReads(TaskReads):
@@ -34,4 +35,4 @@ class AuditReads(TaskReads):
             pipe.xrange(self.keys.audit, count=1)
             answers: list[Any] = pipe.execute()
         bound, oldest = answers
-        return bool(bound) and not (oldest and milliseconds(query.since) > int(oldest[0][0].partition("-")[0]))
+        return bool(bound) and not (oldest and stamp_ms(query.since) > int(oldest[0][0].partition("-")[0]))

@@ -10,9 +10,9 @@ from common.service.operations import Document
 from common.store.search import IndexEntry, entry_of
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
-from stage5_ops.archive.reading.source import ArchiveUnavailable, milliseconds
+from stage5_ops.archive.reading.source import ArchiveUnavailable
 from stage5_ops.archive.reading.tasks import TaskReads
-from stage5_ops.archive.sql.records import ArchivedRun, TaskKey
+from stage5_ops.archive.sql.records import ArchivedRun, TaskKey, stamp_ms
 from stage5_ops.jobs.history import Detail, JobHistory
 
 if TYPE_CHECKING:
@@ -125,7 +125,7 @@ def _add_details(database: "ArchiveDatabase", runs: Sequence[Document], *, with_
 
 
 def _place(run: Document) -> IndexEntry:
-    return IndexEntry(milliseconds(run.get("createdAt")), run["run"])
+    return IndexEntry(stamp_ms(run.get("createdAt")), run["run"])
 
 
 def _stamp(ms: int) -> str:

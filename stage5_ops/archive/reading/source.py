@@ -2,7 +2,6 @@
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from datetime import datetime
 from typing import TYPE_CHECKING, TypeVar
 
 from common.domain.errors import Unavailable, Unready
@@ -12,7 +11,7 @@ from stage5_ops.archive.handle import archive_of
 from stage5_ops.archive.keys import ArchiveKeys
 from stage5_ops.archive.objects import StoredOutput, read_output
 from stage5_ops.archive.reading.guard import Guard
-from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask, TaskKey
+from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask, TaskKey, stamp_ms
 
 if TYPE_CHECKING:
     from stage5_ops.archive.opening import Archive
@@ -89,17 +88,9 @@ class ArchiveSource:
         return archive
 
 
-def milliseconds(stamp: str | None) -> int:
-    """Convert a time in a hash to ms since 1970; an invalid one becomes 0."""
-    try:
-        return round(datetime.fromisoformat(stamp or "").timestamp() * 1000)
-    except (ValueError, OverflowError):
-        return 0
-
-
 def key_of(own_id: str, fields: Mapping[str, str]) -> TaskKey:
     """Return the archive's key for the hash of a task or workflow."""
-    return TaskKey(own_id, milliseconds(fields.get("createdAt")))
+    return TaskKey(own_id, stamp_ms(fields.get("createdAt")))
 
 
 def lost_row(task_id: str) -> ArchiveUnavailable:

@@ -6,7 +6,16 @@ and surrogates in place of bytes that are not UTF-8.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import NamedTuple
+
+
+def stamp_ms(stamp: str | None) -> int:
+    """Convert a time in a hash, like `createdAt`, to ms since 1970. A missing or invalid one becomes 0."""
+    try:
+        return round(datetime.fromisoformat(stamp or "").timestamp() * 1000)
+    except (ValueError, OverflowError):
+        return 0
 
 
 class TaskKey(NamedTuple):

@@ -4,15 +4,14 @@ import hashlib
 import json
 import re
 import zlib
-from collections.abc import Mapping, Sequence
-from datetime import datetime
+from collections.abc import Sequence
 from typing import Any
 
 from common.domain.errors import CorruptTask
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from stage5_ops.archive.objects.names import task_prefix
-from stage5_ops.archive.sql.records import ArchivedTask, ArchivedWorkflow
+from stage5_ops.archive.sql.records import ArchivedTask, ArchivedWorkflow, stamp_ms
 
 Row = dict[str, Any]
 DAY_MS = 86_400_000
@@ -129,13 +128,6 @@ def _schedule_of(run_id: str) -> str | None:
 
 
 def _times(tasks: Sequence[ArchivedTask]) -> Row:
-    started = [ms for task in tasks if (ms := _milliseconds(task.fields, "startedAt"))]
-    finished = [_milliseconds(task.fields, "finishedAt") or task.ended_ms for task in tasks]
+    started = [ms for task in tasks if (ms := stamp_ms(task.fields.get("startedAt")))]
+    finished = [stamp_ms(task.fields.get("finishedAt")) or task.ended_ms for task in tasks]
     return {"started_ms": min(started, default=None), "finished_ms": max(finished, default=None)}
-
-
-def _milliseconds(fields: Mapping[str, str], name: str) -> int | None:
-    try:
-        return round(datetime.fromisoformat(fields[name]).timestamp() * 1000)
-    except (KeyError, ValueError, OverflowError):
-        return None

@@ -20,8 +20,8 @@ from common.store.writing import BATCH
 from stage5_ops.archive.handle import archive_of
 from stage5_ops.archive.objects import DamagedObject, ObjectStore, task_prefix
 from stage5_ops.archive.reading.guard import Guard
-from stage5_ops.archive.reading.source import milliseconds
 from stage5_ops.archive.reading.store import ArchivedStore
+from stage5_ops.archive.sql.records import stamp_ms
 from stage5_ops.artifacts.protocol import PIECE, FileList, Limits, State
 
 FIELD = "artifacts:"
@@ -52,7 +52,7 @@ class TaskFiles:
     """By attempt; only those that have left files."""
 
     def object_name(self, attempt: int, part: int | str) -> str:
-        return f"{task_prefix(self.task_id, milliseconds(self.created_at))}artifacts-{attempt}-{part}"
+        return f"{task_prefix(self.task_id, stamp_ms(self.created_at))}artifacts-{attempt}-{part}"
 
 
 class ArtifactStore:
