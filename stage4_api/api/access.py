@@ -126,10 +126,9 @@ class AccessControl:
         if self.open:
             self._count(address, "")
             return None
-        scheme, _, secret = headers.get("Authorization", "").partition(" ")
-        if scheme.lower() != "bearer" or not secret.strip():
+        if not (secret := bearer_token(headers)):
             raise self._refusal(UNAUTHENTICATED, "send the header `Authorization: Bearer <token>`")
-        token = self._whose(secret.removeprefix(MARK).strip())
+        token = self._whose(secret)
         self.allow(token, role, route)
         return token
 
@@ -238,6 +237,12 @@ class RateLimiter:
                 phrase("access.rate", "the limit is {} requests per second", f"{self._rate:g}"),
                 retry_after=wait,
             )
+
+
+def bearer_token(headers: Headers) -> str:
+    """Return the secret in the header Authorization; '' if it has none."""
+    scheme, _, secret = headers.get("Authorization", "").partition(" ")
+    return secret.removeprefix(MARK).strip() if scheme.lower() == "bearer" else ""
 
 
 def is_local(host: str) -> bool:

@@ -33,7 +33,7 @@ from stage4_api.api import (
     tasks,
     workflows,
 )
-from stage4_api.api.access import AccessControl
+from stage4_api.api.access import AccessControl, bearer_token
 from stage4_api.api.denial_log import DenialLog
 from stage4_api.api.openapi import openapi
 from stage4_api.api.problems import BAD_PATH, NOT_FOUND, Problem
@@ -194,7 +194,9 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         # Health checks are answered even if the API is busy.
         with app.context.working if route.role else nullcontext():
             answer = route.handler(access.context_for(token, app.context), request)
-        return answer if isinstance(answer, Response) else make_response(answer)
+        if not isinstance(answer, Response):
+            return make_response(answer)
+        return output.end_with_session(answer, access.logins, bearer_token(sent.headers))
 
     # Only a parameter named `path` can have slashes.
     rule = re.sub(r"\{(\w+)\}", r"<\1>", route.path.replace("{path}", "<path:path>"))

@@ -3,7 +3,8 @@
 import logging
 import re
 from base64 import b64encode
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -15,6 +16,7 @@ from common.service.operations import role_of
 from common.service.store_service import StoreService
 from common.store.reading import Progress
 from stage4_api.api import models, requests
+from stage4_api.api.access import Logins
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import BAD_HEADER, CORRUPT_TASK, NOT_FOUND, TOO_MANY_STREAMS, Problem
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, Route, encode_json
@@ -119,11 +121,27 @@ def stream_log(context: Context, request: Request, form: "Form | None" = None) -
         context.service.read_log(task_id, position.attempt, position.offset, 4)
     if not context.streams.acquire(blocking=False):
         raise Problem(TOO_MANY_STREAMS, "read the log in parts, or try again later")
-    stream = _Stream(context, task_id, position, request.query.encoding, form or _as_text)
-    response = Response(stream.events(), content_type="text/event-stream")
+    events = _Stream(context, task_id, position, request.query.encoding, form or _as_text).events()
+    response = Response(events, content_type="text/event-stream")
     response.headers.update({"Cache-Control": "no-store", "X-Accel-Buffering": "no"})
     response.call_on_close(context.streams.release)
+    response.call_on_close(events.close)
     return response
+
+
+def end_with_session(response: Response, logins: Logins | None, secret: str) -> Response:
+    """If the response is a stream for a person's session, let it end with that. A task can run for days."""
+    if logins and logins.is_session(secret) and response.mimetype == "text/event-stream":
+        response.response = _while_valid(response.iter_encoded(), logins, secret)
+    return response
+
+
+def _while_valid(events: Iterator[bytes], logins: Logins, secret: str) -> Iterator[bytes]:
+    for event in events:
+        with suppress(Unavailable):
+            if logins.whose(secret) is None:
+                return
+        yield event
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +171,7 @@ class _Stream:
         """Whether the attempt's output was complete at the last read; how long its end has been late."""
         self._rest, self._silent, self._hinted = FIRST_REST, 0.0, False
 
-    def events(self) -> Iterator[bytes]:
+    def events(self) -> Generator[bytes, None, None]:
         yield b": output follows\n\n"
         with self._context.follower.following(self._task_id) as watch:
             yield from self._events(watch)

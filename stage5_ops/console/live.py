@@ -68,7 +68,9 @@ class _OpenPage:
         name = (origin() + request.full_path, visit.words.language, visit.role, visit.jobs)
         key = visit.session.form_key(self._console.seal)
         newest = newest or self._newest_mark()
-        text, (self._mark, self._stale) = self._console.sheets.latest(name, newest, key.encode(), render, since)
+        text, (self._mark, self._stale) = self._console.sheets.latest(
+            name, newest, key.encode(), render, since, shareable=lambda: visit.shareable
+        )
         return text
 
     def changes(self, shown: bytes) -> Iterator[bytes]:

@@ -75,6 +75,8 @@ class PageRequest:
     """Why no task-manager could check the session's token; the page then shows only that."""
     token: Token | None = None
     """That of the session."""
+    shareable: bool = False
+    """Whether the rendered page is the update of a live page. Only those are the same for all users of a role."""
 
     @property
     def context(self) -> Context:
@@ -95,6 +97,7 @@ class PageRequest:
         now = self.context.clock.time()
         shown = {"visit": self, "t": self.words, "now": now, "alarms": self._alarms(now), "stale": stale()}
         shown["update"] = LIVE in request.headers
+        self.shareable = LIVE in request.headers and bool(values.get("live"))
         text = self.console.pages.get_template(template).render(shown | values)
         return Response(text.encode(errors="replace"), status, content_type="text/html; charset=utf-8")
 

@@ -19,6 +19,7 @@ class _RenderedPage:
     text: bytes = b""
     key: bytes = b""
     """The form key in the text."""
+    shareable: bool = True
     mark: Hashable = None
     at: float = 0.0
     """When it was rendered, in seconds since 1970."""
@@ -33,12 +34,20 @@ class RenderCache:
         self._known: OrderedDict[Hashable, _RenderedPage] = OrderedDict()
 
     def latest(
-        self, page: Hashable, mark: Hashable, key: bytes, render: Callable[[], bytes], since: float
+        self,
+        page: Hashable,
+        mark: Hashable,
+        key: bytes,
+        render: Callable[[], bytes],
+        since: float,
+        *,
+        shareable: Callable[[], bool] = lambda: True,
     ) -> tuple[bytes, Any]:
         """Return the content of a page with the form key of this session, and its mark. Blocks while it is rendered.
 
         `mark` is a value that changes with the content. If it has changed twice in a moment, the content is still the
-        earlier one. The content is not older than `since`, in seconds since 1970.
+        earlier one. The content is not older than `since`, in seconds since 1970. `shareable` is called after
+        `render`; if it returns False, no other session gets that content.
         """
         with self._lock:
             sheet = self._known.setdefault(page, _RenderedPage())
@@ -47,6 +56,8 @@ class RenderCache:
                 self._known.popitem(last=False)
         with sheet.lock:
             now = self._clock.time()
-            if sheet.at < since or (mark != sheet.mark and not 0 <= now - sheet.at < SPACING):
+            foreign = not sheet.shareable and sheet.key != key
+            if foreign or sheet.at < since or (mark != sheet.mark and not 0 <= now - sheet.at < SPACING):
                 sheet.text, sheet.key, sheet.mark, sheet.at = render(), key, mark, now
+                sheet.shareable = shareable()
             return sheet.text.replace(sheet.key, key), sheet.mark

@@ -91,9 +91,10 @@ def retry(visit: PageRequest) -> Response:
 def stream(visit: PageRequest) -> Response:
     """Stream the task's output as HTML lines."""
     query = parse_query(requests.StreamLog, request.args)
-    return output.stream_log(
+    response = output.stream_log(
         visit.context, Request({"taskId": _id(visit)}, query, None, request.headers, visit.by), LiveOutputRenderer()
     )
+    return output.end_with_session(response, visit.console.access.logins, visit.session.secret)
 
 
 def download_log(visit: PageRequest) -> Response:

@@ -17,6 +17,7 @@ from stage5_ops.console.formats import seconds_between
 from stage5_ops.login.errors import LoginRefused
 from stage5_ops.login.sessions.store import MAX_OF_PERSON
 from tests.login.team import Team, _slow_answers_are_waited_for, backend, make_api, team
+from tests.stage5.console.test_live import lines
 
 __all__ = ["_slow_answers_are_waited_for", "backend", "make_api", "team"]
 
@@ -193,3 +194,25 @@ def test_the_command_lists_and_ends_sessions(team: Team, url: str) -> None:
     assert dts("end", first).stdout == f"{first}\t{team.name('sam')}\tended\n"
     assert [dts(*words).exit_code for words in (["end", first], ["end", "--person", "sam"], ["end"])] == [3, 3, 2]
     assert json.loads(dts("end", "--person", "vera", "--json").stdout)["person"] == team.name("vera")
+
+
+def test_a_page_about_its_user_is_not_shared_when_it_updates_itself(team: Team) -> None:
+    """After an outage, the error page asks for the wanted page as a live page does."""
+    team.provider.add("vince", "staff")
+    shown = [next(lines(team.browser(person), "/me")) for person in ("vera", "vince")]
+    assert [(team.name("vera") in one, team.name("vince") in one) for one in shown] == [(True, False), (False, True)]
+
+
+@pytest.mark.parametrize("prefix", ["/api/v1", ""], ids=["api", "console"])
+def test_a_stream_of_output_ends_with_its_session(team: Team, prefix: str) -> None:
+    team.backend.submit("t")
+    attempt = team.backend.run("t")
+    team.backend.prints(attempt, "before\n")
+    headers = {"Authorization": f"Bearer {team.session('vera')}"} if prefix else {}
+    client = team.api.app.test_client() if prefix else team.browser("vera").client
+    with client.get(f"{prefix}/tasks/t/log/stream", headers=headers, buffered=False) as answer:
+        events = answer.iter_encoded()
+        assert any(b"before" in event for event in events)
+        assert team.ask(team.admin, "DELETE /api/v1/sessions?person=vera").json["ended"]
+        team.backend.ends(attempt, text="after\n", offset=len("before\n"))
+        assert list(events) == []
