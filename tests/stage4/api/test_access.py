@@ -55,6 +55,10 @@ def test_all_requests_except_probes_and_pages_need_a_token(guarded: tuple[ApiCli
         if path.startswith("/api/v1/hooks/"):
             assert api(route.method, path.replace("{jobId}", "x")).code == "BAD_SIGNATURE"
             continue
+        if route.method == "POST" and path.startswith("/api/v1/login/device"):
+            body = {"deviceCode": f"{'v' * 64}.code"} if route.body else None
+            assert "no provider for logins" in api(route.method, path, body).json["detail"]
+            continue
         answer = api(route.method, path)
         if route.role is None:
             assert answer.status == 200, path
