@@ -29,9 +29,12 @@ GUARDS = (
     ),
     *tested_by(
         "late_runs/test_runs.py",
-        ("late: only once", MARK, "marked or not late_at or not unchanged(name, ARGV[4])", "not late_at"),
         ("late: not if it ended in time", f"{LATE}/services.py", "self._runs.ended_by(state, ", "False and (state, "),
         ("late: also if it has ended meanwhile", f"{LATE}/runs.py", '"" < end <= time', '"" < end'),
+    ),
+    *tested_by(
+        "late_runs/test_races.py",
+        ("late: only once", MARK, "marked or not late_at or not unchanged(name, ARGV[4])", "not late_at"),
     ),
     *tested_by(
         "late_runs/test_schedules.py",
@@ -55,10 +58,8 @@ GUARDS = (
         ("calendar: a used one stays", "stage5_ops/calendars/scripts/delete_calendar.lua", "if users[1]", "if false"),
     ),
     *tested_by(
-        "webhooks",
+        "webhooks/test_deliveries.py",
         ("hook: copies get one run", f"{HOOKS}/scripts/claim.lua", "if not seen then", "if true then"),
-        ("hook: the signature is checked", f"{HOOKS}/signatures.py", "if any(hmac.", "if True or any(hmac."),
-        ("hook: an old timestamp is refused", f"{HOOKS}/signatures.py", "<= TOLERANCE", ">= 0"),
         ("hook: a ping can't come again as a push", f"{HOOKS}/receiver.py", "payload.event != claim.event", "False"),
         (
             "hook: a changed job is checked again",
@@ -68,10 +69,18 @@ GUARDS = (
         ),
     ),
     *tested_by(
+        "webhooks/test_signatures.py",
+        ("hook: an old timestamp is refused", f"{HOOKS}/signatures.py", "<= TOLERANCE", ">= 0"),
+        ("hook: the signature is checked", f"{HOOKS}/signatures.py", "if any(hmac.", "if True or any(hmac."),
+    ),
+    *tested_by(
         "login/test_code_flow.py",
         ("login: the issuer is checked", PROVIDER, '"iss": {"essential": True, "value": config.issuer},', ""),
         ("login: the nonce is checked", PROVIDER, '"nonce": nonce, "client_id"', '"client_id"'),
-        ("login: the expiry is checked", PROVIDER, "time()), LEEWAY)", "time()), 10**9)"),
+        ("login: the expiry is checked", PROVIDER, "time()), LEEWAY)", "time()), 10**10)"),
+    ),
+    *tested_by(
+        "login/test_sessions.py",
         ("login: an ID token counts once", f"{LOGIN}/scripts/start_session.lua", "if used_by then", "if false then"),
     ),
 )
