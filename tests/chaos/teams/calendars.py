@@ -28,6 +28,7 @@ class CalendarLoad(BackgroundLoad):
         self._holidays: list[Period] = []
 
     def start(self) -> None:
+        # It begins with a holiday, so that even a short run has one.
         self._change(0)
         times = {"every": "1s", "overlap": "allow", "calendar": CALENDAR}
         answered(lambda: self._client.apply_schedule(SCHEDULE, task={"content": self._journal.task(0)}, **times))
@@ -35,7 +36,7 @@ class CalendarLoad(BackgroundLoad):
 
     def stop(self) -> None:
         self.join()
-        self._change(0)
+        self._change(1)
         since = time.time()
         with suppress(WaitTimeout):
             until(lambda: max(self._created().values(), default=0) > since, RESUMES_WITHIN, every=0.5)
@@ -58,7 +59,7 @@ class CalendarLoad(BackgroundLoad):
             if (answered(lambda: self._client.calendar(CALENDAR)) or {}).get("revision") == revision:
                 self._holidays.append((since, now))
         today = datetime.now(UTC).date()
-        days = [today + timedelta(days=offset) for offset in (-1, 0, 1)] if number % 2 else []
+        days = [] if number % 2 else [today + timedelta(days=offset) for offset in (-1, 0, 1)]
         stored = answered(lambda: self._client.put_calendar(CALENDAR, holidays=days, weekend=()))
         self._holiday = (stored["revision"], time.time()) if days else None
 
