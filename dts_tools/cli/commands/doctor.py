@@ -21,6 +21,10 @@ if TYPE_CHECKING:
     from dts_tools.doctor.store_check import StoreCheckOptions
 
 RECORD = click.Path(exists=True, path_type=Path)
+_WAYS_TO_A_STORE = (
+    "--data DIR checks a `dts server` on this machine, --redis-url names another server, "
+    "`dts up 1 -d` starts stage 1 here"
+)
 
 
 @click.command(short_help="Check this machine, Redis and the stored data.")
@@ -145,7 +149,7 @@ def _build_report(
         ]
         report.why = "a setting is wrong"
     except Unavailable as error:
-        report.why = f"{error}; `dts up 1 -d` starts stage 1 here, --redis-url names another server"
+        report.why = f"{error}; {_WAYS_TO_A_STORE}"
     return report
 
 
