@@ -1,4 +1,4 @@
-"""Reads tasks, histories, logs and agents from the store."""
+"""Reads tasks, histories and logs from the store."""
 
 import json
 import logging
@@ -11,15 +11,15 @@ from redis import Redis
 from redis.exceptions import ResponseError
 
 from common.domain.errors import CorruptTask
-from common.domain.phrases import Phrase, decode_phrases, phrase, with_phrases
+from common.domain.phrases import Phrase, decode_phrases, phrase
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import UNPLACEABLE, Task
+from common.store.agents import AgentReader, scored_members
 from common.store.attempt_logs import LogReader
 from common.store.codec import decode_task
 from common.store.dependencies import limit_text, needs_text
-from common.store.hold import Hold, read_hold
 from common.store.keys import Keys
 from common.store.reasons import decode_entry
 from common.store.scripts import Scripts
@@ -47,12 +47,11 @@ class Progress(NamedTuple):
     attempt: int
 
 
-class TaskReader:
+class TaskReader(AgentReader):
     """Reads tasks, their histories and logs. Thread-safe; raises Unavailable and CorruptTask."""
 
     def __init__(self, redis: Redis, keys: Keys | None = None) -> None:
-        self.keys = keys or Keys()
-        self._redis = redis
+        super().__init__(redis, keys)
         self._scripts = Scripts(redis, self.keys)
         self._finder = TaskFinder(redis, self.keys)
         self._log_reader = LogReader(redis, self.keys)
@@ -142,7 +141,7 @@ class TaskReader:
             found = self._redis.zrange(self.keys.pending, 0, 0, withscores=True)
             if not found:
                 return 0.0
-            (task_id, turn), *_ = _pairs(found)
+            (task_id, turn), *_ = scored_members(found)
             priority = self._redis.hget(self.keys.task(task_id), "priority")
             seconds, micros = self._redis.time()
         # Its score is the time since which it is ready, minus a minute per level of priority (see ready in
@@ -197,83 +196,12 @@ class TaskReader:
         """
         return self._log_reader.read(task_id, attempt, offset, limit)
 
-    def leases(self, agent_ids: Iterable[str]) -> dict[str, dict[str, str]]:
-        """Return the info in each agent's lease; empty if the lease has expired."""
-        names = sorted(set(agent_ids))
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for name in names:
-                pipe.hgetall(self.keys.agent(name))
-            leases = pipe.execute()
-        return {
-            name: with_phrases(one, decode_phrases(one.pop("unreadyId", "")))
-            for name, one in zip(names, leases, strict=True)
-        }
-
-    def agents(self) -> list[str]:
-        """Return the ids of all agents that ever held a lease, sorted."""
-        with redis_errors():
-            return sorted(map(str, self._redis.smembers(self.keys.known_agents)))
-
-    def seen_agents(self) -> dict[str, dict[str, Any]]:
-        """Return when each agent last renewed its lease (`at`), its `host`, and whether it `stopped` by itself."""
-        with redis_errors():
-            found = self._redis.hgetall(self.keys.seen_agents)
-        return {str(agent): json.loads(text) for agent, text in found.items()}
-
-    def led(self) -> bool:
-        """Return whether a scheduler has ever led here, as from stage 2 on."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for key in (self.keys.epoch, self.keys.current_epoch, self.keys.hold):
-                pipe.exists(key)
-            fenced, current, held = pipe.execute()
-        # A hold sets the first key, too.
-        return bool(current if held else fenced)
-
-    def hold(self) -> Hold | None:
-        """Return the hold of a restored system, which starts nothing; None for all others."""
-        return read_hold(self._redis, self.keys)
-
-    def holders(self) -> list[str]:
-        """Return the ids of all agents that have tasks according to the tasks' hashes, sorted."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for status in IN_PROGRESS:
-                pipe.zrange(self.keys.index(status), 0, -1)
-            ids = [str(task_id) for found in pipe.execute() for task_id in found]
-            for task_id in ids:
-                pipe.hget(self.keys.task(task_id), "agent")
-            named = pipe.execute(raise_on_error=False)
-        return sorted({agent for agent in named if agent and isinstance(agent, str)})
-
-    def shut(self) -> dict[str, str]:
-        """Return the agents that get no new tasks: id -> "drained" or "quarantined"."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            pipe.time()
-            pipe.smembers(self.keys.drained)
-            pipe.zrange(self.keys.quarantined, 0, -1, withscores=True)
-            (seconds, micros), drained, quarantined = pipe.execute()
-        now = 1000 * seconds + micros / 1000
-        shut = {agent: "quarantined" for agent, until in _pairs(quarantined) if until > now}
-        return shut | {str(agent): "drained" for agent in drained}
-
     def cancelling(self, limit: int) -> list[Task]:
         """Return up to `limit` running tasks with a request to cancel, oldest request first."""
         with redis_errors():
             ids = self._redis.zrange(self.keys.cancelling, 0, limit - 1)
         found = decode_valid_tasks(self._hashes([str(task_id) for task_id in ids])) if ids else []
         return [task for task in found if task.status is Status.RUNNING and task.cancel_requested]
-
-    def last_applied(self) -> dict[str, tuple[str, int]]:
-        """Return the boot and number of each agent's newest status update that was applied."""
-        with redis_errors():
-            found = self._redis.hgetall(self.keys.applied)
-        parsed = {str(agent): str(text).partition(" ") for agent, text in found.items()}
-        return {agent: (boot, int(number)) for agent, (boot, _, number) in parsed.items() if number.isdecimal()}
-
-    def refused(self) -> dict[str, int]:
-        """Return how many updates of agents were refused, by answer."""
-        with redis_errors():
-            found = self._redis.hgetall(self.keys.refused)
-        return {str(answer): int(count) for answer, count in found.items()}
 
     def waiting(self, task_id: str) -> str:
         """Return why this task waits, as JSON: the scheduler's reason, or until when. '' if unknown.
@@ -309,20 +237,6 @@ class TaskReader:
             held = sorted(map(str, self._redis.smembers(self.keys.limit(key))))
         others = f" and {len(held) - 10} more" if len(held) > 10 else ""
         return {"because": limit_text(key), "heldBy": ", ".join(held[:10]) + others}
-
-    def held(self, agent_ids: Sequence[str]) -> list[int]:
-        """Return how many tasks each of these agents holds, in the given order."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for agent_id in agent_ids:
-                pipe.zcard(self.keys.held_tasks(agent_id))
-            return pipe.execute()
-
-    def held_ids(self, agent_ids: Sequence[str]) -> list[set[str]]:
-        """Return the ids of the tasks that each of these agents holds, in the given order."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for agent_id in agent_ids:
-                pipe.zrange(self.keys.held_tasks(agent_id), 0, -1)
-            return [set(map(str, ids)) for ids in pipe.execute()]
 
     def with_agent(self, agent_id: str, limit: int = 10_000, *, but: Container[str] = ()) -> list[Task]:
         """Return up to `limit` tasks that are assigned to this agent or run there, oldest assignment first.
@@ -421,10 +335,6 @@ def decode_hash(fields: Hash) -> Task | None:
             raise fields
     # A stub is what remains of a task that is only in the archive.
     return decode_task(fields) if fields and "stub" not in fields else None
-
-
-def _pairs(reply: Iterable[Sequence[Any]]) -> list[tuple[str, float]]:
-    return [(str(member), float(score)) for member, score in reply]
 
 
 def _decision(decision: dict[str, Any]) -> str:

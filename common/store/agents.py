@@ -1,0 +1,111 @@
+"""Reads what the store knows about agents and schedulers. Internal."""
+
+import json
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from redis import Redis
+
+from common.domain.phrases import decode_phrases, with_phrases
+from common.domain.status import IN_PROGRESS
+from common.store.hold import Hold, read_hold
+from common.store.keys import Keys
+from common.transports.redis.client import redis_errors
+
+
+class AgentReader:
+    """Reads leases, drains, and which tasks agents hold. Thread-safe; raises Unavailable."""
+
+    def __init__(self, redis: Redis, keys: Keys | None = None) -> None:
+        self.keys = keys or Keys()
+        self._redis = redis
+
+    def leases(self, agent_ids: Iterable[str]) -> dict[str, dict[str, str]]:
+        """Return the info in each agent's lease; empty if the lease has expired."""
+        names = sorted(set(agent_ids))
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for name in names:
+                pipe.hgetall(self.keys.agent(name))
+            leases = pipe.execute()
+        return {
+            name: with_phrases(one, decode_phrases(one.pop("unreadyId", "")))
+            for name, one in zip(names, leases, strict=True)
+        }
+
+    def agents(self) -> list[str]:
+        """Return the ids of all agents that ever held a lease, sorted."""
+        with redis_errors():
+            return sorted(map(str, self._redis.smembers(self.keys.known_agents)))
+
+    def seen_agents(self) -> dict[str, dict[str, Any]]:
+        """Return when each agent last renewed its lease (`at`), its `host`, and whether it `stopped` by itself."""
+        with redis_errors():
+            found = self._redis.hgetall(self.keys.seen_agents)
+        return {str(agent): json.loads(text) for agent, text in found.items()}
+
+    def led(self) -> bool:
+        """Return whether a scheduler has ever led here, as from stage 2 on."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for key in (self.keys.epoch, self.keys.current_epoch, self.keys.hold):
+                pipe.exists(key)
+            fenced, current, held = pipe.execute()
+        # A hold sets the first key, too.
+        return bool(current if held else fenced)
+
+    def hold(self) -> Hold | None:
+        """Return the hold of a restored system, which starts nothing; None for all others."""
+        return read_hold(self._redis, self.keys)
+
+    def holders(self) -> list[str]:
+        """Return the ids of all agents that have tasks according to the tasks' hashes, sorted."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for status in IN_PROGRESS:
+                pipe.zrange(self.keys.index(status), 0, -1)
+            ids = [str(task_id) for found in pipe.execute() for task_id in found]
+            for task_id in ids:
+                pipe.hget(self.keys.task(task_id), "agent")
+            named = pipe.execute(raise_on_error=False)
+        return sorted({agent for agent in named if agent and isinstance(agent, str)})
+
+    def shut(self) -> dict[str, str]:
+        """Return the agents that get no new tasks: id -> "drained" or "quarantined"."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            pipe.time()
+            pipe.smembers(self.keys.drained)
+            pipe.zrange(self.keys.quarantined, 0, -1, withscores=True)
+            (seconds, micros), drained, quarantined = pipe.execute()
+        now = 1000 * seconds + micros / 1000
+        shut = {agent: "quarantined" for agent, until in scored_members(quarantined) if until > now}
+        return shut | {str(agent): "drained" for agent in drained}
+
+    def last_applied(self) -> dict[str, tuple[str, int]]:
+        """Return the boot and number of each agent's newest status update that was applied."""
+        with redis_errors():
+            found = self._redis.hgetall(self.keys.applied)
+        parsed = {str(agent): str(text).partition(" ") for agent, text in found.items()}
+        return {agent: (boot, int(number)) for agent, (boot, _, number) in parsed.items() if number.isdecimal()}
+
+    def refused(self) -> dict[str, int]:
+        """Return how many updates of agents were refused, by answer."""
+        with redis_errors():
+            found = self._redis.hgetall(self.keys.refused)
+        return {str(answer): int(count) for answer, count in found.items()}
+
+    def held(self, agent_ids: Sequence[str]) -> list[int]:
+        """Return how many tasks each of these agents holds, in the given order."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for agent_id in agent_ids:
+                pipe.zcard(self.keys.held_tasks(agent_id))
+            return pipe.execute()
+
+    def held_ids(self, agent_ids: Sequence[str]) -> list[set[str]]:
+        """Return the ids of the tasks that each of these agents holds, in the given order."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for agent_id in agent_ids:
+                pipe.zrange(self.keys.held_tasks(agent_id), 0, -1)
+            return [set(map(str, ids)) for ids in pipe.execute()]
+
+
+def scored_members(reply: Iterable[Sequence[Any]]) -> list[tuple[str, float]]:
+    """Convert the reply of a ZRANGE with scores."""
+    return [(str(member), float(score)) for member, score in reply]
