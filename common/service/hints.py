@@ -50,10 +50,11 @@ class HintListener:
         """Set `woken` whenever a hint of this kind arrives for the task. Ask for each hint with `watch`."""
         hint = f"{kind}:{task_id}"
         with self._lock:
-            self._events.setdefault(hint, set()).add(woken)
             if not self._listening:
                 threading.Thread(target=self._listen, name="hints", daemon=True).start()
                 self._listening = True
+            # Last, because nothing would remove it if the thread can't start.
+            self._events.setdefault(hint, set()).add(woken)
         try:
             yield
         finally:

@@ -1,5 +1,6 @@
 """A watch gives one hint when its task ends or changes."""
 
+import threading
 from collections.abc import Callable
 
 import pytest
@@ -11,6 +12,7 @@ from common.domain.ids import IdGenerator
 from common.domain.result import Reason, failure
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
+from common.service.hints import HintListener
 from common.store.attempts import Assignment
 from common.store.watches import CHANGE, END
 from dts_tools.lab.until import until
@@ -118,3 +120,19 @@ def test_a_hint_that_redis_refuses_does_not_stop_the_end(one: Store) -> None:
     one.redis.set(one.keys.hints("w"), "not a list")
     assert one.store.cancel(["t"], "me") == [Answer.OK]
     assert one.store.history("t")[-1]["to"] == Status.CANCELLED
+
+
+def test_a_listener_stops_after_its_last_waiter_even_if_a_thread_could_not_start(
+    one: Store, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(_: threading.Thread) -> None:
+        raise RuntimeError("can't start new thread")
+
+    listener, before = HintListener(one.store, SystemClock()), set(threading.enumerate())
+    with monkeypatch.context() as patch:
+        patch.setattr(threading.Thread, "start", refuse)
+        with pytest.raises(RuntimeError), listener.listening("t", END, threading.Event()):
+            pass
+    with listener.listening("other", END, threading.Event()):
+        (thread,) = [one for one in set(threading.enumerate()) - before if one.name == "hints"]
+    until(lambda: not thread.is_alive())
