@@ -14,7 +14,7 @@ from common.executors.commands import CommandRunner
 from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
 from common.executors.outcomes import explained, read_outcome
-from common.executors.process import Command
+from common.executors.spawn import Command
 from common.executors.warm.interpreter import ForkedProcess, InterpreterGone
 from common.executors.warm.interpreters import InterpreterManager
 from common.executors.warm.loading import SAFE

@@ -16,7 +16,8 @@ from common.executors.context import ExecutorContext
 from common.executors.directory import AttemptDirectories, remove_directory
 from common.executors.failures import machine_failure
 from common.executors.needs import NeedsWriter, with_warning
-from common.executors.process import Command, Start, run_process
+from common.executors.process import run_process
+from common.executors.spawn import Command, Start
 
 _LONGEST_NAME = 255
 """The longest file name, in bytes."""

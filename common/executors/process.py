@@ -4,28 +4,23 @@ import logging
 import math
 import os
 import select
-import signal
-import subprocess
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from functools import cache, partial
-from typing import NamedTuple, Protocol
+from functools import cache
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, TerminationProof, exit_result, stopped_result
 from common.domain.status import Status
 from common.executors.containment.enclosure import (
-    NO_LIMITS,
     Enclosure,
     Enclosures,
     LaunchedProgram,
     LimitNotEnforceable,
-    TaskLimits,
 )
-from common.executors.containment.stale_groups import GONE_WITHIN
+from common.executors.containment.terminator import Terminator
 from common.executors.failures import limit_failure, spawn_failure
-from common.executors.user import TaskUser
+from common.executors.spawn import Child, Command, Process, Start, StartedProcess, exit_fd_of, spawn, start_in
 
 log = logging.getLogger("dts.executors")
 
@@ -36,119 +31,6 @@ _POLL_INTERVAL = 0.02
 """Seconds between two checks of a process, on machines without pidfd."""
 _INSIST_AFTER = 1.0
 """Seconds from one KILL to the next. Doubled each time, up to a minute."""
-_ROUNDS = 10
-"""How often `Terminator.clear` kills, about a second each."""
-
-
-@dataclass(frozen=True, slots=True)
-class Command:
-    """A process to run, with its time limits in seconds."""
-
-    argv: Sequence[str]
-    cwd: str
-    env: Mapping[str, str]
-    mark: Mapping[str, str]
-    """The variables in `env` that identify its descendants."""
-    timeout: float
-    grace: float
-    linger: float
-    limits: TaskLimits = NO_LIMITS
-    """The task's own limits, in addition to those of the agent."""
-    user: TaskUser | None = None
-    """Who runs it, if not the agent's user."""
-    own_cwd: bool = False
-    """Whether the task chose `cwd`."""
-
-
-class Process(Protocol):
-    """The main process of an attempt."""
-
-    @property
-    def pid(self) -> int: ...
-
-    def begin(self) -> None:
-        """Let it run. Called when it is in its enclosure."""
-        ...
-
-    def exited(self) -> bool:
-        """Return whether it has ended. Does not reap it."""
-        ...
-
-    def reap(self) -> int | None:
-        """Wait for its end. Returns the exit code, negative for a signal, or None if that is unknown."""
-        ...
-
-
-Start = Callable[[Command, int], Process]
-"""Starts a process for a command, with its output to a descriptor. Raises OSError or ValueError."""
-
-
-class StartedProcess(NamedTuple):
-    """A process in its enclosure. The descriptors are those of `start_in` and `exit_fd_of`."""
-
-    process: Process
-    reading: int
-    exit_fd: int | None
-    enclosure: Enclosure
-
-
-class Child:
-    """A program that is a child of this process. It begins at once."""
-
-    def __init__(self, pid: int) -> None:
-        self.pid = pid
-
-    def begin(self) -> None:
-        pass
-
-    def exited(self) -> bool:
-        try:
-            return os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
-        except ChildProcessError:
-            return True
-
-    def reap(self) -> int | None:
-        """Return None if another part of this process collected the exit code."""
-        try:
-            return os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
-        except ChildProcessError:
-            return None
-
-
-class Spawned(Child):
-    """A program that Popen has started."""
-
-    def __init__(self, process: subprocess.Popen[bytes]) -> None:
-        super().__init__(process.pid)
-        self._process = process
-
-    def exited(self) -> bool:
-        return super().exited() if hasattr(os, "waitid") else self._process.poll() is not None
-
-    def reap(self) -> int | None:
-        if self._process.returncode is not None:
-            return self._process.returncode
-        code = super().reap()
-        # Otherwise Popen would wait for it again.
-        self._process.returncode = code or 0
-        return code
-
-
-def spawn(command: Command, output: int) -> Process:
-    """Start a process in a new session, with its output to the descriptor `output`. Raises OSError or ValueError."""
-    popen = partial(command.user.popen, enter=command.own_cwd) if command.user else subprocess.Popen
-    return Spawned(
-        popen(
-            command.argv,
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-            close_fds=True,
-            cwd=command.cwd,
-            env=command.env,
-        )
-    )
 
 
 def run_process(
@@ -216,23 +98,6 @@ def _already_ended(launched: LaunchedProgram, enclosure: Enclosure, output: Outp
 def _succeeded(means: str, *, certain: bool) -> Result:
     """Return the result that most programs have."""
     return Result(Status.SUCCESS, None, 0, proof=TerminationProof(means, certain))
-
-
-def start_in(command: Command, enclosure: Enclosure, start: Start) -> tuple[int, Process]:
-    """Start the process. Returns the reading end of its output, and the process."""
-    reading, writing = os.pipe()
-    try:
-        if command.user:
-            # Only the owner of a pipe can open it again, as /dev/stdout.
-            os.fchown(writing, command.user.uid, -1)
-        process = enclosure.start(lambda: start(command, writing))
-        process.begin()
-        return reading, process
-    except (OSError, ValueError):
-        os.close(reading)
-        raise
-    finally:
-        os.close(writing)
 
 
 @dataclass(eq=False)
@@ -366,62 +231,3 @@ class _Run:
     def _warn(self, text: str) -> None:
         mark = self.command.mark
         log.warning(text, extra={"task_id": mark["TASK_ID"], "attempt": mark["TASK_ATTEMPT"]})
-
-
-def exit_fd_of(pid: int) -> int | None:
-    """Return a descriptor that becomes readable when the process ends, or None if that fails or is not supported."""
-    try:
-        return os.pidfd_open(pid)
-    except (AttributeError, OSError):
-        return None
-
-
-class Terminator:
-    """Signals all processes of an attempt, and proves that they have ended. Used by the attempt's thread only."""
-
-    def __init__(self, enclosure: Enclosure) -> None:
-        self._enclosure = enclosure
-        self._signals: list[tuple[str, int]] = []
-        self._first: float | None = None
-        self._first_kill: float | None = None
-
-    @property
-    def killed(self) -> bool:
-        return self._first_kill is not None
-
-    def terminate(self) -> None:
-        """Send TERM to all processes."""
-        self._first = self._first or time.monotonic()
-        self._note("TERM", self._enclosure.signal(signal.SIGTERM))
-        # Stopped processes handle TERM only when they continue.
-        self._enclosure.signal(signal.SIGCONT)
-
-    def kill(self) -> None:
-        """Kill all processes. Blocks until none is left, for about a second at most."""
-        now = time.monotonic()
-        self._first, self._first_kill = self._first or now, self._first_kill or now
-        self._note("KILL", self._enclosure.kill(GONE_WITHIN))
-
-    def clear(self) -> int:
-        """Kill the remaining processes repeatedly. Returns how many are left after about ten seconds."""
-        for _ in range(_ROUNDS):
-            if not self._enclosure.left():
-                return 0
-            self.kill()
-        return self._enclosure.left()
-
-    def proof(self, *, ended_at: float, certain: bool) -> TerminationProof:
-        """Return the proof for the task's history. `ended_at` is the monotonic time at which no process was left."""
-        if not self._signals:
-            return TerminationProof(self._enclosure.means, certain)
-        return TerminationProof(
-            self._enclosure.means,
-            certain,
-            tuple(self._signals),
-            seconds=None if self._first is None else ended_at - self._first,
-            after_kill=None if self._first_kill is None else ended_at - self._first_kill,
-        )
-
-    def _note(self, name: str, count: int) -> None:
-        if count:
-            self._signals.append((name, count))

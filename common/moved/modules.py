@@ -130,7 +130,6 @@ MOVED = {
     "common.executors.remains": "common.executors.containment.stale_groups",
     "common.executors.shortcut": "common.executors.directory",
     "common.executors.slot": "common.executors.containment.slot",
-    "common.executors.spawn": "common.executors.process",
     "common.extensions": "common.process.extensions",
     "common.failpoints": "common.process.failpoints",
     "common.lab": "dts_tools.lab",

@@ -187,8 +187,15 @@ RENAMED = {
     "common.executors.launch.glibc": {"offered": "is_supported"},
     "common.executors.launch.launcher": {"expected": "expected_launcher", "joined": "join_with_nulls"},
     "common.executors.process": {
-        "Program": "Spawned",
+        "Program": "common.executors.spawn:Spawned",
         "Proving": "Terminator",
+        "Spawned": "common.executors.spawn:Spawned",
+        "limit_failure": "common.executors.failures:limit_failure",
+        "machine_failure": "common.executors.failures:machine_failure",
+        "spawn_failure": "common.executors.failures:spawn_failure",
+    },
+    "common.executors.spawn": {
+        "Program": "Spawned",
         "limit_failure": "common.executors.failures:limit_failure",
         "machine_failure": "common.executors.failures:machine_failure",
         "spawn_failure": "common.executors.failures:spawn_failure",

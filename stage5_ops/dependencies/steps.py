@@ -10,7 +10,8 @@ from common.domain.result import Reason, Result, stopped_result
 from common.domain.task import Task
 from common.executors.commands import marker_variables
 from common.executors.context import ExecutorContext
-from common.executors.process import Command, run_process
+from common.executors.process import run_process
+from common.executors.spawn import Command
 
 AGAIN = 0.05
 """Seconds between two tries to get a lock."""

@@ -15,8 +15,8 @@ from common.executors.launch import launcher as launcher_module
 from common.executors.launch.compiled import SOURCE, NotCompiled, compiled, compiled_file
 from common.executors.launch.glibc import PosixSpawn, is_supported
 from common.executors.launch.launcher import CantLaunch, Launcher, find_launcher
-from common.executors.process import Command
 from common.executors.shell import ShellExecutor
+from common.executors.spawn import Command
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import CancelToken
 from tests.executors.conftest import Attempt, Start, _can_make_groups, task_of

@@ -14,9 +14,9 @@ from common.executors.commands import NEEDS, CommandRunner, inherited_environmen
 from common.executors.containment.enclosure import LimitNotEnforceable
 from common.executors.context import ExecutorContext
 from common.executors.failures import limit_failure, machine_failure, spawn_failure
-from common.executors.process import Command
 from common.executors.reuse.places import WorkerPlaces
 from common.executors.reuse.worker import Worker
+from common.executors.spawn import Command
 from common.executors.warm.interpreter import InterpreterSpec, program_for
 from common.executors.warm.program import ROOM
 from common.executors.warm.requests import needs_new_python

@@ -16,7 +16,8 @@ from typing import Any, NamedTuple
 from common.contracts import Cancellation, Output
 from common.domain.result import LARGEST_VALUE, Result
 from common.executors.containment.enclosure import Enclosure
-from common.executors.process import Command, Spawned, StartedProcess, exit_fd_of, run_started, start_in
+from common.executors.process import run_started
+from common.executors.spawn import Command, Spawned, StartedProcess, exit_fd_of, start_in
 
 _CHUNK = 65536
 _LONGEST_ANSWER = 8 * LARGEST_VALUE

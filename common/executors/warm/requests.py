@@ -10,7 +10,7 @@ from typing import IO, Any
 from common.domain.output import as_bytes
 from common.executors.commands import inherited_environment
 from common.executors.context import ExecutorContext
-from common.executors.process import Command
+from common.executors.spawn import Command
 from common.executors.warm.interpreter import InterpreterSpec
 from common.executors.warm.program import ROOM
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from common.executors.context import ExecutorContext
-from common.executors.process import Command
+from common.executors.spawn import Command
 from common.executors.warm.interpreter import ForkedProcess, InterpreterGone
 from common.executors.warm.interpreters import InterpreterManager
 from common.executors.warm.requests import interpreter_spec, needs_new_python, private_file, request_for

@@ -1,0 +1,64 @@
+"""Terminator: ends all processes in an enclosure, and returns the proof. Internal."""
+
+import signal
+import time
+
+from common.domain.result import TerminationProof
+from common.executors.containment.enclosure import (
+    Enclosure,
+)
+from common.executors.containment.stale_groups import GONE_WITHIN
+
+_ROUNDS = 10
+"""How often `Terminator.clear` kills, about a second each."""
+
+
+class Terminator:
+    """Signals all processes of an attempt, and proves that they have ended. Used by the attempt's thread only."""
+
+    def __init__(self, enclosure: Enclosure) -> None:
+        self._enclosure = enclosure
+        self._signals: list[tuple[str, int]] = []
+        self._first: float | None = None
+        self._first_kill: float | None = None
+
+    @property
+    def killed(self) -> bool:
+        return self._first_kill is not None
+
+    def terminate(self) -> None:
+        """Send TERM to all processes."""
+        self._first = self._first or time.monotonic()
+        self._note("TERM", self._enclosure.signal(signal.SIGTERM))
+        # Stopped processes handle TERM only when they continue.
+        self._enclosure.signal(signal.SIGCONT)
+
+    def kill(self) -> None:
+        """Kill all processes. Blocks until none is left, for about a second at most."""
+        now = time.monotonic()
+        self._first, self._first_kill = self._first or now, self._first_kill or now
+        self._note("KILL", self._enclosure.kill(GONE_WITHIN))
+
+    def clear(self) -> int:
+        """Kill the remaining processes repeatedly. Returns how many are left after about ten seconds."""
+        for _ in range(_ROUNDS):
+            if not self._enclosure.left():
+                return 0
+            self.kill()
+        return self._enclosure.left()
+
+    def proof(self, *, ended_at: float, certain: bool) -> TerminationProof:
+        """Return the proof for the task's history. `ended_at` is the monotonic time at which no process was left."""
+        if not self._signals:
+            return TerminationProof(self._enclosure.means, certain)
+        return TerminationProof(
+            self._enclosure.means,
+            certain,
+            tuple(self._signals),
+            seconds=None if self._first is None else ended_at - self._first,
+            after_kill=None if self._first_kill is None else ended_at - self._first_kill,
+        )
+
+    def _note(self, name: str, count: int) -> None:
+        if count:
+            self._signals.append((name, count))

@@ -1,0 +1,151 @@
+"""Describes the process of an attempt, and starts it. process.py runs it to its end. Internal."""
+
+import os
+import subprocess
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import NamedTuple, Protocol
+
+from common.executors.containment.enclosure import (
+    NO_LIMITS,
+    Enclosure,
+    TaskLimits,
+)
+from common.executors.user import TaskUser
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A process to run, with its time limits in seconds."""
+
+    argv: Sequence[str]
+    cwd: str
+    env: Mapping[str, str]
+    mark: Mapping[str, str]
+    """The variables in `env` that identify its descendants."""
+    timeout: float
+    grace: float
+    linger: float
+    limits: TaskLimits = NO_LIMITS
+    """The task's own limits, in addition to those of the agent."""
+    user: TaskUser | None = None
+    """Who runs it, if not the agent's user."""
+    own_cwd: bool = False
+    """Whether the task chose `cwd`."""
+
+
+class Process(Protocol):
+    """The main process of an attempt."""
+
+    @property
+    def pid(self) -> int: ...
+
+    def begin(self) -> None:
+        """Let it run. Called when it is in its enclosure."""
+        ...
+
+    def exited(self) -> bool:
+        """Return whether it has ended. Does not reap it."""
+        ...
+
+    def reap(self) -> int | None:
+        """Wait for its end. Returns the exit code, negative for a signal, or None if that is unknown."""
+        ...
+
+
+Start = Callable[[Command, int], Process]
+"""Starts a process for a command, with its output to a descriptor. Raises OSError or ValueError."""
+
+
+class StartedProcess(NamedTuple):
+    """A process in its enclosure. The descriptors are those of `start_in` and `exit_fd_of`."""
+
+    process: Process
+    reading: int
+    exit_fd: int | None
+    enclosure: Enclosure
+
+
+class Child:
+    """A program that is a child of this process. It begins at once."""
+
+    def __init__(self, pid: int) -> None:
+        self.pid = pid
+
+    def begin(self) -> None:
+        pass
+
+    def exited(self) -> bool:
+        try:
+            return os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
+        except ChildProcessError:
+            return True
+
+    def reap(self) -> int | None:
+        """Return None if another part of this process collected the exit code."""
+        try:
+            return os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
+        except ChildProcessError:
+            return None
+
+
+class Spawned(Child):
+    """A program that Popen has started."""
+
+    def __init__(self, process: subprocess.Popen[bytes]) -> None:
+        super().__init__(process.pid)
+        self._process = process
+
+    def exited(self) -> bool:
+        return super().exited() if hasattr(os, "waitid") else self._process.poll() is not None
+
+    def reap(self) -> int | None:
+        if self._process.returncode is not None:
+            return self._process.returncode
+        code = super().reap()
+        # Otherwise Popen would wait for it again.
+        self._process.returncode = code or 0
+        return code
+
+
+def spawn(command: Command, output: int) -> Process:
+    """Start a process in a new session, with its output to the descriptor `output`. Raises OSError or ValueError."""
+    popen = partial(command.user.popen, enter=command.own_cwd) if command.user else subprocess.Popen
+    return Spawned(
+        popen(
+            command.argv,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=subprocess.STDOUT,
+            start_new_session=True,
+            close_fds=True,
+            cwd=command.cwd,
+            env=command.env,
+        )
+    )
+
+
+def start_in(command: Command, enclosure: Enclosure, start: Start) -> tuple[int, Process]:
+    """Start the process. Returns the reading end of its output, and the process."""
+    reading, writing = os.pipe()
+    try:
+        if command.user:
+            # Only the owner of a pipe can open it again, as /dev/stdout.
+            os.fchown(writing, command.user.uid, -1)
+        process = enclosure.start(lambda: start(command, writing))
+        process.begin()
+        return reading, process
+    except (OSError, ValueError):
+        os.close(reading)
+        raise
+    finally:
+        os.close(writing)
+
+
+def exit_fd_of(pid: int) -> int | None:
+    """Return a descriptor that becomes readable when the process ends, or None if that fails or is not supported."""
+    try:
+        return os.pidfd_open(pid)
+    except (AttributeError, OSError):
+        return None
