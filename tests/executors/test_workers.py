@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 from pydantic import ByteSize
 
@@ -17,6 +18,7 @@ from common.executors.containment.control_groups import ControlGroups
 from common.executors.containment.enclosure import Enclosures
 from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext, ReuseLimits
+from common.executors.reuse.worker import Worker
 from dts_tools.lab.until import until
 from tests.executors.conftest import Attempt, _can_make_groups, alive, open_descriptors, task_of
 
@@ -126,12 +128,60 @@ def test_a_worker_that_died_while_it_was_idle_fails_no_call(workers: Workers) ->
     assert workers.pid() != first
 
 
+DIES_SLOWLY = """
+import os, select, signal, sys
+CONTROL = int(sys.orig_argv[-1])
+
+def die(*_):
+    os.closerange(0, CONTROL)
+    os.closerange(CONTROL + 1, 65536)
+    os.mkdir(__file__ + ".dying")
+    dismissed = select.poll()
+    dismissed.register(CONTROL, select.POLLRDHUP)
+    dismissed.poll()
+    os._exit(1)
+
+signal.signal(signal.SIGUSR1, die)
+get = os.getpid
+"""
+
+
+def test_a_dying_worker_whose_output_closes_before_its_socket_fails_no_call(workers: Workers) -> None:
+    workers.write("slow", DIES_SLOWLY)
+    first = workers.call("slow:get")
+    os.kill(first, signal.SIGUSR1)
+    until((workers.modules / "slow.py.dying").exists)
+    assert workers.call("slow:get") != first
+
+
 def test_a_stopped_worker_does_not_hold_up_the_time_limit_of_a_large_call(workers: Workers) -> None:
     first = workers.pid()
     assert workers.call("app:run", "", "x" * 900_000) == first
     os.kill(first, signal.SIGSTOP)
     result = workers.attempt("app:run", "while True: pass", "x" * 900_000, timeout=0.05).result()
     assert (result.reason, alive(first)) == (Reason.TIMEOUT, False)
+
+
+@pytest.mark.parametrize("why", ["half sent", "changed code"])
+def test_a_call_that_has_not_begun_at_its_time_limit_does_not_succeed(
+    workers: Workers, monkeypatch: pytest.MonkeyPatch, why: str
+) -> None:
+    first, dismiss = workers.pid(), Worker.dismiss
+
+    def dismiss_and_stall(worker: Worker) -> None:
+        dismiss(worker)
+        os.kill(first, signal.SIGCONT)
+        until(lambda: not alive(first))
+
+    # Otherwise it could read a large call as fast as that is sent.
+    os.kill(first, signal.SIGSTOP)
+    until(lambda: psutil.Process(first).status() == psutil.STATUS_STOPPED)
+    # A busy agent looks at the worker again only after it has ended, with the exit code of its last call.
+    monkeypatch.setattr(Worker, "dismiss", dismiss_and_stall)
+    if why == "changed code":
+        workers.write("app", f"{APP}\nCHANGED = True")
+    result = workers.attempt("app:run", "", "x" * (900_000 if why == "half sent" else 1), timeout=1e-9).result()
+    assert result.reason is Reason.TIMEOUT
 
 
 def test_a_worker_is_replaced_after_some_calls_and_runs_its_exit_handlers(workers: Workers, tmp_path: Path) -> None:

@@ -112,11 +112,22 @@ class WorkerRunner:
             return None if used else failure(Reason.AGENT_ERROR, f"its worker can't run it: {answer.why[:200]}")
         if answer.state in (READY, SPENT) and worker.process.enclosure.alone():
             return self._answered(worker, call, answer)
+        return self._end_with_call(worker, call, answer, began)
+
+    def _end_with_call(self, worker: StartedWorker, call: _Call, answer: Answer, began: float) -> Result | None:
+        """End the worker as the process of this call. Returns None if the call needs another one."""
+        task = call.task
         result = self._end(worker, call.cancelled, call.output, time.monotonic() - began, **_limits_of(task))
         if answer.state:
             _log_replaced(task, answer.why or "the call left a process running")
         else:
             _log_replaced(task, f"it ended during its call ({result.reason or result.status})")
+        if worker.process.never_began():
+            # Its exit code may be that of an earlier call, or 0 because it was dismissed.
+            if call.cancelled.is_set() or time.monotonic() >= began + task.spec.timeout:
+                return replace(_not_started(call), proof=result.proof)
+            if worker.calls > 1:
+                return None
         answer = worker.process.answer()
         return explained(result, read_outcome(answer.report or "{}", answer.returned) if answer.state else {})
 
@@ -173,7 +184,7 @@ def _limits_of(task: Task) -> dict[str, object]:
 
 
 def _not_started(call: _Call) -> Result:
-    return stopped_result(Reason(call.cancelled.reason), None, call.task.spec.timeout)
+    return stopped_result(Reason(call.cancelled.reason or Reason.TIMEOUT), None, call.task.spec.timeout)
 
 
 def _log_replaced(task: Task, why: str) -> None:

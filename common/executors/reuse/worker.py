@@ -18,6 +18,7 @@ from common.domain.result import LARGEST_VALUE, Result
 from common.executors.containment.enclosure import Enclosure
 from common.executors.process import run_started
 from common.executors.spawn import Command, Spawned, StartedProcess, exit_fd_of, start_in
+from common.executors.warm.worker import OUTDATED
 
 _CHUNK = 65536
 _LONGEST_ANSWER = 8 * LARGEST_VALUE
@@ -70,7 +71,7 @@ class Worker:
 
     def __init__(self, command: Command, enclosure: Enclosure, settings: dict[str, Any]) -> None:
         self.enclosure, self._command = enclosure, command
-        self._unsent, self._received = _message(settings), b""
+        self._unsent, self._received, self._reset = _message(settings), b"", False
         self._control, theirs = socket.socketpair()
         try:
             with theirs:
@@ -121,6 +122,10 @@ class Worker:
         fields[-1] = fields[-1][:-1]
         return Answer(*fields)
 
+    def never_began(self) -> bool:
+        """Return whether it is certain that the last call has not begun. Call it after `run_to_end`."""
+        return bool(self._unsent) or self._reset or self.answer().state == OUTDATED
+
     def dismiss(self) -> None:
         """Tell it that no more calls come. It then ends by itself."""
         with contextlib.suppress(OSError):
@@ -137,8 +142,10 @@ class Worker:
             watched = NEVER if _descriptor_of(cancelled) is None else cancelled
             return run_started(replace(self._command, **changes), started, watched, output, waited)
         finally:
-            with contextlib.suppress(OSError):
+            try:
                 self._received += self._control.recv(_LONGEST_ANSWER)
+            except OSError as error:
+                self._reset = isinstance(error, ConnectionResetError)
             self._control.close()
 
     def _serve(self, ready: dict[int, int], output: Output) -> bool:
