@@ -388,7 +388,6 @@ MOVED = {
     "stage4_api.api.answers": "stage4_api.api.routes",
     "stage4_api.api.bodies": "stage4_api.api.requests",
     "stage4_api.api.boot": "stage4_api.api.process",
-    "stage4_api.api.bulk": "stage4_api.api.tasks",
     "stage4_api.api.connections": "stage4_api.api.server",
     "stage4_api.api.context": "stage4_api.api.routes",
     "stage4_api.api.desk": "stage4_api.api.routes",

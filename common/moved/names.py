@@ -841,10 +841,13 @@ RENAMED = {
     },
     "stage4_api.api.task_watcher": {"AT_ONCE": "BATCH_SIZE", "Follower": "TaskWatcher"},
     "stage4_api.api.tasks": {
+        "cancel_tasks": "stage4_api.api.bulk:cancel_tasks",
         "cancelled": "cancel_response",
         "identified": "with_task_id",
         "note": "log_outcomes",
         "retried": "retry_response",
+        "retry_tasks": "stage4_api.api.bulk:retry_tasks",
+        "submit_batch": "stage4_api.api.bulk:submit_batch",
     },
     "stage4_api.manager.cluster_state": {"Places": "Sources", "Surroundings": "ClusterState"},
     "stage5_ops.notifications.planner": {

@@ -25,6 +25,7 @@ from common.service.tasks import TaskService
 from stage4_api.api import (
     agents,
     audit,
+    bulk,
     docs,
     history,
     output,
@@ -45,6 +46,7 @@ STREAMS_FOR_THREAD = 32
 """How many requests may wait for each one that is handled. A waiting request only needs an idle thread."""
 ROUTES: Sequence[Route] = [
     *tasks.ROUTES,
+    *bulk.ROUTES,
     *output.ROUTES,
     *history.ROUTES,
     *schedules.ROUTES,

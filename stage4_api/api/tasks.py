@@ -1,8 +1,8 @@
-"""Routes for tasks: submit, read, cancel, retry and list. With many tasks in a request, each gets its own answer."""
+"""Routes for tasks: submit, read, cancel, retry and list. bulk.py has those for many tasks in one request."""
 
 import logging
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable
 from typing import Any
 
 from common.domain.errors import InvalidTask, Unanswered
@@ -11,7 +11,6 @@ from common.domain.status import Answer, Status
 from common.domain.task import MAX_CONTENT, Submission
 from common.process.logs import log_by_outcome
 from common.service.documents import task_document
-from common.service.operations import role_of
 from common.service.schedules import Document
 from common.service.store_service import StoreService
 from common.store.reading import Progress
@@ -22,7 +21,6 @@ from stage4_api.api.problems import (
     BAD_QUERY,
     CORRUPT_TASK,
     ID_TAKEN,
-    INVALID_BODY,
     INVALID_TASK,
     NOT_FINAL,
     NOT_FOUND,
@@ -31,19 +29,14 @@ from stage4_api.api.problems import (
     SUCCEEDED,
     UNANSWERED,
     Problem,
-    document,
-    problem_from_error,
     task_not_found,
 )
-from stage4_api.api.requests import json_body
 from stage4_api.api.routes import (
     Body,
     Context,
-    Handler,
     Reply,
     Request,
     ResponseSpec,
-    Route,
     encode_json,
     is_not_modified,
     retry_once,
@@ -259,138 +252,4 @@ ROUTES = [
         answers={200: ResponseSpec("The task waits to run again.", models.Submitted)},
         problems=(NOT_FOUND, NOT_FINAL, SUCCEEDED),
     ),
-]
-
-
-def submit_batch(context: Context, request: Request) -> Reply:
-    """Submit up to 1,000 tasks. `results` has one entry for each, with the status that a single request would get."""
-    read = [_read(item, context) for item in request.body.tasks]
-    good = [one for one in read if isinstance(one, Submission)]
-    try:
-        submitted = retry_once(lambda: context.service.submit_all(good, request.by)) if good else []
-    except Unanswered as error:
-        ids = [one.task_id if isinstance(one, Submission) else None for one in read]
-        detail = f"{error}. The tasks may exist: submit them again with the same requestIds and these taskIds, in order"
-        raise Problem(UNANSWERED, detail, taskIds=ids) from error
-    log_outcomes("submitted", request, [(one.answer, one.task_id) for one in submitted])
-    answers = iter(submitted)
-    results = []
-    for one in read:
-        if isinstance(one, Problem):
-            results.append(_failed(one, None))
-            continue
-        answered = next(answers)
-        if answered.answer is Answer.OK:
-            warning = context.warning(one)
-            results.append(_done(201, answered.task_id) | ({"warning": warning} if warning else {}))
-        elif answered.answer is Answer.SAME:
-            results.append(_done(200, answered.task_id))
-        else:
-            results.append(_failed(REFUSED["submit", answered.answer].problem(), answered.task_id))
-    return Reply({"results": results, "nextCursor": None})
-
-
-def cancel_tasks(context: Context, request: Request) -> Reply:
-    """Cancel many tasks, by their ids or by a filter. 200: cancelled; 202: its agent stops it; 409: it had ended."""
-
-    def cancel(ids: Sequence[str]) -> Sequence[Answer]:
-        answers = retry_once(lambda: context.service.cancel(ids, request.by))
-        log_outcomes("cancelled", request, zip(answers, ids, strict=True))
-        before = [task_id for task_id, answer in zip(ids, answers, strict=True) if answer is Answer.SAME]
-        found = dict(zip(before, context.service.progress(before), strict=True)) if before else {}
-        running = {task_id for task_id, progress in found.items() if progress and not progress.status.final}
-        # Repeating a cancel that is not done yet gives the same answer again.
-        return [
-            Answer.REQUESTED if task_id in running else answer for task_id, answer in zip(ids, answers, strict=True)
-        ]
-
-    return _each(context, request, cancel, _cancelled)
-
-
-def retry_tasks(context: Context, request: Request) -> Reply:
-    """Run many tasks again, by their ids or by a filter. 200: it waits to run again; 409: refused."""
-
-    def retry(ids: Sequence[str]) -> Sequence[Answer]:
-        answers = context.service.retry(ids, request.by)
-        log_outcomes("retried", request, zip(answers, ids, strict=True))
-        return answers
-
-    return _each(context, request, retry, _retried)
-
-
-def _each(
-    context: Context,
-    request: Request,
-    act: Callable[[Sequence[str]], Sequence[Answer]],
-    result: Callable[[str, Answer], Document],
-) -> Reply:
-    ids, cursor = _chosen(context, request.body)
-    answers = act(ids) if ids else []
-    return Reply({"results": [result(*one) for one in zip(ids, answers, strict=True)], "nextCursor": cursor or None})
-
-
-def _chosen(context: Context, chosen: requests.Chosen) -> tuple[Sequence[str], str]:
-    """Return the ids of the chosen tasks, and the cursor of the next page."""
-    given = chosen.model_fields_set & {"task_ids", "filter"}
-    if len(given) != 1:
-        raise Problem(INVALID_BODY, "give either taskIds or filter")
-    if "task_ids" in given:
-        return chosen.task_ids, ""
-    query = chosen.filter.query()
-    if query == requests.Filter().query():
-        raise Problem(INVALID_BODY, "filter: must not be empty: that would mean all tasks")
-    try:
-        page = context.service.find(query, chosen.limit, chosen.cursor)
-    except InvalidTask as error:
-        raise Problem(INVALID_BODY, str(error)) from error
-    return [task.task_id for task in page.tasks], page.next_cursor
-
-
-def _read(item: str, context: Context) -> Submission | Problem:
-    try:
-        return with_task_id(Submission.parse(item), context)
-    except InvalidTask as error:
-        return problem_from_error(error)
-
-
-def _cancelled(task_id: str, answer: Answer) -> Document:
-    if answer is Answer.NOT_FOUND:
-        return _failed(task_not_found(task_id), task_id)
-    if answer is Answer.TERMINAL:
-        return _failed(REFUSED["cancel", answer].problem(), task_id)
-    return _done(202 if answer is Answer.REQUESTED else 200, task_id)
-
-
-def _retried(task_id: str, answer: Answer) -> Document:
-    try:
-        retry_response(task_id, answer)
-    except Problem as problem:
-        return _failed(problem, task_id)
-    return _done(200, task_id)
-
-
-def _done(status: int, task_id: str) -> Document:
-    return {"status": status, "taskId": task_id, "problem": None}
-
-
-def _failed(problem: Problem, task_id: str | None) -> Document:
-    return {"status": problem.kind.status, "taskId": task_id, "problem": document(problem, "")}
-
-
-def _bulk_route(verb: str, method: Callable[..., Any], handler: Handler, body: Body) -> Route:
-    return Route(
-        method="POST",
-        path=f"/api/v1/tasks:{verb}",
-        role=role_of(method),
-        handler=handler,
-        body=body,
-        answers={200: ResponseSpec("The result for each task.", models.Results)},
-        problems=(INVALID_BODY, INVALID_TASK),
-    )
-
-
-ROUTES += [
-    _bulk_route("batch", StoreService.submit_all, submit_batch, Body(requests.Batch, requests.Batch.parse, None)),
-    _bulk_route("cancel", StoreService.cancel, cancel_tasks, json_body(requests.Chosen)),
-    _bulk_route("retry", StoreService.retry, retry_tasks, json_body(requests.Chosen)),
 ]
