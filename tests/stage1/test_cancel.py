@@ -3,12 +3,14 @@
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from dts_tools.lab.until import until
+from stage1_mvp.agent.control import CancelListener
 from tests.conftest import OwnRedis
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import QueueClient
@@ -26,7 +28,14 @@ def queue_client(shared_agent: QueueClient) -> QueueClient:
 @pytest.fixture
 def patient(own_redis: OwnRedis, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[QueueClient]:
     """An agent that learns of cancellations only from its channel, and whose grace period does not end."""
-    monkeypatch.setattr("stage1_mvp.agent.control.POLL_INTERVAL", NEVER)
+    create = CancelListener.__init__
+
+    def without_checks(listener: CancelListener, *args: Any, **options: Any) -> None:
+        create(listener, *args, **options)
+        listener._look_at = float("inf")
+
+    # Not POLL_INTERVAL, which the shared agent reads too.
+    monkeypatch.setattr(CancelListener, "__init__", without_checks)
     server = own_redis()
     queue_client, agent = QueueClient(server.client()), ThreadAgent(settings_of(tmp_path, grace=NEVER), server.client)
     agent.start()
