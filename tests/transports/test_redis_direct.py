@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
-from redis import ConnectionPool
+from redis import ConnectionPool, Redis
 from redis.exceptions import ResponseError
 
 from common.domain.errors import Unanswered
@@ -44,6 +44,25 @@ def test_a_lost_answer_of_a_script_is_asked_for_again_only_by_a_normal_client(ow
         with pytest.raises(Unanswered):
             ask(way.client(blocking=True), sha)
     assert server.client().get("asked") == "3"
+
+
+def test_common_commands_answer_as_in_redis_py(redis_at: RedisServer) -> None:
+    client = redis_at.client()
+    client.hset("hash", mapping={"a": 1.5, "b": b"\xff"})
+    client.sadd("set", "a")
+    client.zadd("sorted", {"a": 1, "b": 2})
+    client.xadd("stream", {"a": "b"})
+
+    def answers(redis: Redis) -> list[object]:
+        return [
+            *(redis.hget("hash", "b"), redis.hgetall("hash"), redis.hmget("hash", ["a", "c"]), redis.get("none")),
+            *(redis.smembers("set"), redis.zcard("sorted"), redis.zrange("sorted", 0, -1, withscores=True)),
+            *(redis.xread({"stream": "0"}), redis.xread({"none": "0"}), [type(part) for part in redis.time()]),
+        ]
+
+    assert answers(client) == answers(Redis(connection_pool=client.connection_pool))
+    with pytest.raises(ResponseError, match="WRONGTYPE"):
+        client.hgetall("set")
 
 
 def test_each_thread_gets_its_own_answer(redis_at: RedisServer) -> None:

@@ -15,6 +15,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
 from redis import Redis
+from redis.client import NEVER_DECODE
 from redis.exceptions import NoScriptError, ResponseError
 
 from common.domain.errors import Unanswered
@@ -25,6 +26,8 @@ REPLICAS_OPTION = "replicas"
 MOST = 10
 FREQUENT = {"EVALSHA", "BRPOP", "EXISTS", "LRANGE"}
 """Commands whose answers redis-py does not convert."""
+COMMON = {"GET", "HGET", "HGETALL", "HMGET", "HSET", "SMEMBERS", "TIME", "XADD", "XREAD", "ZCARD", "ZRANGE"}
+"""Other commands that are sent for each task or each second. redis-py converts some of their answers."""
 WRITES = {
     *("SET", "APPEND", "DEL", "UNLINK", "RENAME", "PERSIST", "HSET", "HSETNX", "HDEL", "HINCRBY"),
     *("LPUSH", "RPUSH", "LREM", "LTRIM", "SADD", "SREM", "ZADD", "ZREM", "XADD"),
@@ -73,6 +76,10 @@ class ReplicatedClient(Redis):
             super().execute_command(*after)  # type: ignore[no-untyped-call]
         if self.copies and len(args) > 1 and str(args[0]).upper() in WRITES:
             return _confirmed(self, args[1], args, **options)
+        if args[0] in COMMON and NEVER_DECODE not in options and not self.connection:
+            options.pop("keys", None)
+            answer, convert = self.direct.run(args), self.response_callbacks.get(args[0])
+            return convert(answer, **options) if convert else answer
         return super().execute_command(*args, **options)  # type: ignore[no-untyped-call]
 
     @cached_property
