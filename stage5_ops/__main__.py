@@ -48,12 +48,10 @@ from stage5_ops.artifacts.agent.wiring import support_artifacts
 from stage5_ops.dependencies.wiring import support_dependencies
 from stage5_ops.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.gateway.scheduling.roster import Roster
-from stage5_ops.late_runs.overview import with_late_runs
 from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
 from stage5_ops.metrics.archive import ArchiveMonitor
 from stage5_ops.metrics.endpoint import process_metrics
 from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
-from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.metrics.scheduler import LeaderMetrics
 from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
 from stage5_ops.secrets.agent.wiring import support_secrets
@@ -62,7 +60,6 @@ from stage5_ops.secrets.keyring import Keyring
 from stage5_ops.secrets.placement import SecretLabels
 from stage5_ops.unreachable.agent.wiring import support_wait
 from stage5_ops.users.task_users import task_users
-from stage5_ops.webhooks.metrics import HookMetrics
 
 
 def compose_agent(
@@ -115,6 +112,11 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
 
 def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
     """Create one boot of a task-manager. For `client` see above."""
+    # Imported here, because the other processes need no calendars, late runs or webhooks.
+    from stage5_ops.late_runs.overview import with_late_runs
+    from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
+    from stage5_ops.webhooks.metrics import HookMetrics
+
     resources, name = Resources(settings, client, settings.manager), settings.manager
     metrics, first = process_metrics(resources, "manager")
     measured = JoinedEndMetrics(metrics, TaskLatencyMetrics(metrics, StoreMetrics(metrics)))

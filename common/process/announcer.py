@@ -37,6 +37,8 @@ class FeatureAnnouncer(Service):
         """The features of this process. Add to them before `admit`."""
         self.used: set[str] = set()
         """Gets the features that are in use."""
+        self.wakeups: list[threading.Event] = []
+        """Set when `used` has grown."""
 
     def admit(self) -> None:
         """Raise Outdated if this process lacks a feature that is in use. If Redis is away, `step` checks it later.
@@ -66,7 +68,10 @@ class FeatureAnnouncer(Service):
         except Unavailable:
             silent = None
         used = self._store.announce(self._process, self.features, silent, VALID_FOR)
-        self.used.update(used)
+        if used - self.used:
+            self.used.update(used)
+            for wakeup in self.wakeups:
+                wakeup.set()
         if used - self.features:
             self._lost.set()
         if used and silent and silent != self._logged:

@@ -30,7 +30,7 @@ class RegisteredProcess:
             self._announcer = FeatureAnnouncer(
                 resources.store(), resources.registry, f"{role} {resources.member}", self.lost
             )
-            self._announcer.used = resources.used_features
+            self._announcer.used, self._announcer.wakeups = resources.used_features, resources.feature_wakeups
             services = [self._announcer, *services]
         self.resources, self.host = resources, ServiceHost(services, resources.clock)
 

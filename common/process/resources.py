@@ -1,5 +1,6 @@
 """Resources: the connections of a process, and the objects that its parts share."""
 
+import threading
 from collections.abc import Callable
 from contextlib import ExitStack, closing
 from functools import cached_property
@@ -43,6 +44,8 @@ class Resources:
         self.boot = self.ids.new()
         self.used_features: set[str] = set()
         """The features in use, as a scheduler or task-manager saw them last. Services can rest until theirs is."""
+        self.feature_wakeups: list[threading.Event] = []
+        """The `wakeup` of each such service. They are set when another feature comes into use."""
         self._client, self._opened = client, ExitStack()
 
     def redis(self, **options: Any) -> "Redis":

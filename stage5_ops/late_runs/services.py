@@ -4,6 +4,7 @@ Task-managers do it, not the leading scheduler, because a missing leader is one 
 """
 
 import logging
+import threading
 from collections.abc import Container, Sequence
 from dataclasses import replace
 
@@ -12,7 +13,7 @@ from common.domain.status import Answer
 from common.domain.versions import LATE_AFTER
 from common.process.failpoints import failpoint
 from common.process.resources import Resources
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN, Service
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from stage5_ops.late_runs.model import Check, LateRun, seconds_of
@@ -36,13 +37,14 @@ class LateScan(Service):
     name = "late"
 
     def __init__(self, store: TaskStore, by: str, used: Container[str] = (LATE_AFTER,)) -> None:
-        """`used` has the features in use. Until lateAfter is among them, it sends no command."""
+        """`used` has the features in use. Until lateAfter is among them, it sends no command and waits for `wakeup`."""
         self._store, self._used, self._late = store, used, LateStore(store, by)
+        self.wakeup: threading.Event = threading.Event()
         self._runs, self._schedules = RunReader(store), ScheduleChecks(store, self._late)
 
     def step(self) -> float:
         if LATE_AFTER not in self._used:
-            return EVERY
+            return UNTIL_WOKEN
         now, checks = self._late.due(BATCH)
         if not checks or self._store.hold():
             return EVERY
@@ -102,4 +104,6 @@ class LateScan(Service):
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services of this plug-in."""
-    return [LateScan(store, resources.member, resources.used_features)]
+    scan = LateScan(store, resources.member, resources.used_features)
+    resources.feature_wakeups.append(scan.wakeup)
+    return [scan]

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -111,6 +112,8 @@ def test_agents_load_no_plug_in_and_the_help_only_commands(
     packages = ("dts_bookmarks", "stage5_ops.notifications")
     loaded = [name for name in json.loads(done.stdout.splitlines()[-1]) if name.startswith(packages)]
     assert loaded == [package + part for package in packages for part in parts]
+    if not parts:
+        assert not re.search(r"stage5_ops\.(approvals|calendars|late_runs|login|webhooks)", done.stdout)
 
 
 def test_the_store_and_its_keys_still_have_the_methods_for_notifications(redis_at: RedisServer) -> None:

@@ -10,7 +10,7 @@ from common.process.plugins import plugin_modules
 from common.store import scripts
 from common.store.scripts import SHARED, source
 
-SHARED_FILES = {"prelude", "dependencies", *(name for names in SHARED.values() for name in names)}
+SHARED_FILES = {"prelude", "dependencies", "approval", *(name for names in SHARED.values() for name in names)}
 TEXTS = {file.name.removesuffix(".lua"): file.read_text() for file in files(scripts).iterdir() if ".lua" in file.name}
 SCRIPTS = [(name, scripts.__name__) for name in sorted(TEXTS.keys() - SHARED_FILES)] + [
     (file.stem, folder.__name__)

@@ -57,15 +57,23 @@ def source(name: str, folder: str = __name__) -> str:
         text = f"local function {called}(KEYS, ARGV)\n{_HEADER.sub('', _read(called))}end\n\n{text}"
     included, used = [text], _words(text)
     shared = SHARED.get(name, ()) if own else FOR_PLUGINS
-    parts = [part for file in ("prelude", "dependencies", "approval", *shared) for part in _parts(file)]
+    before = [(file, __name__) for file in ("prelude", "dependencies", "approval", *shared)]
     if not own and files(folder).joinpath("shared.lua").is_file():
-        parts += _parts("shared", folder)
+        before.append(("shared", folder))
     # From the last part to the first, because a part can only use those before it.
-    for part, defines, uses in reversed(parts):
-        if defines & used:
-            included.append(part)
-            used |= uses
-    return "\n\n".join(reversed(included))
+    for file in reversed(before):
+        needed: list[str] = []
+        entries = {word for _, defines, _ in _parts(*file) for word in defines & used}
+        for part, defines, uses in reversed(_parts(*file)):
+            if defines & used:
+                needed.insert(0, part)
+                used |= uses
+        if file == ("approval", __name__) and len(entries) == 1:
+            # Few tasks need an approval, so its functions are created only by a call that uses them.
+            (entry,) = entries
+            needed = [f"local function {entry}(...)", *needed, f"return {entry}(...)\nend"]
+        included[:0] = needed
+    return "\n\n".join(included)
 
 
 @cache
