@@ -223,7 +223,7 @@ def needs_0_3(notify: NotifyValue | None) -> bool:
     form, plus, _ = scheme.partition("+")
     # 0.2.0 recognises the name of a chat, and mailto, only in lower case.
     misread = form not in _CHATS_OF_0_2 if plus else scheme != MAIL and scheme.lower() == MAIL
-    new_event = any(event not in _USUAL_OF_0_4 for event in notify.get("on", ()))
+    new_event = any(event in ("succeeded", *_SINCE_0_5) for event in notify.get("on", ()))
     return misread or scheme.lower() == SECRET or "headers" in notify or new_event
 
 
