@@ -78,7 +78,8 @@ class ReplicatedClient(Redis):
             return _confirmed(self, args[1], args, **options)
         if args[0] in COMMON and NEVER_DECODE not in options and not self.connection:
             options.pop("keys", None)
-            answer, convert = self.direct.run(args), self.response_callbacks.get(args[0])
+            answer = self.direct.run(args)
+            convert = self.response_callbacks.get(args[0])  # type: ignore[no-untyped-call]
             return convert(answer, **options) if convert else answer
         return super().execute_command(*args, **options)  # type: ignore[no-untyped-call]
 
