@@ -150,7 +150,7 @@ def test_a_plan_is_refused_once_another_apply_has_changed_its_objects(site: Site
 
 
 def test_a_dry_run_keeps_no_older_process_out(site: Site) -> None:
-    text = job("late-a", more="lateAfter: 1h\n")
+    text = job("watched", more="lateAfter: 1h\n")
     with site.store() as store:
         assert post(site, "late", text, dryRun=True).status == 200
         assert "lateAfter" not in store.used_features()
