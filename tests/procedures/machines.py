@@ -29,7 +29,7 @@ DURABLE = ("appendonly yes", "appendfsync always")
 def section(page: str, heading: str) -> list[DocumentedCommand]:
     """Return the commands under a heading of a page in docs/."""
     text = (ROOT / "docs" / page).read_text()
-    (found,) = re.findall(rf"^#+ {heading}\n(.*?)^#+ ", text, flags=re.MULTILINE | re.DOTALL)
+    (found,) = re.findall(rf"^#+ {heading}\n(.*?)(?:^#+ |\Z)", text, flags=re.MULTILINE | re.DOTALL)
     return list(commands_in(found))
 
 
