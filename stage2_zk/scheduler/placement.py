@@ -47,6 +47,7 @@ STALLED = 0.25
 """After so many seconds without a finished task an agent gets nothing in advance: its tasks take longer now."""
 LARGEST = 1000
 FULL = phrase("agents.full", "are full")
+_SINGULAR = {"are": "is", "have": "has", "run": "runs", "don't": "doesn't"}
 SHOWN = 5
 """How many agents to list. The others are only counted."""
 Narrow = Callable[[Sequence[Task]], Mapping[str, tuple[Task, str]]]
@@ -294,11 +295,18 @@ def _json(decision: Mapping[str, Any]) -> str:
 def _summary(counted: Counter[str], *, placeable: bool) -> str:
     if not counted:
         return phrase("no-agent", "no agent is there")
-    parts = [phrase("agents.count", "{} {}", count, kind) for kind, count in counted.most_common()]
+    parts = [_counted(count, kind) for kind, count in counted.most_common()]
     listed = Phrase(", ".join(parts), "list", *parts)
     if placeable:
         return phrase("not-now", "no agent can take it now: {}", listed)
     return Phrase(UNPLACEABLE + listed, "unplaceable", listed)
+
+
+def _counted(count: int, kind: str) -> str:
+    """Return a text like "2 agents are full" or "1 agent is full"."""
+    verb, _, rest = kind.partition(" ")
+    english = f"1 agent {_SINGULAR.get(verb, verb)} {rest}" if count == 1 else f"{count} agents {kind}"
+    return Phrase(english, "agents.count", count, kind)
 
 
 def _load(one: Candidate) -> str:

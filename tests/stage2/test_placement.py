@@ -44,10 +44,10 @@ def test_a_task_without_a_matching_agent_has_the_reason_and_blocks_no_others(har
     harness.assigner.step()
     assert harness.task(usual).status is Status.DISPATCHED
     assert waits(harness, odd) == {
-        "because": "can't be placed: 2 have no zone=b",
+        "because": "can't be placed: 2 agents have no zone=b",
         "candidates": {"agent-1": "has zone=a", "agent-2": "has no label zone"},
     }
-    assert waits(harness, strange)["because"] == "can't be placed: 2 run no SQL"
+    assert waits(harness, strange)["because"] == "can't be placed: 2 agents run no SQL"
     assert harness.store.ready() == [], "both have stepped aside"
 
     harness.agent("agent-3", types=["SHELL", "SQL"], labels={"zone": "b"})
@@ -66,7 +66,7 @@ def test_if_all_agents_are_full_tasks_have_that_reason_and_keep_their_order(harn
     harness.clock.ahead += READ_EVERY
     harness.assigner.step()
     assert harness.task(first).status is Status.DISPATCHED
-    assert waits(harness, second)["because"] == "no agent can take it now: 1 are full"
+    assert waits(harness, second)["because"] == "no agent can take it now: 1 agent is full"
     assert [task.task_id for task in harness.store.ready()] == [second, third]
 
 

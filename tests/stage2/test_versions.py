@@ -61,7 +61,7 @@ def test_a_task_waits_for_an_agent_that_understands_it_and_holds_up_no_other(
     harness.assigner.step()
     assert harness.told.of("0.1.0") == [(plain, 1)]
     assert why(harness, new) == {
-        "because": f"can't be placed: 1 are too old for {field}",
+        "because": f"can't be placed: 1 agent is too old for {field}",
         "candidates": {"0.1.0": f"too old for {field}; upgrade it"},
     }
 

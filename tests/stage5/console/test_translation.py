@@ -125,7 +125,7 @@ def test_a_waiting_task_says_why_in_the_users_language(browser: Browser, backend
     backend.store.defer([Deferral("t", explain_no_agent(task, AGENTS[:1], placeable=False))], "leader", 1)
     for path in ("/tasks", "/tasks/t"):
         assert "无法调度：1 个 Agent 没有标签 gpu=yes" in browser.get(path, **CHINESE).text
-        assert "can&#39;t be placed: 1 have no gpu=yes" in browser.get(path).text
+        assert "can&#39;t be placed: 1 agent has no gpu=yes" in browser.get(path).text
     assert "agent-1 没有标签 gpu" in browser.get("/tasks/t", **CHINESE).text
 
 
