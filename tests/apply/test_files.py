@@ -136,12 +136,19 @@ def test_a_diff_shows_that_a_secret_changes_but_not_the_secret() -> None:
     assert "hunter" not in json.dumps(fields)
 
 
+class EditorsLoader(yaml.SafeLoader):
+    """Editors read YAML 1.2, in which a date is text."""
+
+
+EditorsLoader.add_constructor("tag:yaml.org,2002:timestamp", yaml.SafeLoader.construct_yaml_str)
+
+
 def test_the_schema_accepts_the_examples() -> None:
     texts = [path.read_text() for path in EXAMPLES.rglob("*.yaml")]
     assert len(texts) >= 5
     for text in (*texts, "jobs: {a: {task: {content: x, timeout: 5m}}}", "[{scheduleId: a, every: 1h, job: a}]"):
-        for document in yaml.safe_load_all(text):
-            Draft7Validator(file_schema()).validate(json.loads(json.dumps(document, default=str)))
+        for document in yaml.load_all(text, EditorsLoader):
+            Draft7Validator(file_schema()).validate(document)
 
 
 @pytest.mark.parametrize(
