@@ -14,6 +14,7 @@ from click.testing import CliRunner
 from dts_tools.cli.root import root
 from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Scenario
 from dts_tools.demo.probes.tasks import fields
+from dts_tools.lab.home import remove_completely
 from dts_tools.lab.stages import stage
 from dts_tools.lab.until import until
 from tests.house.pages import ROOT
@@ -98,6 +99,21 @@ def test_q_quits_and_leaves_nothing(dts: Dts) -> None:
         screen.shows("The demo has ended")
         assert screen.ends() == 0
     until(lambda: not dts.left_behind(), what="everything to be removed")
+
+
+def test_ctrl_c_does_not_stop_the_removal_of_a_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "home").mkdir()
+    (tmp_path / "home" / "data").touch()
+
+    def interrupted(*_: object, **__: object) -> None:
+        patch.undo()
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr("os.unlink", interrupted)
+        with pytest.raises(KeyboardInterrupt):
+            remove_completely(tmp_path / "home")
+    assert not (tmp_path / "home").exists()
 
 
 @pytest.mark.long

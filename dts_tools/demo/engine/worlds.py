@@ -2,7 +2,6 @@
 
 import contextlib
 import secrets
-import shutil
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -22,7 +21,7 @@ from dts_tools.demo.engine.snapshot import MemberSnapshot
 from dts_tools.lab.cluster.bus_tap import BusTap
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import LabError, WrongState
-from dts_tools.lab.home import Home
+from dts_tools.lab.home import Home, remove_completely
 from dts_tools.lab.stages import StageSpec
 
 if TYPE_CHECKING:
@@ -177,7 +176,7 @@ def private_world(
             with contextlib.closing(world):
                 yield world
     finally:
-        shutil.rmtree(home, ignore_errors=True)
+        remove_completely(home)
 
 
 @contextlib.contextmanager

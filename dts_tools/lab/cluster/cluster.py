@@ -23,7 +23,7 @@ from dts_tools.lab.cluster.guard import ClusterGuard
 from dts_tools.lab.cluster.recovery import take_over
 from dts_tools.lab.cluster.starter import ClusterStarter, Progress, refuse_running
 from dts_tools.lab.cluster.teardown import TeardownResult, tear_down
-from dts_tools.lab.home import ClusterMember, Home, LocalClusterState
+from dts_tools.lab.home import ClusterMember, Home, LocalClusterState, remove_completely
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.keycloak import kept_password
 from dts_tools.lab.servers.kinds import PASSWORDS
@@ -147,7 +147,7 @@ class Cluster:
             with cls.owned(home, stage, profile, sizes=RoleCounts(**sizes), env=env, hurt=hurt) as cluster:
                 yield cluster
         finally:
-            shutil.rmtree(home, ignore_errors=True)
+            remove_completely(home)
 
     @property
     def environment(self) -> dict[str, str]:
