@@ -184,8 +184,12 @@ def _run_and_flush(run: Callable[[], int]) -> int:
 
 def _exit_code_of(run: Callable[[], int]) -> int:
     """Run the command line and turn every error into an exit code, with a message if one is needed."""
-    with interrupts() as noted:
-        return _code_unless_interrupted(run, noted)
+    try:
+        with interrupts() as noted:
+            return _code_unless_interrupted(run, noted)
+    except KeyboardInterrupt:
+        # It came while an error, or an earlier Ctrl-C, was reported.
+        return ExitCode.INTERRUPTED
 
 
 def _code_unless_interrupted(run: Callable[[], int], noted: Sequence[int]) -> int:

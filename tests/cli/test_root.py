@@ -2,6 +2,7 @@
 
 import os
 import re
+import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
@@ -22,6 +23,7 @@ from common.domain.errors import (
     UnsafeServer,
 )
 from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.cli.interrupts import interrupt
 from dts_tools.cli.root import SECTIONS, RootGroup, root
 
 DTS = Path(sys.executable).with_name("dts")
@@ -164,6 +166,15 @@ def test_each_error_ends_with_its_exit_code_and_a_message(
     if code is not ExitCode.BUG:
         assert "Traceback" not in result.stderr
         assert len(result.stderr.splitlines()) == 1
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt(), DtsError("no")], ids=["Ctrl-C", "error"])
+def test_ctrl_c_during_the_last_message_shows_no_stack_trace(
+    run_with: Callable[..., Result], monkeypatch: pytest.MonkeyPatch, error: BaseException
+) -> None:
+    monkeypatch.setattr("click.echo", lambda *_, **__: interrupt(signal.SIGINT, None))
+    result = run_with({"act": raising(error)}, "act")
+    assert (result.exit_code, result.stderr) == (ExitCode.INTERRUPTED, "")
 
 
 def test_further_lines_of_an_error_follow_the_first(run_with: Callable[..., Result]) -> None:
