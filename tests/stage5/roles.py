@@ -25,6 +25,7 @@ class Roles:
         self._directory, self._at_the_end = directory, ExitStack()
         self._port = next(iter(free_ports()))
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._ready: set[str] = set()
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("DTS_")}
         self._environ = {**inherited, **environ, "DTS_API_LISTEN": f"{LOOPBACK}:{self._port}"}
 
@@ -36,7 +37,11 @@ class Roles:
     def start(
         self, *names: str, source: Path | None = None, settings: Mapping[str, str] | None = None, logs: str = "ready"
     ) -> None:
-        """Start these processes, like agent-1, and wait until each `logs` this. `source` has another release."""
+        """Start these processes, like agent-1, and wait until each `logs` this. `source` has another release.
+
+        If an API and a task-manager are ready then, wait until the API has found one, as a load balancer does.
+        """
+        self._ready = self._ready.union(names) if logs == "ready" else self._ready.difference(names)
         for name in names:
             role = name.partition("-")[0]
             own = {f"DTS_{role.upper()}": name, "DTS_HOME": str(self._directory / name), "DTS_LOG_FORMAT": "text"}
@@ -52,6 +57,9 @@ class Roles:
             self._at_the_end.callback(process.kill)
         for name in names:
             until(partial(self._has_logged, name, logs), within=WITHIN, what=f"{name} to log {logs!r}")
+        running = {name.partition("-")[0] for name in self._ready if self._processes[name].poll() is None}
+        if running >= {"api", "manager"}:
+            until(self._serves, within=WITHIN, what="the API to find a task-manager")
 
     def stop(self, name: str) -> None:
         """Stop a process as systemd does, and wait for its end."""
@@ -76,15 +84,23 @@ class Roles:
         assert text in log, log
         return True
 
+    def _serves(self) -> bool:
+        answer = self._request("GET", "/readyz", None)
+        assert answer[0] == 200, answer
+        return True
+
     def log(self, name: str) -> str:
         return (self._directory / f"{name}.log").read_text()
 
     def ask(self, method: str, path: str, body: Any = None) -> tuple[int, Any]:
         """Send a request to the API. Returns 0 if it does not answer."""
+        return self._request(method, f"/api/v1{path}", body)
+
+    def _request(self, method: str, path: str, body: Any) -> tuple[int, Any]:
         with closing(http.client.HTTPConnection(LOOPBACK, self._port, timeout=30)) as there:
             try:
                 text = None if body is None else json.dumps(body)
-                there.request(method, f"/api/v1{path}", text, {"Content-Type": "application/json"})
+                there.request(method, path, text, {"Content-Type": "application/json"})
                 answer = there.getresponse()
                 return answer.status, json.loads(answer.read() or b"{}")
             except (OSError, http.client.HTTPException):

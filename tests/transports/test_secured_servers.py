@@ -220,8 +220,6 @@ def test_a_whole_stage_5_works_with_all_connections_secured(
     }
     with roles(directory, environ) as running:
         running.start(*members)
-        # The API is ready before it has found a task-manager.
-        until(lambda: running.ask("GET", "/tasks")[0] == 200, within=WITHIN, what="the API to reach the manager")
         status, raised = running.ask("POST", "/tasks", {"content": "echo hello"})
         assert status == 201, raised
         until(lambda: running.ended_well(raised["taskId"]), within=WITHIN, what="a task to succeed")
