@@ -1,9 +1,6 @@
 """The private servers of `dts learn`. They and their files are removed when it ends, even if it is killed."""
 
 import logging
-import secrets
-import shutil
-import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
@@ -14,6 +11,7 @@ from redis import Redis
 
 from dts_tools.course.redis_proxy import RedisFaultProxy
 from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.cluster.guard import temporary_home
 from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.home import Home
 from dts_tools.lab.ports import LOOPBACK
@@ -69,26 +67,19 @@ class Servers:
 @contextmanager
 def private_servers(kinds: Sequence[str]) -> Iterator[Servers]:
     """Run servers of these kinds ("redis", "zookeeper", "kafka") during the block. Raises the errors of Cluster.up."""
-    home = Path(tempfile.gettempdir(), f"dts-{secrets.token_hex(4)}")
-    try:
-        home.mkdir(0o700)
-        with ExitStack() as stack:
-            cluster = stack.enter_context(Cluster.owned(home, servers(kinds), hurt=False))
-            notes = Home(home).data / "notes"
-            notes.mkdir()
-            port, password = cluster.member("redis").port, cluster.environment[PASSWORD]
-            redis = Redis(LOOPBACK, port, password=password, decode_responses=True, encoding_errors="replace")
-            found = Servers(
-                Home(home).path, notes, stack.enter_context(redis), port, cluster=cluster, password=password
-            )
-            if "zookeeper" in kinds:
-                port = cluster.member("zookeeper").port
-                found = replace(found, zookeeper=stack.enter_context(_zookeeper(port)), zookeeper_port=port)
-            if "kafka" in kinds:
-                found = replace(found, bus=stack.enter_context(_bus(cluster.environment["DTS_KAFKA"])))
-            yield found
-    finally:
-        shutil.rmtree(home, ignore_errors=True)
+    with temporary_home() as home, ExitStack() as stack:
+        cluster = stack.enter_context(Cluster.owned(home, servers(kinds), hurt=False))
+        notes = Home(home).data / "notes"
+        notes.mkdir()
+        port, password = cluster.member("redis").port, cluster.environment[PASSWORD]
+        redis = Redis(LOOPBACK, port, password=password, decode_responses=True, encoding_errors="replace")
+        found = Servers(Home(home).path, notes, stack.enter_context(redis), port, cluster=cluster, password=password)
+        if "zookeeper" in kinds:
+            port = cluster.member("zookeeper").port
+            found = replace(found, zookeeper=stack.enter_context(_zookeeper(port)), zookeeper_port=port)
+        if "kafka" in kinds:
+            found = replace(found, bus=stack.enter_context(_bus(cluster.environment["DTS_KAFKA"])))
+        yield found
 
 
 @contextmanager

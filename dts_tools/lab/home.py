@@ -108,15 +108,6 @@ def export(addresses: Mapping[str, str]) -> str:
     return "".join(f"export {name}={_quoted(value)}\n" for name, value in addresses.items())
 
 
-def remove_completely(folder: Path) -> None:
-    """Delete a temporary home. A Ctrl-C meanwhile is raised afterwards: nothing else could find what is left."""
-    try:
-        shutil.rmtree(folder, ignore_errors=True)
-    except KeyboardInterrupt:
-        remove_completely(folder)
-        raise
-
-
 class Home:
     """The directories of one home. Several processes may use them at the same time."""
 

@@ -1,7 +1,6 @@
 """Internal. A running tiny version: private servers, a folder to work in, and the processes."""
 
 import os
-import tempfile
 from collections.abc import Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -10,6 +9,7 @@ from pathlib import Path
 
 from dts_tools.demo.engine.texts import Texts
 from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.cluster.guard import temporary_home
 from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.home import export
 from dts_tools.lab.ports import LOOPBACK, free_ports
@@ -111,10 +111,10 @@ def playground(version: TinyVersion, screen: Screen, texts: Texts) -> Iterator[P
     spec = replace(servers(version.servers), secrets=version.secrets)
     screen.say(texts("starting", servers=spec.title))
     with (
-        tempfile.TemporaryDirectory(prefix="dts-tiny-", ignore_cleanup_errors=True) as folder,
+        temporary_home() as folder,
         Cluster.temporary(spec, env=dict.fromkeys(version.secrets, "")) as cluster,
     ):
-        running = Playground(version, cluster, Path(folder), screen, texts)
+        running = Playground(version, cluster, folder, screen, texts)
         try:
             yield running
         finally:

@@ -1,5 +1,6 @@
 """An owned cluster ends with its owner, even if the owner is killed."""
 
+import os
 import signal
 import subprocess
 import sys
@@ -12,6 +13,7 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.home import MARK, Home
 from dts_tools.lab.processes import marked
 from dts_tools.lab.until import until
+from tests.house.pages import ROOT
 from tests.lab.members import SLEEPERS, nothing_left_of
 
 OWNER = """
@@ -95,3 +97,28 @@ def test_the_guard_survives_the_cluster_in_whose_task_its_owner_runs(
     assert [process.pid for process in marked(MARK, "/another/home")] == [owner.pid]
     owner.kill()
     until(lambda: nothing_left_of(home))
+
+
+TEMPORARY_OWNER = """
+import os, signal, sys
+from dts_tools.lab.cluster import teardown
+from dts_tools.lab.cluster.cluster import Cluster
+from tests.lab.members import shell, stage_of
+
+writer = shell("writer-1", 'while :; do mkdir -p "$%s/cluster.data/writer-1"; sleep 0.01; done')
+with Cluster.temporary(stage_of(writer)):
+    teardown.end_processes = lambda *_, **__: os.kill(os.getpid(), int(sys.argv[1])) or signal.pause()
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("sign", [signal.SIGKILL, signal.SIGINT])
+def test_a_temporary_home_is_removed_if_each_try_to_stop_it_is_interrupted(tmp_path: Path, sign: int) -> None:
+    command = [sys.executable, "-c", TEMPORARY_OWNER % MARK, str(int(sign))]
+    ended = subprocess.run(command, env=os.environ | {"TMPDIR": str(tmp_path)}, cwd=ROOT, timeout=60, check=False)
+    assert ended.returncode == -sign
+
+    def nothing_left() -> bool:
+        return not marked("TMPDIR", str(tmp_path)) and not list(tmp_path.iterdir())
+
+    until(nothing_left)

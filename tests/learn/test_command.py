@@ -134,7 +134,7 @@ def test_ctrl_c_leaves_nothing_also_of_a_program_that_refuses_to_end(dts: Dts) -
     running.send_signal(signal.SIGINT)
     assert running.wait(80) == 130
     running.communicate()
-    until(lambda: not dts.left_behind(), what="nothing to be left")
+    dts.leaves_nothing()
 
 
 @pytest.mark.long

@@ -15,6 +15,7 @@ import pytest
 from common.executors.containment.processes import proc_file
 from dts_tools.lab.home import MARK, Home
 from dts_tools.lab.processes import KILL, end, find, marked
+from dts_tools.lab.until import until
 from tests import forks
 
 DTS = str(Path(sys.executable).parent / "dts")
@@ -62,6 +63,16 @@ class Dts:
         """Return files in the temporary folder and the home, and processes that are left."""
         homes = [self.home] if self.home.exists() else []
         return [str(path) for path in (*self.tmp.iterdir(), *homes)] + [str(process) for process in self.processes()]
+
+    def leaves_nothing(self) -> None:
+        """Wait until nothing is left. A failure names what is."""
+
+        def gone() -> bool:
+            left = self.left_behind()
+            assert not left, [*left, *map(str, self.tmp.rglob("*"))]
+            return True
+
+        until(gone, what="everything to be removed")
 
 
 @pytest.fixture

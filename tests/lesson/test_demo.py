@@ -14,9 +14,7 @@ from click.testing import CliRunner
 from dts_tools.cli.root import root
 from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Scenario
 from dts_tools.demo.probes.tasks import fields
-from dts_tools.lab.home import remove_completely
 from dts_tools.lab.stages import stage
-from dts_tools.lab.until import until
 from tests.house.pages import ROOT
 from tests.house.shell import excerpts_on
 from tests.lesson.conftest import DTS, Dts
@@ -38,7 +36,7 @@ def test_in_a_pipe_it_prints_what_the_readme_shows_and_leaves_nothing(dts: Dts) 
     (excerpt,) = excerpts_on(ROOT / "README.md")
     missing = excerpt.missing_from(ended.stdout)
     assert not missing, f"not there, or not in its place: {missing!r}\n{ended.stdout}"
-    until(lambda: not dts.left_behind(), what="everything to be removed")
+    dts.leaves_nothing()
 
 
 def test_an_unknown_stage_is_answered_with_the_existing_ones(dts: Dts) -> None:
@@ -68,7 +66,7 @@ def test_on_a_terminal_changes_are_shown_and_any_key_continues(dts: Dts) -> None
             screen.press(" ")
         screen.shows("Try it yourself")
         assert screen.ends() == 0
-    until(lambda: not dts.left_behind(), what="everything to be removed")
+    dts.leaves_nothing()
 
 
 @pytest.mark.long
@@ -98,22 +96,7 @@ def test_q_quits_and_leaves_nothing(dts: Dts) -> None:
         screen.press("q")
         screen.shows("The demo has ended")
         assert screen.ends() == 0
-    until(lambda: not dts.left_behind(), what="everything to be removed")
-
-
-def test_ctrl_c_does_not_stop_the_removal_of_a_home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "home").mkdir()
-    (tmp_path / "home" / "data").touch()
-
-    def interrupted(*_: object, **__: object) -> None:
-        patch.undo()
-        raise KeyboardInterrupt
-
-    with monkeypatch.context() as patch:
-        patch.setattr("os.unlink", interrupted)
-        with pytest.raises(KeyboardInterrupt):
-            remove_completely(tmp_path / "home")
-    assert not (tmp_path / "home").exists()
+    dts.leaves_nothing()
 
 
 @pytest.mark.long
@@ -124,7 +107,7 @@ def test_repeated_ctrl_c_leaves_nothing(dts: Dts) -> None:
             demo.send_signal(signal.SIGINT)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 demo.wait(0.05)
-    until(lambda: not dts.left_behind(), what="everything to be removed", within=15)
+    dts.leaves_nothing()
 
 
 @pytest.mark.long
@@ -136,7 +119,7 @@ def test_a_demo_uses_the_language_of_the_environment_ignores_other_settings_and_
         printed = _read_up_to("✓ 命令执行成功", demo)
     assert printed.startswith("第 1 阶段：")
     assert "mine:" not in printed
-    until(lambda: not dts.left_behind(), what="everything to be removed", within=15)
+    dts.leaves_nothing()
 
 
 @pytest.mark.long

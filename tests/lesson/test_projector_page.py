@@ -84,7 +84,7 @@ def _page(dts: Dts, *arguments: str) -> Iterator[Chrome]:
     finally:
         demo.terminate()
         demo.communicate()
-    until(lambda: not dts.left_behind(), what="everything to be removed")
+    dts.leaves_nothing()
 
 
 def _shows(chrome: Chrome, selector: str, text: str) -> None:

@@ -1,8 +1,6 @@
 """Worlds: the systems on which scenarios are played, with their servers, members and faults."""
 
 import contextlib
-import secrets
-import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
@@ -20,8 +18,9 @@ from dts_tools.demo.engine.names import REDIS_CLI, ScenarioNames
 from dts_tools.demo.engine.snapshot import MemberSnapshot
 from dts_tools.lab.cluster.bus_tap import BusTap
 from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.cluster.guard import temporary_home
 from dts_tools.lab.errors import LabError, WrongState
-from dts_tools.lab.home import Home, remove_completely
+from dts_tools.lab.home import Home
 from dts_tools.lab.stages import StageSpec
 
 if TYPE_CHECKING:
@@ -168,15 +167,12 @@ def private_world(
         with in_process(stage, settings) as inside:
             yield inside
         return
-    home = Path(tempfile.gettempdir(), f"dts-{secrets.token_hex(6)}")
-    try:
-        home.mkdir(0o700)
-        with Cluster.owned(home, stage, profile, env=settings, progress=told) as cluster:
-            world = ClusterWorld(cluster, home)
-            with contextlib.closing(world):
-                yield world
-    finally:
-        remove_completely(home)
+    with (
+        temporary_home() as home,
+        Cluster.owned(home, stage, profile, env=settings, progress=told) as cluster,
+        contextlib.closing(ClusterWorld(cluster, home)) as world,
+    ):
+        yield world
 
 
 @contextlib.contextmanager

@@ -8,7 +8,6 @@ with Cluster.temporary(stage("1")) as cluster:
 import os
 import secrets
 import shutil
-import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,11 +18,11 @@ from common.process.linux import require_linux
 from dts_tools.lab.aliases import ALIASES, resolve_alias
 from dts_tools.lab.cluster import launch, user_settings
 from dts_tools.lab.cluster.faults import FAULTS, check, inject
-from dts_tools.lab.cluster.guard import ClusterGuard
+from dts_tools.lab.cluster.guard import ClusterGuard, temporary_home
 from dts_tools.lab.cluster.recovery import take_over
 from dts_tools.lab.cluster.starter import ClusterStarter, Progress, refuse_running
 from dts_tools.lab.cluster.teardown import TeardownResult, tear_down
-from dts_tools.lab.home import ClusterMember, Home, LocalClusterState, remove_completely
+from dts_tools.lab.home import ClusterMember, Home, LocalClusterState
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.keycloak import kept_password
 from dts_tools.lab.servers.kinds import PASSWORDS
@@ -142,12 +141,11 @@ class Cluster:
         **sizes: int,
     ) -> Iterator[Self]:
         """Like `owned`, in a new temporary home. `sizes` are fields of RoleCounts, like agents=1."""
-        home = Path(tempfile.mkdtemp(prefix="dts-"))
-        try:
-            with cls.owned(home, stage, profile, sizes=RoleCounts(**sizes), env=env, hurt=hurt) as cluster:
-                yield cluster
-        finally:
-            remove_completely(home)
+        with (
+            temporary_home() as home,
+            cls.owned(home, stage, profile, sizes=RoleCounts(**sizes), env=env, hurt=hurt) as cluster,
+        ):
+            yield cluster
 
     @property
     def environment(self) -> dict[str, str]:

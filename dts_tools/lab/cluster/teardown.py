@@ -1,6 +1,7 @@
 """Stops a cluster in any state, and removes its processes and files. It imports little, to keep the guard small."""
 
 import contextlib
+import os
 import signal
 from dataclasses import dataclass
 from itertools import groupby
@@ -40,6 +41,19 @@ def tear_down(home: Home, *, keep_data: bool = False, owner: int | None = None) 
         home.remove(keep_data=keep_data or not up)
         return taken
     return TeardownResult([], 0)
+
+
+def discard(temporary: Path) -> None:
+    """Stop whatever runs in a temporary home, then delete it with all its files. Internal."""
+    from common.executors.directory import remove_dangling, remove_directory
+
+    with contextlib.suppress(FileNotFoundError):
+        # After it was deleted, another user may have taken its name.
+        if temporary.lstat().st_uid == os.geteuid():
+            # The processes first, or they would create files again.
+            tear_down(Home(temporary))
+            remove_directory(temporary)
+            remove_dangling()
 
 
 def end_processes(home: Home, *, keep_data: bool) -> TeardownResult:
