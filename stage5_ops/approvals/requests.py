@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from common.domain.approval import LATER, WAITING, decode_approval
+from common.domain.approval import LATER, WAITING, WITHDRAWN, decode_approval
 from common.domain.job_run import JobRun
 from common.domain.task import Task
 from common.domain.workflows.expansion import SHARD, SHARDS, name_of
@@ -69,6 +69,8 @@ class RequestReader:
         request. If none is open, return one that shows how the workflow's approval stands.
         """
         task = self._store.get(run_id)
+        if task and _approval(task).get("state") == WITHDRAWN:
+            return [self._still_waiting(task) or task]
         if task and (_approval(task).get("state"), _approval(task).get("scope")) != (LATER, "workflow"):
             return [task] if _approval(task) else []
         members = self._members(task.workflow if task else run_id)
@@ -92,6 +94,13 @@ class RequestReader:
         counts = Counter(map(_name, members))
         shown = {_name(one): one for one in reversed(members)}
         return self._summary(task, members) | {"tasks": [_what(shown[name], count) for name, count in counts.items()]}
+
+    def _still_waiting(self, cancelled: Task) -> Task | None:
+        """Return a task that waits for the same request. Notifications link to it by the id of its first task."""
+        asked_at, group = _approval(cancelled)["askedAt"], _group_of(cancelled)
+        members = self._members(cancelled.workflow) if cancelled.workflow else None
+        waiting = (one for one in members or () if _approval(one)["state"] == WAITING)
+        return next((one for one in waiting if (_approval(one)["askedAt"], _group_of(one)) == (asked_at, group)), None)
 
     def _members(self, workflow_id: str) -> list[Task] | None:
         (stored,) = self._store.workflows([workflow_id])

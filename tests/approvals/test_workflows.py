@@ -77,6 +77,22 @@ def test_cancelling_one_task_leaves_the_request_open_for_the_others(store: Store
     assert (store.waiting(), store.approve(run), store.ready()) == ([f"{run}.b"], "OK", [f"{run}.b"])
 
 
+def test_the_link_of_the_notification_still_works_after_its_task_was_cancelled(store: Store) -> None:
+    run = store.start(store.put("whole", workflow=WHOLE, approval={}))
+    (linked,) = notes(store)
+    store.store.cancel([linked], ANN)
+    request = store.approvals.approval(linked)["request"]
+    assert (request["state"], request["taskId"]) == ("waiting", f"{run}.b")
+    assert [store.approve(linked, ANN), store.approve(linked)] == ["OWN_APPROVAL", "OK"]
+    assert states(store, run, "a b") == ["CANCELLED withdrawn", "PENDING approved"]
+
+
+def test_a_cancelled_task_does_not_stand_for_the_request_of_another(store: Store) -> None:
+    run = store.start(store.put("two", workflow=steps(a={"approval": {}}, b={"approval": {}})))
+    store.store.cancel([f"{run}.a"], ANN)
+    assert (store.approve(f"{run}.a"), store.waiting()) == ("NOT_WAITING", [f"{run}.b"])
+
+
 def test_a_task_asks_only_when_its_needs_are_met(store: Store) -> None:
     run = store.start(store.put("gated", workflow=GATED))
     assert (store.approve(f"{run}.ship"), store.approve(run), store.waiting(), notes(store)) == (
