@@ -69,7 +69,7 @@ class Dts:
 
         def gone() -> bool:
             left = self.left_behind()
-            assert not left, [*left, *map(str, self.tmp.rglob("*"))]
+            assert not left, [*left, *(folder for folder, _, _ in os.walk(self.tmp))]
             return True
 
         until(gone, what="everything to be removed")
