@@ -26,9 +26,10 @@ def check(trial: CheckRun) -> None:
     trial.expect("listed", trial.live("agent-1", "agent-2"), within=15)
     task = trial.give("agent-1", trial.task("hello", "echo hi"))
     trial.expect("works", trial.fields(task, status="SUCCESS", agent="agent-1"))
-    trial.expect("own", trial.length("queue:tasks", 1), within=0, task=unassigned.id)
     trial.kill("agent-1")
     trial.expect("killed", trial.live("agent-2"), within=SESSION + SLACK)
+    # Not earlier: until the other's session ended, agent-2 was idle and had time to take the task.
+    trial.expect("own", trial.length("queue:tasks", 1), within=0, task=unassigned.id)
     trial.stop("agent-2")
     trial.expect("stopped", trial.live(), within=SESSION * 0.6)
     trial.start("agent-1")
