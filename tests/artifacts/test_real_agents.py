@@ -13,6 +13,7 @@ from dts_tools.lab.until import until
 from tests.archives import local_variables
 from tests.artifacts.conftest import tree
 from tests.joined.servers import Site
+from tests.live_files import paths_in
 
 pytestmark = pytest.mark.long
 
@@ -69,7 +70,7 @@ def test_files_outlast_an_outage_of_the_server_and_a_crash_of_their_agent(site: 
         assert client.wait("late", 120).attempt == 1
         client.download_artifacts("late", tmp_path / "out")
     assert tree(tmp_path / "out") == {"out": b"1\n"}
-    until(lambda: not any(one.is_file() for one in (agent.data / "artifacts").rglob("*")))
+    until(lambda: not paths_in(agent.data / "artifacts"))
 
 
 def test_direct_agents_upload_through_a_manager_that_is_killed_meanwhile(tmp_path: Path) -> None:

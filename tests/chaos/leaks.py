@@ -13,6 +13,7 @@ from common.transports.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
 from common.transports.kafka.client import KafkaConnections, end_offsets
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.lab.until import until
+from tests.live_files import paths_in
 
 Contents = Iterable[tuple[str, bytes]]
 """Where something is stored, and its bytes."""
@@ -56,10 +57,10 @@ def archive_contents(records: ArchiveRecords, store: TaskStore) -> Contents:
 
 def file_contents(folder: Path) -> Contents:
     """Yield all files: logs, spools, the files of tasks, and all that Redis has ever appended to its log."""
-    for path in folder.rglob("*"):
+    for path in paths_in(folder):
         # Kafka's indexes are large and empty.
         with suppress(FileNotFoundError):
-            if path.is_file() and not path.is_symlink() and not path.suffix.endswith("index"):
+            if not path.is_symlink() and not path.suffix.endswith("index"):
                 yield str(path.relative_to(folder)), path.read_bytes()
 
 

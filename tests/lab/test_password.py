@@ -18,6 +18,7 @@ from dts_tools.lab.ports import LOOPBACK
 from dts_tools.lab.processes import marked
 from dts_tools.lab.stages import SERVERS_ONLY, stage
 from tests.lab.test_commands import run_dts
+from tests.live_files import files_with
 
 
 def test_redis_refuses_clients_without_the_password_also_after_a_restart(profile: str) -> None:
@@ -57,7 +58,7 @@ def test_the_password_is_on_no_command_line_and_in_no_log_or_task(home: Path, em
         logs = [cluster.log(member.name).read_text() for member in cluster.members()]
         texts = [*lines, task, *logs, *(done.stdout + done.stderr for done in printed)]
         assert [text for text in texts if password in text] == []
-        holders = [path for path in home.rglob("*") if path.is_file() and password.encode() in path.read_bytes()]
+        holders = files_with(password, home)
         assert {path.name: stat.S_IMODE(path.stat().st_mode) for path in holders} == dict.fromkeys(
             ("state.json", "env", "redis.conf"), 0o600
         )

@@ -6,6 +6,7 @@ import pytest
 
 from dts_tools.lab.until import until
 from tests.joined.servers import Site, site  # noqa: F401
+from tests.live_files import files_with
 
 VALUE = "Zq7-correct/horse+battery"
 
@@ -29,4 +30,4 @@ def test_live_output_is_masked_and_the_next_boot_removes_the_files_of_a_crash(si
     site.wait_for(agent.run())
 
     assert not Path(path).parent.exists()
-    assert not [one for one in site.home.rglob("*") if one.is_file() and b"correct/horse" in one.read_bytes()]
+    assert files_with("correct/horse", site.home) == []

@@ -21,6 +21,7 @@ from stage5_ops.secrets.agent import files
 from stage5_ops.secrets.agent.executor import SecretsExecutor
 from stage5_ops.secrets.agent.wiring import owner_of
 from tests.executors.conftest import Attempt, Content, task_of
+from tests.live_files import files_with
 from tests.users.agents import SYSTEM_PYTHON, Agent, open_folder
 
 VALUE = "Zq7-correct/horse'battery"
@@ -114,7 +115,7 @@ def test_a_file_is_private_in_memory_and_gone_after_a_cancellation(agent: Agent,
     for process in psutil.Process().children(recursive=True):
         with suppress(psutil.NoSuchProcess):
             assert VALUE not in " ".join(process.cmdline())
-    assert not any(VALUE.encode() in one.read_bytes() for one in agent.directory.rglob("*") if one.is_file())
+    assert files_with(VALUE, agent.directory) == []
     attempt.cancel()
     attempt.result()
     assert not file.parent.exists()

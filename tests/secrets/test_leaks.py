@@ -24,6 +24,7 @@ from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from tests.executors.test_spans import Collector, collector
 from tests.joined.servers import JoinedAgent
+from tests.live_files import contents_of
 from tests.secrets.conftest import key_file
 from tests.server.running import PROGRAM
 from tests.shared_stage import on_shared_servers
@@ -43,15 +44,11 @@ OF_A_TASK = ("", "/log", "/log/raw", "/history", "/attempts", "/explain")
 
 
 def files_in(folder: Path) -> bytes:
-    found = b""
-    for path in folder.rglob("*"):
-        with suppress(OSError):
-            found += path.read_bytes() if path.is_file() else b""
-    return found
+    return b"".join(content for _, content in contents_of(folder))
 
 
 def spools(folder: Path) -> bytes:
-    return b"".join(map(files_in, folder.rglob("spool")))
+    return b"".join(content for path, content in contents_of(folder) if "spool" in path.parent.parts)
 
 
 def arguments(cluster: Cluster, joined: JoinedAgent) -> bytes:

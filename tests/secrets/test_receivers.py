@@ -16,6 +16,7 @@ from dts_tools.lab.until import until
 from stage5_ops.notifications.delivery.secret_receivers import parse_receiver
 from stage5_ops.notifications.delivery.signing import parse_secrets, signature_headers
 from tests.joined.servers import Site
+from tests.live_files import files_with
 from tests.notifications.receiver import WebhookReceiver, receiving
 
 KEY = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
@@ -108,9 +109,8 @@ def test_a_secret_gives_the_url_the_headers_and_the_key_and_is_stored_nowhere(
     signed = signature_headers(parse_secrets(KEY), headers["webhook-id"], int(headers["webhook-timestamp"]), body)
     assert {**signed, "authorization": "Bearer He4derT0ken"}.items() <= headers.items()
     assert receiver.paths[0].endswith("key=Ur1T0ken")
-    files = [one for one in site.home.rglob("*") if one.is_file()]
-    assert any(b"secret:hook" in one.read_bytes() for one in files)
-    assert not [one for one in files if b"T0ken" in one.read_bytes()]
+    assert files_with("secret:hook", site.home)
+    assert files_with("T0ken", site.home) == []
 
 
 @pytest.mark.long

@@ -12,6 +12,7 @@ from pathlib import Path
 from common.domain.status import Status
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.until import until
+from tests.live_files import contents_of
 from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.history_check import find_violations, run_again
@@ -86,13 +87,12 @@ def boot_of(real_client: QueueClient) -> str:
 def unstored(home: Path) -> list[tuple[str, int, str]]:
     """Return (task id, attempt, status) of results on disk that may not be stored."""
     found = []
-    for path in (home / "spool").rglob("*"):
-        if path.is_file():
-            entries = [json.loads(line) for line in path.read_text().rpartition("\n\n")[2].splitlines()]
-            found += [(entry["of"]["task_id"], entry["of"]["attempt"], entry["result"]["status"]) for entry in entries]
+    for _, content in contents_of(home / "spool"):
+        entries = [json.loads(line) for line in content.decode().rpartition("\n\n")[2].splitlines()]
+        found += [(entry["of"]["task_id"], entry["of"]["attempt"], entry["result"]["status"]) for entry in entries]
     return found
 
 
 def spooled(home: Path) -> int:
     """Return the size of the agent's unreported results on disk, in bytes."""
-    return sum(path.stat().st_size for path in (home / "spool").rglob("*") if path.is_file())
+    return sum(len(content) for _, content in contents_of(home / "spool"))

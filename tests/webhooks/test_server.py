@@ -18,6 +18,7 @@ from dts_tools.lab.until import until
 from stage5_ops.server.certificates import CertificateAuthority
 from stage5_ops.server.children import die_with
 from tests.house.pages import ROOT
+from tests.live_files import files_with
 from tests.server.running import ServerProcess
 
 pytestmark = pytest.mark.long
@@ -86,5 +87,4 @@ def test_a_push_through_the_proxy_runs_the_example_once_and_leaks_no_secret(tmp_
         server.start("--no-agent").client() as client,
     ):
         assert client.send_hook("build", value, body.encode())["outcome"] == "repeated"
-    files = [file for file in tmp_path.rglob("*") if file.is_file() and value.encode() in file.read_bytes()]
-    assert files == [work / "hook-secret.txt"]
+    assert files_with(value, tmp_path) == [work / "hook-secret.txt"]
