@@ -1,5 +1,8 @@
 """The Kafka broker of a real stage 4 freezes, or dies of a full disk. Tasks are accepted, and none is lost."""
 
+import os
+import re
+import shutil
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -11,6 +14,7 @@ import pytest
 from kafka.producer.sender import Sender
 
 from common.domain.errors import Unavailable
+from common.domain.status import Status
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import StartFailed
@@ -69,6 +73,7 @@ def test_a_broker_with_a_full_disk_is_waited_for_also_by_processes_that_start_me
     with closing(KafkaConnections(cluster.environment["DTS_KAFKA"], "test")) as link:
         link.send([message])
         with load(apis, journal, every=1) as loaded:
+            reserve_indexes(disk.path)
             disk.fill(room=4 * PAGE)
             until(lambda: cluster.member("kafka").state == "dead", WITHIN, what="Kafka to end because its disk is full")
             full_at = len(loaded.made)
@@ -95,6 +100,51 @@ def test_a_broker_with_a_full_disk_is_waited_for_also_by_processes_that_start_me
 
     assert [task.task_id for task in assert_consistent(apis, journal, loaded) if task.lost] == []
     until(lambda: apis.ended([apis.submit().body["taskId"]])[0].agent == "agent-3", WITHIN, what="agent-3 to work")
+
+
+def test_managers_say_that_the_broker_has_damaged_its_groups_and_the_manual_helps(
+    apis: ClusterApis, disk: SmallDisk, tmp_path: Path
+) -> None:
+    cluster, managers = apis.cluster, ("manager-1", "manager-2")
+    (before,) = apis.ended([apis.submit().body["taskId"]])
+    for name in ("kafka", *managers):
+        cluster.fault("kill", name)
+    for segment in disk.path.glob("__consumer_offsets-*/*.log"):
+        repeat_last_batch(segment)
+    for name in (*managers, "kafka"):
+        cluster.start(name)
+    stuck = apis.submit().body["taskId"]
+
+    complaint = "does not form the consumer group task-manager;"
+    until(lambda: complaint in cluster.log("manager-1").read_text(), WITHIN, every=0.2, what="a manager to say why")
+    assert [task and task.status for task in apis.store.get_many([stuck])] == [Status.RUNNING]
+
+    cluster.fault("kill", "kafka")
+    damaged = re.findall(r"Failed to load metadata from (__consumer_offsets-\d+)", cluster.log("kafka").read_text())
+    for name in set(damaged):
+        shutil.move(disk.path / name, tmp_path)
+    cluster.start("kafka")
+    after, ended = apis.ended([before.task_id, stuck])
+    assert (after, ended.attempt) == (before, 1)
+
+
+def reserve_indexes(log: Path) -> None:
+    """Give Kafka's sparse indexes room for their next entries.
+
+    If the disk is full when an index needs a page, Kafka may store an offset twice. Another test is about that.
+    """
+    for index in log.glob("*/*index"):
+        with index.open("r+b") as file:
+            if size := min(PAGE, index.stat().st_size):
+                os.posix_fallocate(file.fileno(), 0, size)
+
+
+def repeat_last_batch(segment: Path) -> None:
+    """Damage a file of Kafka as a full disk can. Each batch begins with its offset and its length."""
+    data, last, end = segment.read_bytes(), 0, 0
+    while end < len(data):
+        last, end = end, end + 12 + int.from_bytes(data[end + 8 : end + 12])
+    segment.write_bytes(data + 2 * data[last:])
 
 
 def waits(cluster: Cluster, name: str) -> bool:

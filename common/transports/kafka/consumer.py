@@ -81,6 +81,11 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         await member.join_group_async(timeout_ms=timeout_ms)
 
     @property
+    def is_joining(self) -> bool:
+        """Return whether it waits for its group to admit it and assign partitions. Internal."""
+        return self._coordinator is not None and bool(self._coordinator.need_rejoin())
+
+    @property
     def in_touch(self) -> bool:
         """Return whether it is connected to any broker now."""
         nodes = [broker.node_id for broker in self._client.cluster.brokers()]

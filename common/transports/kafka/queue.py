@@ -2,6 +2,7 @@
 
 import json
 import logging
+import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -11,7 +12,7 @@ from kafka import OffsetAndMetadata, TopicPartition
 
 from common.contracts import Message
 from common.domain.errors import BadMessage, Unavailable
-from common.transports.kafka.client import ANSWER_WITHIN, LARGEST, KafkaConnections, Topic, end_offsets
+from common.transports.kafka.client import ANSWER_WITHIN, LARGEST, STUCK_AFTER, KafkaConnections, Topic, end_offsets
 from common.transports.kafka.consumer import Consumer
 from common.transports.kafka.dead_letters import settled_beyond
 from common.transports.kafka.errors import kafka_errors
@@ -80,6 +81,8 @@ class KafkaQueue(Generic[T]):
         """Settled offsets after the committed one."""
         self._was_connected = False
         """Whether the consumer was ever connected. If not, it may still be connecting."""
+        self._joining_since: float | None = None
+        """Since when it has been connected and waits for its group, by the monotonic clock."""
         self.rejected = 0
 
     @property
@@ -217,8 +220,18 @@ class KafkaQueue(Generic[T]):
                 raise Unavailable(f"Kafka is away: it does not say where {self._name} begins")
 
     def _notice(self, consumer: Consumer, *, brought: bool) -> None:
-        """Raise Unavailable if the connection was lost, because then an empty poll does not mean an empty queue."""
-        if brought or consumer.in_touch:
+        """Raise Unavailable without a connection or a group: then an empty poll does not mean an empty queue."""
+        connected = brought or consumer.in_touch
+        if brought or not connected or not consumer.is_joining:
+            self._joining_since = None
+        elif self._joining_since is None:
+            self._joining_since = time.monotonic()
+        elif time.monotonic() - self._joining_since > self._session + 2 * STUCK_AFTER:
+            raise Unavailable(
+                f"Kafka answers, but does not form the consumer group {self._reader}; its log says why. "
+                "If its disk was full, see `dts docs operations`"
+            )
+        if connected:
             self._was_connected = True
         elif self._was_connected:
             raise Unavailable("Kafka is away: no broker is connected")
