@@ -57,6 +57,7 @@ def assert_same_data(old: Redis, new: Redis) -> None:
     assert after["audit"][0][:-1] == before["audit"][0]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("direction", ["Redis to Valkey", "Valkey to Redis"])
 def test_all_data_moves_between_the_embedded_server_and_redis(
     direction: str, source: RedisProcess, file: Path, tmp_path: Path

@@ -90,6 +90,7 @@ def test_a_task_is_submitted_shown_and_cancelled(installed: Installed) -> None:
     )
 
 
+@pytest.mark.long
 def test_follow_prints_output_before_the_task_has_ended(installed: Installed, agent: FakeAgent) -> None:
     command = installed.start("submit", "--follow", "x")
     assert command.stdout
@@ -102,6 +103,7 @@ def test_follow_prints_output_before_the_task_has_ended(installed: Installed, ag
     assert "EXIT_CODE 7" in result
 
 
+@pytest.mark.long
 def test_ctrl_c_ends_a_wait_cleanly_and_the_task_continues(installed: Installed, agent: FakeAgent) -> None:
     command = installed.start("submit", "--wait", "--task-id", "t1", "x")
     assert command.stderr

@@ -225,6 +225,7 @@ def test_a_settled_message_can_not_be_rejected(harness: QueueHarness) -> None:
     assert harness.dead() == []
 
 
+@pytest.mark.long
 def test_nothing_is_lost_or_duplicated_with_many_producers_and_a_replaced_consumer(harness: QueueHarness) -> None:
     count, producers = 500, 4
     producing = [

@@ -159,6 +159,7 @@ def test_a_watch_survives_an_outage(backend: RegistryBackend) -> None:
     until(lambda: seen.told[-1] == {"agent-2": "b2"})
 
 
+@pytest.mark.long
 def test_calls_during_an_outage_take_effect_when_the_server_returns(backend: RegistryBackend) -> None:
     away, other, seen, leading = backend.handle(), backend.handle(), WatchRecorder(), TermRecorder()
     backend.cut(away)

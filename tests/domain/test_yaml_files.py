@@ -225,6 +225,7 @@ def test_what_0_2_wrote_is_still_read(command: str) -> None:
 SIGNS = st.text(st.sampled_from("ab1. \n\t:-#!&*'\"[]{},|>?%@\\~\xa0\x85“"), max_size=30)
 
 
+@pytest.mark.long
 @settings(derandomize=True, max_examples=300, deadline=None)
 @given(SIGNS, SIGNS)
 def test_what_dts_writes_is_read_back(command: str, name: str) -> None:

@@ -107,6 +107,7 @@ def checkout(archive: Path) -> Path:
     return archive
 
 
+@pytest.mark.long
 def test_a_wheel_contains_the_tracked_files_and_no_secret(checkout: Path, expected: set[str]) -> None:
     (checkout / "common/process/release.py").write_text("# not committed yet\n")
     wheel = built(checkout, "wheel")
@@ -115,6 +116,7 @@ def test_a_wheel_contains_the_tracked_files_and_no_secret(checkout: Path, expect
     assert zipfile.Path(wheel, "dts_tools/manual/tasks.md").read_bytes() == (ROOT / "docs/tasks.md").read_bytes()
 
 
+@pytest.mark.long
 def test_an_sdist_contains_no_secret_and_builds_the_whole_wheel(checkout: Path, expected: set[str]) -> None:
     # Below the checkout, where git tracks none of its files.
     source = unpacked(built(checkout, "sdist"), checkout / "unpacked")
@@ -142,6 +144,7 @@ def test_the_clients_own_packages_contain_only_its_files(archive: Path, expected
     assert packed(built(unpacked(built(client, "sdist"), tmp_path / "unpacked"), "wheel")) == own
 
 
+@pytest.mark.long
 def test_the_documented_command_for_the_image_sends_no_secret(
     checkout: Path, expected: set[str], tmp_path: Path
 ) -> None:

@@ -21,6 +21,7 @@ from tests.lab.test_commands import run_dts
 from tests.live_files import files_with
 
 
+@pytest.mark.long
 def test_redis_refuses_clients_without_the_password_also_after_a_restart(profile: str) -> None:
     with Cluster.temporary(SERVERS_ONLY, profile) as cluster:
         for _ in range(2):

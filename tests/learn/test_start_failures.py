@@ -32,6 +32,7 @@ def test_an_early_end_has_a_reason(tmp_path: Path, command: str, code: int, foun
     assert explain_early_exit(command, tmp_path, code) == found
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("program", "claim"), [("import time; time.sleep(99)", "silent"), ("import nothing", "crashed")]
 )

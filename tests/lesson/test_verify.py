@@ -17,6 +17,7 @@ HARMLESS = 15
 """The number of claims that can be checked without a failure."""
 
 
+@pytest.mark.long
 def test_all_claims_are_true_on_a_running_stage_and_show_their_values(running: Dts) -> None:
     ended = running("verify", "1")
     assert ended.returncode == 0, ended.stdout + ended.stderr

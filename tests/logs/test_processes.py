@@ -47,6 +47,7 @@ def test_warnings_of_libraries_and_uncaught_errors_are_normal_lines() -> None:
     ]
 
 
+@pytest.mark.long
 def test_the_last_line_says_why_a_process_can_not_start(server: RedisProcess) -> None:
     environment = {"DTS_LOG_FORMAT": "json", "DTS_REDIS_URL": server.url, "DTS_RPC_SECRET": ""}
     code, lines = _run("stage4_api", "manager", "--id", "manager-1", **environment)

@@ -76,6 +76,7 @@ def test_a_provider_with_another_name_is_refused(start: Start, ours: Certificate
         line(f"localhost:{other.address.rpartition(':')[2]}", Tls("rpc", ca=ours.ca).client())
 
 
+@pytest.mark.long
 def test_a_client_without_tls_is_refused(start: Start, ours: CertificateFiles) -> None:
     server = start(serving(ours))
     with pytest.raises(Unavailable, match="can't be trusted"):

@@ -123,6 +123,7 @@ def test_a_task_that_kills_its_agents_is_given_up(
     real_client.works()
 
 
+@pytest.mark.long
 def test_a_frozen_agent_is_replaced_and_ends_itself_when_it_resumes(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent, journal: Journal
 ) -> None:

@@ -94,6 +94,7 @@ def test_a_delayed_take_after_a_timeout_loses_nothing(
     queue_client.settled()
 
 
+@pytest.mark.long
 def test_a_take_that_arrives_after_the_repeated_one_loses_nothing(
     queue_client: QueueClient, thread_agents: StartThreadAgent
 ) -> None:

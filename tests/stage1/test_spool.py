@@ -122,6 +122,7 @@ def test_if_the_file_can_not_be_written_that_is_logged_once_and_work_continues(
     assert caplog.text.count("results can't be written to disk") == 1
 
 
+@pytest.mark.long
 def test_tasks_that_ended_while_redis_did_not_answer_do_not_run_again_after_a_kill(
     own_redis: OwnRedis, agents: StartAgent, tmp_path: Path
 ) -> None:

@@ -156,6 +156,7 @@ def clean_ups_too_early(flow: WorkflowHarness) -> list[str]:
     ]
 
 
+@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_no_blow_judges_a_task_twice_or_never(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in SEEDS:

@@ -91,6 +91,7 @@ class Frozen:
         return call
 
 
+@pytest.mark.long
 def test_while_nothing_answers_pages_show_old_data_in_time_and_say_so(
     make_api: MakeApi, backend: ConsoleBackend
 ) -> None:

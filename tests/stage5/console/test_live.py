@@ -34,6 +34,7 @@ def test_an_open_page_gets_its_content_again_after_a_change(browser: Browser, ba
     assert "second" in next(text for text in received if "second" in text)
 
 
+@pytest.mark.long
 def test_nothing_is_rendered_or_sent_while_nothing_changes(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
