@@ -3,7 +3,7 @@
 from common.domain.errors import Unavailable
 from common.domain.phrases import phrase
 from common.process.resources import Resources
-from common.rpc.client import NoProvider, RpcClient
+from common.rpc.client import RpcClient
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
 
 MARGIN = 2.0
@@ -23,21 +23,22 @@ class GateCheck:
         self._connected_at = float("-inf")
 
     def __call__(self) -> str | None:
+        tried = self._managers.addresses()
         try:
             self._managers.connect()
-        except NoProvider:
-            # If one is registered, the client learns its address in a moment.
-            return None if self._any_registered() else ""
         except Unavailable as error:
             # The task-managers may just have died.
             lasting = self._clock.monotonic() - self._connected_at > self._grace_period
-            reason = phrase("no-manager", "can't connect to a task-manager: {}", str(error))
-            return reason if lasting and self._any_registered() else ""
+            registered = self._registered() if lasting or not tried else set()
+            if registered.difference(tried):
+                # One has just started. The client learns its address in a moment.
+                return None
+            return phrase("no-manager", "can't connect to a task-manager: {}", str(error)) if registered else ""
         self._connected_at = self._clock.monotonic()
         return ""
 
-    def _any_registered(self) -> bool:
+    def _registered(self) -> set[str]:
         try:
-            return bool(provider_addresses(self._registry.members(provider_group(TASK_MANAGER))))
+            return set(provider_addresses(self._registry.members(provider_group(TASK_MANAGER))))
         except Unavailable:
-            return False
+            return set()

@@ -18,7 +18,7 @@ from dts_tools.demo.engine.scenario import (
     Scenario,
 )
 from dts_tools.demo.probes.api import answered, listed, one_task, response_has, rpc_providers
-from dts_tools.demo.probes.members import has_leader, process, registered
+from dts_tools.demo.probes.members import has_leader, process, registered, started
 from dts_tools.demo.probes.tasks import all_ended, fields, status_sequence, written_by
 
 TASKS_PATH = "/api/v1/tasks"
@@ -123,11 +123,11 @@ BEATS = (
         Claim("away", answered("away", 503), shows="wrong-is-told"),
         Do(Push("early", STANDS)),
         Claim("told", fields("early", status="DISPATCHED")),
-        Claim("waits", process("early", 1, lives=False), lasts=A_WHILE, pause=True),
+        Claim("waits", started("early", lives=False), lasts=A_WHILE, pause=True),
         Do(InjectFault("start", "manager-1")),
         Do(InjectFault("start", "manager-2")),
         Claim("granted", fields("early", status="RUNNING"), shows="start-is-granted", closes="start-is-not-granted"),
-        Claim("runs", process("early", 1, lives=True), shows="start-is-granted"),
+        Claim("runs", started("early", lives=True), shows="start-is-granted"),
         Do(SendRequest("stop", "DELETE", ONE, "early", patient=True)),
         Claim("stopped", fields("early", status="CANCELLED")),
         look=(MANAGERS, TASKS, BUS),

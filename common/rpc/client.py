@@ -174,6 +174,10 @@ class RpcClient:
                     last_error = elsewhere.error
         raise last_error or NoProvider
 
+    def addresses(self) -> Sequence[str]:
+        """Internal. Return the addresses of the providers that it knows now."""
+        return self._providers()
+
     def connect(self) -> None:
         """Make sure that a connection to some provider is open. Raises Unavailable if none can be made."""
         last_error: Unavailable | None = None

@@ -159,6 +159,8 @@ CASES: list[tuple[Probe, SystemSnapshot, list[SystemSnapshot]]] = [
     (members.member("x", "dead"), picture(members=state("dead")), [picture(members=state("running"))]),
     (members.process("a", 1, lives=True), alive(A), [picture(A)]),
     (members.process("a", 1, lives=False), picture(A), [alive(A), picture(WAITS)]),
+    (members.started("a", lives=True), alive(A), [picture(A), alive(MOVED)]),
+    (members.started("a", lives=False), alive(MOVED), [alive(A), picture(WAITS)]),
     (members.overlap("a"), alive(MOVED), [alive(A), picture(MOVED)]),
     (
         members.lease("x", held=False),

@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
+from dts_tools.demo.engine.player import ClaimFailed
 from dts_tools.demo.engine.scenario import Beat, Claim, Gap
 from dts_tools.demo.engine.worlds import IN_PROCESS, private_world
 from dts_tools.lab.stages import StageSpec, load_stages
@@ -46,7 +47,12 @@ def _check_lesson(spec: StageSpec, profile: str) -> None:
     with private_world(spec, profile, settings) as world:
         roles = {member.role for member in world.members()}
         beats = scenario.in_process if profile == IN_PROCESS else scenario.playable(roles)
-        player(world, listener).play(beats)
+        try:
+            player(world, listener).play(beats)
+        except ClaimFailed as error:
+            # The logs are deleted with the system.
+            error.add_note("\n".join(f"{one.name}: {line}" for one in world.members() for line in world.said(one.name)))
+            raise
     found = [outcome.step for outcome in listener.outcomes if outcome.held]
     shown = {step.shows for step in found if isinstance(step, Claim)} - {""}
     gaping = {step.id: step.closed_by for step in found if isinstance(step, Gap)}

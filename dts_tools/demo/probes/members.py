@@ -32,6 +32,15 @@ def process(task: str, attempt: int, *, lives: bool) -> Probe:
     )
 
 
+def started(task: str, *, lives: bool) -> Probe:
+    """Like `process`, for the task's newest attempt. An attempt that waits for its start may go to another agent."""
+
+    def see(picture: SystemSnapshot) -> object:
+        return process(task, int(picture.task(task).fields.get("attempt", 0)), lives=lives).see(picture)
+
+    return Probe(see, lives, lambda names: f"ps axeww | grep '[T]ASK_ID={names.id(task)}'", local=True, nearby=True)
+
+
 def overlap(task: str) -> Probe:
     """The task's second attempt has started, and the first one still has a process."""
 
