@@ -34,7 +34,8 @@ class CancelListener(Service):
             # Check regularly even while messages arrive, because others may be lost.
             self._end(sorted({run.task.task_id for run in self._runs.running()}))
             self._look_at = self._clock.monotonic() + POLL_INTERVAL
-        elif hint:
+        elif hint and str(hint["data"]).isascii():
+            # Anybody can publish on the channel. Bytes that are not text are no task's id, and can't be part of a key.
             self._end([str(hint["data"])])
         return 0
 

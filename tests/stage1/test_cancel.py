@@ -198,12 +198,15 @@ def test_a_cancel_request_is_found_while_other_notifications_arrive(queue_client
 
 
 @pytest.mark.parametrize("garbage", ["", "x" * 100_000, b"\xff\0\n", "a:history"], ids=["", "long", "bytes", "colon"])
-def test_invalid_notifications_are_ignored(queue_client: QueueClient, garbage: str | bytes) -> None:
-    queue_client.redis.publish(queue_client.keys.control("agent-1"), garbage)
-    task_id = queue_client.push("sleep 60")
-    queue_client.running(task_id)
-    queue_client.cancel(task_id)
-    assert queue_client.ended(task_id).status is Status.CANCELLED
+def test_invalid_notifications_are_ignored(
+    patient: QueueClient, garbage: str | bytes, caplog: pytest.LogCaptureFixture
+) -> None:
+    """On a server of its own, because a channel reaches the agents of all databases."""
+    task_id = patient.running(patient.push(f"sleep {NEVER}")).task_id
+    assert patient.redis.publish(patient.keys.control("agent-1"), garbage) == 1
+    patient.cancel(task_id)
+    assert patient.ended(task_id).status is Status.CANCELLED
+    assert "Traceback" not in caplog.text
 
 
 def test_a_broken_control_connection_is_opened_again(patient: QueueClient) -> None:
