@@ -77,11 +77,19 @@ def compose_agent(
     janitor = support_dependencies(agent_process, users)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
     gate = RemoteService(managers)
-    wait = support_wait(agent_process, gate.start, gate.confirm)
+    wait = support_wait(agent_process, assigned, gate.start, gate.confirm)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)
     metered, on_deadline = partial(MeteredReport, seen=seen), seen.recording(wait.on_deadline)
     first = [*first, uploader, janitor, *wait.services]
-    return bus_agent(agent_process, assigned, wait.start, metered=metered, on_deadline=on_deadline, first=first)
+    return bus_agent(
+        agent_process,
+        assigned,
+        wait.start,
+        metered=metered,
+        on_deadline=on_deadline,
+        first=first,
+        reporting=wait.reporting,
+    )
 
 
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:

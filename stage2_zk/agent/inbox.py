@@ -102,6 +102,14 @@ class AssignedAttempts:
             _remember(self._returned, removed)
             return removed
 
+    def give_up(self, attempts: Iterable[Attempt]) -> list[Attempt]:
+        """Internal. Return those of these attempts that neither wait nor were started. They never start here."""
+        with self._changed:
+            alive = (self._waiting, self._requested, self._started)
+            unused = [one for one in attempts if not any(one in some for some in alive)]
+            _remember(self._returned, unused)
+            return unused
+
     def remove(self, tasks: Iterable[tuple[str, int]]) -> None:
         """Remove the attempts that a message names, if they wait."""
         with self._changed:

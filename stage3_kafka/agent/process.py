@@ -20,11 +20,12 @@ def bus_agent(
     metered: Callable[[Report], Report] = lambda report: report,
     on_deadline: Callable[[float], None] | None = None,
     first: Sequence[Service] = (),
+    reporting: Callable[[Report], Sequence[Service]] = lambda _: (),
 ) -> AgentProcess:
     """Set what this boot runs. `start` is asked before each start of an attempt.
 
     `metered` may wrap the report, and `on_deadline` may receive the deadlines of the lease (see AgentProcess.lease).
-    The services in `first` are started before the others.
+    The services in `first` are started before the others. `reporting` returns further services that use the report.
     """
     resources, runs, signals = process.resources, process.runs, process.signals
     bus, settings = resources.bus, resources.settings
@@ -48,6 +49,7 @@ def bus_agent(
         process.lease(presence.proved_until, on_deadline),
         HeartbeatSender(bus, state.heartbeat, settings.heartbeat, resources.clock),
         *process.reporting(report),
+        *reporting(bus_report),
         BootRecovery(process.workplace, process.spool, report),
         listener,
         presence,

@@ -96,15 +96,16 @@ class Manager(Service):
             self._count(refused, tasks, answers)
             taken = zip(tasks, answers, strict=True)
             log_by_outcome(log, "applied", [("RUNNING", *_of(task)) for task, answer in taken if answer is Answer.OK])
-        if ends:
-            results = self._store.report(ends, self._by, ungated=not self._gated)
-            self._count(refused, [end.task for end in ends], [answer for answer, _ in results])
-            log_by_outcome(log, "applied", stored(ends, results))
+        # Before the results: an agent that doesn't know whether an attempt was granted sends both, in this order.
         if returned:
             back = self._store.hand_back(returned, self._by)
             log_by_outcome(
                 log, "handed back", [(f"now {status}", *_of(task)) for task, answer, status in back if answer.done]
             )
+        if ends:
+            results = self._store.report(ends, self._by, ungated=not self._gated)
+            self._count(refused, [end.task for end in ends], [answer for answer, _ in results])
+            log_by_outcome(log, "applied", stored(ends, results))
         # Last, because a running task counts as lost if its agent no longer has it and all its updates are stored.
         self._store.applied({one.agent: (one.boot, one.number) for one in updates}, refused)
 

@@ -66,7 +66,7 @@ def compose(
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
     leases.before_take = partial(process.spool.replay, report)
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
-    wait = support_wait(process, backend.start, backend.confirm)
+    wait = support_wait(process, assigned, backend.start, backend.confirm)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
     # results are reported, and newly assigned tasks are returned.
     return process.serve(
@@ -75,6 +75,7 @@ def compose(
         *wait.services,
         process.lease(on_deadline=wait.on_deadline),
         *process.reporting(report),
+        *wait.reporting(report),
         BootRecovery(process.workplace, process.spool, report),
         poller,
         orders,

@@ -5,14 +5,16 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from common.contracts import Report
 from common.domain.versions import WAIT
 from common.process.service import Service
 from stage1_mvp.agent.process import AgentProcess
-from stage2_zk.agent.inbox import Start
+from stage2_zk.agent.inbox import AssignedAttempts, Start
 from stage5_ops.unreachable.agent.boots import BootRecords
 from stage5_ops.unreachable.agent.machine import machine_identity, seconds_suspended
 from stage5_ops.unreachable.agent.outage import OutageGuard
 from stage5_ops.unreachable.agent.reconnect import Confirm, Reconnection
+from stage5_ops.unreachable.agent.unused_grants import UnusedGrants
 
 log = logging.getLogger("dts.outage")
 
@@ -27,9 +29,11 @@ class WaitSupport:
     """For `AgentProcess.lease`."""
     services: Sequence[Service]
     """To start before all others, so that they stop after the last task."""
+    reporting: Callable[[Report], Sequence[Service]]
+    """Returns the services that need the boot's report."""
 
 
-def support_wait(process: AgentProcess, start: Start, confirm: Confirm) -> WaitSupport:
+def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start, confirm: Confirm) -> WaitSupport:
     """Let this boot run `wait` tasks. Call it before `process.lease`. Different threads call `start` and `confirm`.
 
     Kills what dead boots have left running, which may block for seconds.
@@ -46,7 +50,8 @@ def support_wait(process: AgentProcess, start: Start, confirm: Confirm) -> WaitS
     recorder = _Recorder(process, records, guard)
     process.before_exit = recorder.note_end
     reconnection = Reconnection(guard, confirm, resources.member, resources.boot)
-    return WaitSupport(guard.start, guard.on_deadline, [recorder, guard, reconnection])
+    grants = UnusedGrants(guard.start, assigned, process.runs.keys, resources.clock)
+    return WaitSupport(grants.start, guard.on_deadline, [recorder, guard, reconnection], grants.reporting)
 
 
 def _earlier_boots(process: AgentProcess, records: BootRecords) -> dict[str, str]:
