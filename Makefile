@@ -30,7 +30,7 @@ demo: linux $(RUN) ## install what is needed, then show the newest stage at work
 test: linux $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
 	$(PYTEST) -m 'not long' $(ARGS)
 
-test-all: linux $(DEV) ## run all tests, also the long ones, in 21 minutes or more (ARGS='-k word' chooses)
+test-all: linux $(DEV) ## run all tests, also the long ones, in about 30 minutes (ARGS='-k word' chooses)
 	$(PYTEST) $(ARGS)
 
 check: linux format lint types layers unused test ## all that must hold before a commit

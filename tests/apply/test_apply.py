@@ -54,6 +54,7 @@ def commands(client: Client, prefix: str) -> dict[str, str]:
     return {one["jobId"]: one["task"]["content"] for one in found if one}
 
 
+@pytest.mark.long
 def test_changes_keep_references_and_a_pause_and_are_made_once(client: Client, tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text("scheduleId: a-nightly\nevery: 1d\njob: a-flow\n")
     (tmp_path / "b.yaml").write_text("jobId: a-flow\nworkflow: {tasks: {one: {job: a-step}}}\n" + job("a-step"))

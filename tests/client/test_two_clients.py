@@ -165,6 +165,7 @@ def test_every_method_is_compared() -> None:
 
 
 @pytest.mark.parametrize("name", CALLS)
+@pytest.mark.long
 def test_a_call_has_the_same_effect_and_returns_the_same_unless_documented(
     name: str, backend: ApiBackend, tmp_path: Path
 ) -> None:

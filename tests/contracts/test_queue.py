@@ -143,6 +143,7 @@ def test_two_consumers_never_receive_the_same_message(harness: QueueHarness) -> 
         pytest.param(bytes(range(256)), id="every byte"),
     ],
 )
+@pytest.mark.long
 def test_an_invalid_message_becomes_a_dead_letter_and_the_others_are_delivered(
     body: bytes, harness: QueueHarness
 ) -> None:

@@ -82,6 +82,7 @@ def test_a_new_boot_on_the_same_handle_replaces_the_old_one_which_is_notified(ba
     assert boots(other) == {"agent-1": "b2"}
 
 
+@pytest.mark.long
 def test_a_new_boot_stays_when_the_session_of_the_dead_one_expires(backend: RegistryBackend) -> None:
     dead, new, other = backend.handle(), backend.handle(), backend.handle()
     dead.register(GROUP, "agent-1", agent("b1"))

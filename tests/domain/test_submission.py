@@ -275,6 +275,7 @@ def test_content_args_and_env_share_one_size_limit() -> None:
     ],
     ids=["a long name", "a long list", "many names", "much environment", "a long number", "a long text"],
 )
+@pytest.mark.long
 def test_large_invalid_input_is_refused_with_a_short_message(raw: bytes) -> None:
     """It must also be fast: quadratic work would exceed the time limit of the test."""
     assert len(refused(raw)) < 3000

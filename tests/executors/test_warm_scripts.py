@@ -89,6 +89,7 @@ def is_warm(executor: PythonScriptExecutor, text: str = PARENT, **spec: Any) -> 
     ],
     ids=lambda value: repr(value)[:40],
 )
+@pytest.mark.long
 def test_a_script_behaves_as_with_a_new_python(
     context: ExecutorContext, warm: PythonScriptExecutor, script: str, spec: dict[str, Any]
 ) -> None:

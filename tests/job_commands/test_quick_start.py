@@ -49,6 +49,7 @@ def run(url: str, home: Path, line: str, program: str = PROGRAM, **settings: str
         "run report -p day=today -p top=3 --json",
     ],
 )
+@pytest.mark.long
 def test_a_command_that_only_asks_the_api_loads_no_heavy_library(
     line: str, backend: ApiBackend, client: Client, tmp_path: Path
 ) -> None:
