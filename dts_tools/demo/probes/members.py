@@ -36,7 +36,7 @@ def started(task: str, *, lives: bool) -> Probe:
     """Like `process`, for the task's newest attempt. An attempt that waits for its start may go to another agent."""
 
     def see(picture: SystemSnapshot) -> object:
-        return process(task, int(picture.task(task).fields.get("attempt", 0)), lives=lives).see(picture)
+        return process(task, picture.task(task).verbs.count("assign"), lives=lives).see(picture)
 
     return Probe(see, lives, lambda names: f"ps axeww | grep '[T]ASK_ID={names.id(task)}'", local=True, nearby=True)
 
