@@ -10,10 +10,12 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Answer, Status
 from common.store.attempts import Assignment
+from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
 from dts_tools.lab.until import until
+from tests.conftest import OwnRedis
 from tests.store.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis
 
 FAILED = failure(Reason.EXIT_CODE, "exit code 3", exit_code=3)
@@ -249,7 +251,10 @@ def test_a_task_with_a_requested_cancel_is_cancelled_when_the_agent_can_not_run_
     assert driver.report(task_id, NO_DISK) == (Answer.OK, Status.CANCELLED)
 
 
-def test_the_agent_is_notified_of_each_cancel_request(redis: Redis, driver: TaskDriver) -> None:
+def test_the_agent_is_notified_of_each_cancel_request(own_redis: OwnRedis) -> None:
+    """On a server of its own, because a channel has the messages of all databases."""
+    redis = own_redis().client()
+    driver = TaskDriver(TaskStore(redis), Leases(redis, Keys()))
     task_id = driver.running()
     listening = redis.pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
     listening.subscribe(f"control:{AGENT}")
