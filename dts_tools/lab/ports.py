@@ -22,16 +22,20 @@ def free_ports() -> Iterator[int]:
     """
     ceiling = max(_first_ephemeral(), LOWEST + TRIES)
     for port in random.sample(range(LOWEST, ceiling), TRIES):
-        if is_free(port):
+        # Old connections mean that a server was there within the last minute. It may be restarting.
+        if is_free(port) and _can_bind(port, despite_old_connections=False):
             yield port
     raise NoFreePort(f"no free port on {LOOPBACK} between {LOWEST} and {ceiling - 1}: {TRIES} were tried")
 
 
 def is_free(port: int) -> bool:
     """Return whether a server could listen on this port now."""
+    return _can_bind(port, despite_old_connections=True)
+
+
+def _can_bind(port: int, *, despite_old_connections: bool) -> bool:
     with socket.socket() as probe:
-        # Like servers do: a port counts as free if it has only old connections.
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, despite_old_connections)
         try:
             probe.bind((LOOPBACK, port))
         except OSError:

@@ -18,6 +18,15 @@ def test_a_port_is_free_until_a_server_listens() -> None:
     assert ports.is_free(port)
 
 
+def test_the_port_of_a_server_that_has_just_ended_is_kept_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    port, other = islice(ports.free_ports(), 2)
+    with socket.create_server((ports.LOOPBACK, port)) as server, socket.create_connection((ports.LOOPBACK, port)):
+        server.accept()[0].close()
+    monkeypatch.setattr("random.sample", lambda *_: [port, other])
+    assert ports.is_free(port)
+    assert next(ports.free_ports()) == other
+
+
 def test_ports_for_outgoing_connections_are_not_offered() -> None:
     first = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
     assert all(port < first for port in islice(ports.free_ports(), 20))

@@ -6,17 +6,20 @@ import re
 import subprocess
 import sys
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from typing import Self
+from urllib.parse import urlsplit
 
 import psutil
 
+from common.domain.errors import BadSetting
 from common.process.environment import without_settings
 from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.lab.until import until
+from stage5_ops.server.addresses import Address
 from stage5_ops.server.children import die_with
 from stage5_ops.server.data_directory import DataDirectory
 
@@ -40,6 +43,7 @@ class ServerProcess:
         self.url = ""
         self.wrapper: list[str] = []
         """A command that ends by executing its arguments."""
+        self._port = ExitStack()
 
     def __enter__(self) -> Self:
         return self
@@ -47,6 +51,7 @@ class ServerProcess:
     def __exit__(self, *_: object) -> None:
         if self.process and self.process.poll() is None:
             self.kill()
+        self._port.close()
 
     def launch(self, *options: str) -> None:
         with (self.home / "log").open("wb") as log, (self.home / "errors").open("wb") as errors:
@@ -82,7 +87,9 @@ class ServerProcess:
     def stop(self) -> int:
         assert self.process
         self.process.terminate()
-        return self.process.wait(90)
+        code = self.process.wait(90)
+        self._keep_port()
+        return code
 
     def kill(self) -> list[psutil.Process]:
         """Kill only the main process, and wait until all that it had started have ended. Returns those."""
@@ -91,7 +98,14 @@ class ServerProcess:
         self.process.kill()
         self.process.wait()
         until(lambda: not any(map(runs, descendants)), what="the end of all parts")
+        self._keep_port()
         return descendants
+
+    def _keep_port(self) -> None:
+        """The next start needs the same port. Don't let Linux give it to another test meanwhile."""
+        self._port.close()
+        with suppress(BadSetting):
+            Address.parse(urlsplit(self.url).netloc).reserve(self._port)
 
     def descendants(self) -> list[psutil.Process]:
         assert self.process
