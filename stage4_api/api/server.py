@@ -13,6 +13,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 from weakref import WeakSet
 
@@ -191,6 +192,14 @@ def _cut() -> OSError:
     return ConnectionResetError(errno.ECONNRESET, "the client is too slow")
 
 
+def _umask() -> int:
+    """Return the umask of this process without changing it, or a strict one if it is unknown."""
+    try:
+        return int(Path("/proc/self/status").read_bytes().partition(b"\nUmask:")[2].split()[0], 8)
+    except (OSError, IndexError):
+        return 0o077
+
+
 class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
     """Serves the connections of a listener. `init_process` runs it in the calling thread, until `stop`."""
 
@@ -211,6 +220,8 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         config.set("threads", threads)
         config.set("worker_connections", max(CONNECTIONS, 2 * threads) + getattr(app, "more_connections", 0))
         config.set("keepalive", keepalive)
+        # gunicorn sets this for a moment, and so for all threads. Its default lets everybody write to new files.
+        config.set("umask", _umask())
         config.set("graceful_timeout", int(stop_within))
         super().__init__(0, os.getppid(), [listener], _Served(app), 0, config, _Logger(config))
         self._refused, self._ended = threading.Event(), threading.Event()

@@ -3,12 +3,14 @@
 import http.client
 import json
 import logging
+import os
 import socket
 import threading
 from collections.abc import Callable
 from functools import partial
 
 import pytest
+from flask import Flask
 from gunicorn import util
 
 from common.clock import SystemClock
@@ -17,7 +19,7 @@ from common.process.service import ServiceHost
 from common.process.settings import Settings
 from dts_tools.lab.until import until
 from stage4_api.api import server
-from stage4_api.api.server import ApiServer
+from stage4_api.api.server import ApiServer, Worker
 from tests.stage4.api.conftest import ApiClient, MakeApi
 
 TASKS = "/api/v1/tasks"
@@ -267,3 +269,15 @@ def test_a_worker_that_dies_is_replaced(
     until(died)
     monkeypatch.undo()
     until(lambda: served(api))
+
+
+def test_a_new_worker_never_changes_the_umask_of_other_threads(monkeypatch: pytest.MonkeyPatch) -> None:
+    umask, seen = os.umask, []
+    before = umask(0o027)
+    monkeypatch.setattr(os, "umask", lambda mask: seen.append(mask) or umask(mask))
+    try:
+        with socket.socket() as listener:
+            Worker(Flask("empty"), listener, 1, 1, 1).tmp.close()
+    finally:
+        umask(before)
+    assert set(seen) == {0o027}
