@@ -18,7 +18,7 @@ def load_redis_without_metrics() -> None:
     """Import redis-py without OpenTelemetry, unless that is set up. Other modules can still import it. Internal.
 
     redis-py loads it wherever it is installed, for metrics that dts does not use. That takes a tenth of a start and
-    3 MiB, which puts an agent above the 48 MiB that tests/stage1/test_fence.py allows.
+    3 MiB, which puts an agent above the 50 MiB that tests/stage1/test_fence.py allows.
     """
     if "opentelemetry" in sys.modules or any(name.startswith("OTEL_") for name in os.environ):
         return

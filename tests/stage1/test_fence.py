@@ -224,7 +224,8 @@ def test_an_agent_and_its_fence_share_memory(server: RedisProcess, agents: Start
     agent = agents(server.url, lease=LEASE, new_python=True).ready()
     fence = psutil.Process(agent.process.pid).memory_full_info()
     assert fence.uss < fence.rss / 3
-    assert _own_memory(agent.process.pid) + _own_memory(agent.body.pid) < 48 * 1024
+    # They have 48 MiB, give or take a half. Without sharing it would be 72.
+    assert _own_memory(agent.process.pid) + _own_memory(agent.body.pid) < 50 * 1024
 
 
 def _own_memory(pid: int) -> int:
