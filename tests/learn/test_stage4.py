@@ -8,7 +8,8 @@ from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
 FIRST = 'not redis.set(f"request:{request}", task_id, nx=True)'
 LOOK = '(redis.get(f"request:{request}") or not redis.set(f"request:{request}", task_id))'
 PUSH = 'redis.lpush("queue:tasks", json.dumps({"taskId": task_id, "type": "SHELL", **task}))'
-LATER = f'__import__("threading").Thread(target=lambda: {PUSH}).start()'
+LATER = f'__import__("threading").Timer(0.3 if task["content"] == "echo new" else 0, lambda: {PUSH}).start()'
+"""Its first message after the restart is very late, which must not be taken for an id that was used twice."""
 COUNTER = 'str(next(globals().setdefault("ids", iter(range(99)))))'
 IN_MEMORY = 'globals().setdefault(request, task_id) != task_id or not redis.set(f"request:{request}", task_id)'
 SEEN_BEFORE = "int(globals().setdefault(request, task_id) != task_id)"

@@ -4,13 +4,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
-from dts_tools.course.check_run import CheckRun
+from dts_tools.course.check_run import WITHIN, CheckRun
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.redis_proxy import Command
 from dts_tools.course.stage4.providers import kill_api, start_api, writer
 from dts_tools.course.stage4.requests import CREATED, Reply, get, pending, post, post_until_accepted, queued
 from dts_tools.course.step import API, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
+from dts_tools.lab.fair_clock import poll_until
 from dts_tools.lab.until import WaitTimeout, until
 
 SLOW = 2.0
@@ -25,16 +26,27 @@ def check(trial: CheckRun) -> None:
     content = f"echo {trial.word()}"
     reply = post(trial, {"content": content})
     trial.expect("created", reply.is_one_of([201], "taskId"), within=0)
-    trial.expect("stored", pending(trial, reply.task_id), within=1)
-    trial.expect("queued", queued(trial, reply.task_id, content=content), within=1)
+    trial.expect("stored", pending(trial, reply.task_id))
+    trial.expect("queued", queued(trial, reply.task_id, content=content))
     _killed(trial, lambda _: True)
     start_api(trial)
-    fresh = post_until_accepted(trial, {"content": "echo new"})
-    trial.expect("fresh", queued(trial, fresh.task_id, content="echo new"), within=0, answer=fresh)
+    _fresh(trial)
     _killed(trial, lambda command: "queue:tasks" in command)
     start_api(trial)
     _read(trial, reply.task_id)
     _redis_away(trial)
+
+
+def _fresh(trial: CheckRun) -> None:
+    """Expect an id that no earlier task has. A message that comes after the answer is another mistake."""
+    content = "echo new"
+    reply = post_until_accepted(trial, {"content": content})
+
+    def arrived() -> bool:
+        return any(content in str(one) for one in trial.redis.lrange("queue:tasks", 0, -1))
+
+    poll_until(arrived, WITHIN)
+    trial.expect("fresh", queued(trial, reply.task_id, content=content), within=0, answer=reply)
 
 
 def _read(trial: CheckRun, task_id: str) -> None:
