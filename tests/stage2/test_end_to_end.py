@@ -94,18 +94,19 @@ def test_the_tasks_of_a_killed_agent_run_elsewhere(client: Client) -> None:
 def test_a_stopped_agent_gets_no_new_tasks_and_loses_none(client: Client) -> None:
     task_ids: list[str] = []
 
-    def has_tasks() -> bool:
+    def attempts_there() -> set[tuple[str, int]]:
         # A new leader may assign the first ones before it knows this agent.
         tasks = client.tasks(task_ids)
         if all(task.status.final for task in tasks):
             task_ids.extend(client.submit(*["sleep 0.3"] * 12))
-        return any(task.agent == "agent-2" for task in tasks)
+        return {(task.task_id, task.attempt) for task in tasks if task.agent == "agent-2"}
 
-    until(has_tasks, 2 * WITHIN)
+    had = until(attempts_there, 2 * WITHIN)
     client.cluster.fault("stop", "agent-2")
 
-    stopped_with = [task for task in client.tasks(task_ids) if task.agent == "agent-2"]
-    # Tasks that it had not started wait again, and show their last agent.
+    # The leader may assign more until it has seen the agent leave. It takes those back itself.
+    stopped_with = [task for task in client.tasks(task_ids) if (task.task_id, task.attempt) in had]
+    # Tasks that it had not started wait again.
     assert {task.status for task in stopped_with} <= {Status.SUCCESS, Status.PENDING}
     tasks = client.succeeded(task_ids)
     assert all(len([e for e in client.store.history(t.task_id) if e["verb"] == "start"]) == 1 for t in tasks)
