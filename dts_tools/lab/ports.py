@@ -1,7 +1,9 @@
 """Finds free ports on the loopback address."""
 
+import os
 import random
 import socket
+from collections import deque
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,20 +14,43 @@ from dts_tools.lab.errors import NoFreePort
 LOOPBACK = "127.0.0.1"
 LOWEST = 15_000
 TRIES = 50
+RESERVED = 64
+"""How many ports a process keeps reserved. Each takes a file descriptor."""
+
+_reservations: deque[int] = deque()
 
 
 def free_ports() -> Iterator[int]:
-    """Yield free ports in random order.
+    """Yield free ports in random order, and reserve each.
 
-    Another program may take a port before the caller's server binds it. Then try the next one. Raises NoFreePort
-    after TRIES ports.
+    A program other than dts may take a port before the caller's server binds it. Then try the next one. Raises
+    NoFreePort after TRIES ports.
     """
     ceiling = max(_first_ephemeral(), LOWEST + TRIES)
     for port in random.sample(range(LOWEST, ceiling), TRIES):
-        # Old connections mean that a server was there within the last minute. It may be restarting.
-        if is_free(port) and _can_bind(port, despite_old_connections=False):
+        if reserve(port):
             yield port
     raise NoFreePort(f"no free port on {LOOPBACK} between {LOWEST} and {ceiling - 1}: {TRIES} were tried")
+
+
+def reserve(port: int) -> bool:
+    """Keep `free_ports` of all processes from offering this port. Returns False if it is in use or reserved.
+
+    That lasts until this process ends, or has reserved RESERVED further ports. Any server can listen there meanwhile,
+    because only the UDP port with that number is bound. Thread-safe.
+    """
+    with socket.socket(type=socket.SOCK_DGRAM) as reservation:
+        try:
+            reservation.bind((LOOPBACK, port))
+        except OSError:
+            return False
+        # Old connections mean that a server was there within the last minute. It may be restarting.
+        if not (is_free(port) and _can_bind(port, despite_old_connections=False)):
+            return False
+        _reservations.append(reservation.detach())
+    if len(_reservations) > RESERVED:
+        os.close(_reservations.popleft())
+    return True
 
 
 def is_free(port: int) -> bool:

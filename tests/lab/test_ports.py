@@ -1,6 +1,9 @@
 """Offered ports are free, and the kernel does not use them for outgoing connections."""
 
 import socket
+import subprocess
+import sys
+from collections import deque
 from itertools import islice
 from pathlib import Path
 
@@ -18,8 +21,25 @@ def test_a_port_is_free_until_a_server_listens() -> None:
     assert ports.is_free(port)
 
 
+def test_an_offered_port_is_reserved_also_for_other_processes() -> None:
+    port = next(ports.free_ports())
+    program = f"from dts_tools.lab.ports import reserve; print(reserve({port}))"
+    assert not ports.reserve(port)
+    assert subprocess.check_output([sys.executable, "-c", program], text=True) == "False\n"
+
+
+def test_only_the_latest_ports_stay_reserved(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ports, "_reservations", deque())
+    monkeypatch.setattr(ports, "RESERVED", 1)
+    older, latest = islice(ports.free_ports(), 2)
+    assert (ports.reserve(latest), ports.reserve(older)) == (False, True)
+
+
 def test_the_port_of_a_server_that_has_just_ended_is_kept_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    port, other = islice(ports.free_ports(), 2)
+    with monkeypatch.context() as unreserved:
+        unreserved.setattr(ports, "_reservations", deque())
+        unreserved.setattr(ports, "RESERVED", 0)
+        port, other = islice(ports.free_ports(), 2)
     with socket.create_server((ports.LOOPBACK, port)) as server, socket.create_connection((ports.LOOPBACK, port)):
         server.accept()[0].close()
     monkeypatch.setattr("random.sample", lambda *_: [port, other])

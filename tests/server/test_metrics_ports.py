@@ -5,14 +5,14 @@ from pathlib import Path
 import pytest
 import urllib3
 
-from dts_tools.lab.ports import LOOPBACK, free_ports, is_free
+from dts_tools.lab.ports import LOOPBACK, free_ports, reserve
 from dts_tools.lab.until import until
 from tests.joined.servers import Site
 
 
 @pytest.mark.long
 def test_a_fixed_port_is_the_first_of_three(tmp_path: Path) -> None:
-    first = next(port for port in free_ports() if is_free(port + 1) and is_free(port + 2))
+    first = next(port for port in free_ports() if reserve(port + 1) and reserve(port + 2))
     settings = {"DTS_METRICS_LISTEN": f"{LOOPBACK}:{first}", "DTS_METRICS_ADVERTISE": "dts.internal:9464"}
     with Site(tmp_path, settings) as site:
         site.start()
