@@ -2,7 +2,6 @@
 
 import signal
 import sys
-import time
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -55,6 +54,16 @@ def complaints() -> Iterator[list[Any]]:
     sys.unraisablehook = before
 
 
+@pytest.fixture
+def _slow_timer(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a dropped interrupt from being raised again at some line at which this process happens to be late."""
+    monkeypatch.setattr("dts_tools.cli.interrupts.AGAIN", 60)
+
+
+def timer_runs() -> bool:
+    return signal.getitimer(signal.ITIMER_REAL)[0] > 0
+
+
 def never() -> None:
     until(lambda: False, within=20, what="Ctrl-C")
 
@@ -79,10 +88,19 @@ def test_ctrl_c_in_the_callback_of_a_weak_reference() -> None:
     assert kept() is None
 
 
+@pytest.mark.usefixtures("_slow_timer")
 def test_ctrl_c_that_is_ignored_repeatedly() -> None:
-    with interrupts() as noted, pytest.raises(KeyboardInterrupt):
+    def timer_ends() -> None:
+        assert timer_runs()
+        signal.setitimer(signal.ITIMER_REAL, 0.001)
+        never()
+
+    with interrupts() as noted:
         # Each finalizer raises the previous interrupt again, which is ignored again.
-        never_after(ctrl_c, *[never] * 5)
+        for finalizer in (ctrl_c, *[timer_ends] * 5):
+            Finalizer(finalizer)
+        with pytest.raises(KeyboardInterrupt):
+            timer_ends()
     assert len(noted) == 7
 
 
@@ -99,19 +117,21 @@ def test_sigterm_while_ctrl_c_is_ignored() -> None:
     assert signal.getsignal(signal.SIGINT) is signal.SIG_IGN
 
 
+@pytest.mark.usefixtures("_slow_timer")
 def test_an_interrupt_that_took_effect_is_not_repeated() -> None:
     def pressed_twice() -> None:
         Finalizer(ctrl_c)
+        assert timer_runs()
         ctrl_c()
 
     with interrupts() as noted:
         with pytest.raises(KeyboardInterrupt):
             pressed_twice()
-        seen, begun = list(noted), time.monotonic()
-        until(lambda: time.monotonic() - begun > 0.1)
-        assert noted == seen
+        assert not timer_runs()
+        assert noted == [signal.SIGINT, signal.SIGINT]
 
 
+@pytest.mark.usefixtures("_slow_timer")
 def test_earlier_handlers_are_restored() -> None:
     def reusable_stage() -> list[Any]:
         return [sys.unraisablehook, signal.getitimer(signal.ITIMER_REAL)] + [
