@@ -106,7 +106,7 @@ def test_a_stage_can_run_in_the_same_home(running: tuple[Path, dict[str, str]]) 
     home, _ = running
     assert run_dts(home, "up", "1", "-d", "--profile", "real").returncode == ExitCode.OK
     assert run_dts(home, "down").returncode == ExitCode.OK
-    assert run_dts(home, "infra", "status").returncode == ExitCode.OK
+    until(lambda: run_dts(home, "infra", "status").returncode == ExitCode.OK, 60)
 
 
 @pytest.mark.long

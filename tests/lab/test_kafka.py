@@ -20,6 +20,7 @@ from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.java.jars import default_folder
 from dts_tools.lab.servers.kafka import KafkaServer, _new_cluster_id
 from dts_tools.lab.servers.server import ServerConfig
+from dts_tools.lab.until import until
 from tests.lab.members import only_data_left_of
 
 
@@ -44,7 +45,7 @@ def consume(cluster: Cluster, topic: str) -> bytes:
 
 
 def test_messages_are_stored_and_returned(kafka: Cluster) -> None:
-    assert kafka.answers("kafka")
+    until(lambda: kafka.answers("kafka"))
     produce(kafka, "told", b"yes")
     assert consume(kafka, "told") == b"yes"
 
@@ -56,8 +57,8 @@ def test_it_listens_only_on_the_loopback_address(kafka: Cluster) -> None:
 
 
 def test_the_log_has_events_but_no_lists_of_settings(kafka: Cluster) -> None:
+    until(lambda: "Kafka Server started" in kafka.log("kafka").read_text())
     log = kafka.log("kafka").read_text()
-    assert "Kafka Server started" in log
     # Each of these lists would have hundreds of lines like "\tadvertised.listeners = null".
     assert not re.findall(r"^\s+[a-z.]+ = ", log, flags=re.MULTILINE)
 

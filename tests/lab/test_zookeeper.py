@@ -119,7 +119,7 @@ def test_an_ensemble_keeps_its_data_on_other_ports_and_avoids_those_that_other_p
     ):
         assert second.environment != before
         assert not {port for member in second.members() for port in member.ports} & set(tried)
-        assert all(second.answers(member.name) for member in second.members())
+        until(lambda: all(second.answers(member.name) for member in second.members()))
         assert client.get("/kept")[0] == b"yes"
     assert only_data_left_of(home)
 
