@@ -12,7 +12,7 @@ from dts_tools.lab.home import MARK, Home
 from dts_tools.lab.processes import KILL, end, marked, spawn
 from dts_tools.lab.profile import Profile
 from tests.conftest import BinaryOf
-from tests.lab.members import SLEEPERS, Run
+from tests.lab.members import SLEEPERS, Run, settled
 
 
 @pytest.fixture(autouse=True)
@@ -59,6 +59,6 @@ def embedded(binary_of: BinaryOf) -> str:
 @pytest.fixture
 def sleepers(home: Path) -> Iterator[Cluster]:
     """A stage with two members and no server."""
-    cluster = Cluster.up(home, SLEEPERS)
+    cluster = settled(Cluster.up(home, SLEEPERS))
     yield cluster
     cluster.down()

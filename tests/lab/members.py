@@ -10,8 +10,9 @@ import psutil
 
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.home import MARK, Home
-from dts_tools.lab.processes import marked
+from dts_tools.lab.processes import command_line_of, environment_of, marked
 from dts_tools.lab.stages import REDIS, MemberSpec, StageSpec
+from dts_tools.lab.until import until
 
 Run = Callable[..., "subprocess.Popen[bytes]"]
 
@@ -33,6 +34,17 @@ def python(name: str, text: str, role: str = "agent") -> MemberSpec:
 
 SLEEPERS = stage_of(shell("sleeper-1", "exec sleep 1000"), shell("sleeper-2", "exec sleep 1000"))
 SERVER_AND_SLEEPER = stage_of(REDIS, shell("sleeper-1", "exec sleep 1000"))
+
+
+def asleep(pid: int) -> bool:
+    """Return whether a process has become `sleep`. During an exec on the way, it can't be found by its mark."""
+    return command_line_of(pid)[:1] == ["sleep"] and bool(environment_of(pid))
+
+
+def settled(cluster: Cluster) -> Cluster:
+    """Wait until the members that end with `exec sleep` have got there."""
+    until(lambda: all(asleep(member.pid) for member in cluster.members() if member.role == "sleeper"))
+    return cluster
 
 
 def states(cluster: Cluster) -> dict[str, str]:

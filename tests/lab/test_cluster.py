@@ -184,7 +184,7 @@ def test_a_member_hidden_by_proc_can_be_frozen_and_thawed(sleepers: Cluster, mon
         hiding.setattr(processes, "_stat", lambda _: (processes.HIDDEN, processes.UNSEEN))
         sleepers.fault("freeze", "sleeper-1")
         assert states(sleepers) == {"sleeper-1": "frozen", "sleeper-2": "running"}
-    assert states(sleepers) == {"sleeper-1": "frozen", "sleeper-2": "running"}, "it was not really frozen"
+    until(lambda: states(sleepers) == {"sleeper-1": "frozen", "sleeper-2": "running"}, what="it to be really frozen")
     with monkeypatch.context() as hiding:
         hiding.setattr(processes, "_stat", lambda _: (processes.HIDDEN, processes.UNSEEN))
         sleepers.fault("thaw", "sleeper-1")

@@ -15,7 +15,7 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.teardown import TeardownResult
 from dts_tools.lab.errors import StartFailed
 from dts_tools.lab.home import MARK, ClusterMember, Home, LocalClusterState
-from dts_tools.lab.processes import marked
+from dts_tools.lab.processes import command_line_of, marked
 from dts_tools.lab.stages import USUAL, MemberSpec, StageSpec, stage
 from dts_tools.lab.until import until
 from tests.lab.members import nothing_left_of
@@ -42,10 +42,11 @@ def main(words, prog_name):
 """
 
 ENDS_SOON = """
-import time
+import os, time
 
 def main(words, prog_name):
-    time.sleep(0.5)
+    while not os.path.exists(os.path.dirname(__file__) + "/end"):
+        time.sleep(0.01)
     raise SystemExit("a " + "reason")
 """
 
@@ -81,7 +82,7 @@ def command_line(member: ClusterMember) -> list[str]:
 
 def fork_servers() -> list[psutil.Process]:
     children = psutil.Process().children()
-    return [child for child in children if "dts_tools.lab.cluster.fork_server" in child.cmdline()]
+    return [child for child in children if "dts_tools.lab.cluster.fork_server" in command_line_of(child.pid)]
 
 
 def test_a_forked_role_has_its_own_command_line_arguments_environment_session_and_log(pair: Cluster) -> None:
@@ -197,6 +198,7 @@ def test_a_role_that_ends_soon_is_dead_and_its_log_has_the_reason(home: Path, pa
     (package / "__main__.py").write_text(ENDS_SOON)
     cluster = Cluster.up(home, roles_of(package, "one", "two"))
     try:
+        (package / "end").touch()
         until(lambda: [member.state for member in cluster.members()] == ["dead", "dead"])
         assert cluster.log("one").read_text() == "a reason\n"
     finally:

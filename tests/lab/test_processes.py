@@ -9,7 +9,7 @@ from pathlib import Path
 
 from dts_tools.lab.processes import Process, end, find, marked
 from dts_tools.lab.until import until
-from tests.lab.members import Run
+from tests.lab.members import Run, asleep
 
 
 def process_of(child: "subprocess.Popen[bytes]") -> Process:
@@ -69,6 +69,7 @@ def test_children_of_a_marked_process_are_found(run: Run, tmp_path: Path) -> Non
     left = find(int((tmp_path / "left").read_text()))
     assert left
     try:
+        until(lambda: asleep(left.pid))
         assert set(marked("TEST_MARK", mine)) == {process_of(child), left}
         child.kill()
         child.wait()
@@ -101,7 +102,15 @@ def test_a_second_sigterm_is_sent_before_sigkill(run: Run, tmp_path: Path) -> No
     text = "trap 'echo x >> terms; [ $(wc -l < terms) -lt 2 ] || exit' TERM; touch up; while :; do sleep 0.01; done"
     process = process_of(run("sh", "-c", text))
     until((tmp_path / "up").exists)
-    assert end([process], ((signal.SIGTERM, 0.2), (signal.SIGTERM, 5), (signal.SIGKILL, 5))) == []
+
+    class Noticing(Process):
+        def send(self, sign: signal.Signals) -> None:
+            super().send(sign)
+            # The kernel merges two equal signals if the process has not run between them.
+            until((tmp_path / "terms").exists)
+
+    process = Noticing(process.pid, process.started)
+    assert end([process], ((signal.SIGTERM, 0.05), (signal.SIGTERM, 5), (signal.SIGKILL, 5))) == []
     assert (tmp_path / "terms").read_text() == "x\nx\n"
 
 

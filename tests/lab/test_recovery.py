@@ -20,7 +20,7 @@ from dts_tools.lab.processes import KILL, end, find, marked
 from dts_tools.lab.stages import REDIS, SERVERS_ONLY
 from dts_tools.lab.until import until
 from tests.conftest import BinaryOf
-from tests.lab.members import SERVER_AND_SLEEPER, Run, nothing_left_of, shell, stage_of, states
+from tests.lab.members import SERVER_AND_SLEEPER, Run, asleep, nothing_left_of, settled, shell, stage_of, states
 from tests.lab.test_commands import COMMAND, run_dts
 from tests.lesson.screen import Screen
 
@@ -31,7 +31,7 @@ NIGHTLY = ("schedule", "add", "nightly", "--cron", "0 3 * * *", "true")
 @pytest.fixture
 def first(home: Path, embedded: str) -> Iterator[Cluster]:
     """A running cluster with a key and a schedule."""
-    cluster = Cluster.up(home, SERVER_AND_SLEEPER, embedded)
+    cluster = settled(Cluster.up(home, SERVER_AND_SLEEPER, embedded))
     with connect(cluster.redis_url) as redis:
         redis.set("kept", "yes")
         redis.zadd("shop:schedules:next", {"nightly": 1})
@@ -103,6 +103,7 @@ def test_after_a_reboot_programs_with_the_pids_of_members_are_left_alone(home: P
     crash(home)
     innocent = find(run("sleep", "1000").pid)
     assert innocent
+    until(lambda: asleep(innocent.pid))
     with Home(home).change() as state:
         for member in state.members:
             member.pid, member.started = innocent.pid, innocent.started
@@ -152,6 +153,9 @@ def test_a_stage_that_was_killed_continues_with_its_schedules_and_tasks(home: Pa
     dts(home, *NIGHTLY)
     dts(home, "submit", "--task-id", "slow", "echo started; test $TASK_ATTEMPT = 2 || sleep 600")
     until(lambda: dts(home, "logs", "slow") == "started\n")
+    with connect(Cluster.at(home).redis_url) as redis:
+        # While its disk is busy, Redis confirms changes up to two seconds before it writes them.
+        until(lambda: redis.info("persistence")["aof_buffer_length"] == 0)
     for member in Home(home).members():
         end([member.body, member.process], KILL)
     assert f"`dts up 1 -d --profile {profile}` starts it again" in run_dts(home, "ps").stderr

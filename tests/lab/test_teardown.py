@@ -16,7 +16,7 @@ from dts_tools.lab.home import MARK, Home
 from dts_tools.lab.processes import KILL, end, marked
 from dts_tools.lab.stages import SERVERS_ONLY, MemberSpec
 from dts_tools.lab.until import until
-from tests.lab.members import SERVER_AND_SLEEPER, nothing_left_of, shell, stage_of, states
+from tests.lab.members import SERVER_AND_SLEEPER, asleep, nothing_left_of, settled, shell, stage_of, states
 
 FENCED = """
 import os, sys, time
@@ -53,11 +53,10 @@ def test_down_ends_frozen_members_and_ignores_killed_ones(sleepers: Cluster, hom
     assert nothing_left_of(home)
 
 
-def test_down_ends_the_children_of_a_killed_member(home: Path, tmp_path: Path) -> None:
-    leaves = shell("agent-1", f"setsid sleep 1000 & setsid sh -c 'cd /; sleep 1000' & touch {tmp_path}/left; wait")
+def test_down_ends_the_children_of_a_killed_member(home: Path) -> None:
+    leaves = shell("agent-1", "setsid sleep 1000 & setsid sh -c 'cd /; sleep 1000' & wait")
     cluster = Cluster.up(home, stage_of(leaves))
-    until((tmp_path / "left").exists)
-    until(lambda: len(marked(MARK, str(home))) == 4)
+    until(lambda: sorted(asleep(process.pid) for process in marked(MARK, str(home))) == [False, False, True, True])
     cluster.fault("kill", "agent-1")
     taken = cluster.down()
     assert (taken.members, taken.strays) == ([], 3)
@@ -71,7 +70,7 @@ def test_down_works_with_a_damaged_state(sleepers: Cluster, home: Path) -> None:
 
 
 def test_down_finds_processes_after_the_home_was_deleted(home: Path, profile: str) -> None:
-    cluster = Cluster.up(home, SERVER_AND_SLEEPER, profile)
+    cluster = settled(Cluster.up(home, SERVER_AND_SLEEPER, profile))
     shutil.rmtree(home)
     assert cluster.down().strays == 2
     assert nothing_left_of(home)
