@@ -15,6 +15,8 @@ import psutil
 
 from common.domain.errors import Unavailable
 from dts_client import Status
+from dts_tools.lab.ports import LOOPBACK, free_ports
+from dts_tools.lab.until import until
 from tests.server.running import QUICK, ServerProcess
 
 COMMAND = "flock -n {0}/${{TASK_ID:?}} sleep 0.02 || [ $? != 1 ] || touch {0}/../overlap"
@@ -25,8 +27,10 @@ def kill_under_load(home: Path, kills: int, seed: int) -> int:
     """Returns how many tasks were confirmed. Raises AssertionError."""
     chance, confirmed, done = random.Random(seed), list[str](), threading.Event()
     (locks := home / "locks").mkdir()
+    # Between a kill and the next start, Linux could give a port of its own choice to another program.
+    listen = ("--listen", f"{LOOPBACK}:{next(free_ports())}")
     with ServerProcess(home, env={**QUICK, "DTS_MAX_LOST": "1000"}) as server:
-        server.start()
+        server.start(*listen)
 
         def load() -> None:
             with server.client() as client:
@@ -37,11 +41,12 @@ def kill_under_load(home: Path, kills: int, seed: int) -> int:
         loader = threading.Thread(target=load)
         loader.start()
         try:
+            until(lambda: confirmed, what="the first task")
             for _ in range(kills):
                 # From the middle of a start to the time when tasks run again.
                 done.wait(chance.uniform(0.2, 8.0))
                 _kill(server, everything=chance.random() < 0.5)
-                server.launch()
+                server.launch(*listen)
             server.wait_until_ready()
         finally:
             done.set()

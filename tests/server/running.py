@@ -111,6 +111,14 @@ class ServerProcess:
         assert self.process
         return psutil.Process(self.process.pid).children(recursive=True)
 
+    def names(self) -> list[str]:
+        """Return the names of all its processes in `ps -e`."""
+        names = []
+        for process in self.descendants():
+            with suppress(psutil.NoSuchProcess):
+                names.append(process.name())
+        return names
+
     def part(self, name: str) -> psutil.Process:
         """Wait for the process with this name in `ps -e`."""
 

@@ -77,7 +77,7 @@ def test_a_revoked_local_agent_stays_away_until_its_file_is_deleted(server: Serv
     output_of(server.start(), "true")
     as_admin(server, "agent", "revoke", socket.gethostname())
     until(lambda: "the local agent is revoked" in server.log)
-    until(lambda: "dts-fence" not in [one.name() for one in server.descendants()])
+    until(lambda: "dts-fence" not in server.names())
     assert server.stop() == 0
     assert "it starts again" not in server.log
     assert f"delete {server.data / IDENTITY}" in server.start().log
@@ -97,7 +97,7 @@ def test_a_separate_agent_has_no_secret_of_the_server_and_its_task_outlives_it(
         with server.start("--separate-agent").client() as client:
             task = client.submit(f"echo before; until [ -e {tmp_path}/go ]; do sleep 0.1; done; echo after")
             until(lambda: client.log(task.task_id))
-        assert "dts-fence" not in [one.name() for one in server.descendants()]
+        assert "dts-fence" not in server.names()
         process = agent.part()
         assert {"DTS_SLOTS"} == {"DTS_SLOTS", "DTS_REDIS_URL", "DTS_RPC_SECRET"} & set(process.environ())
         assert not process.net_connections("inet")

@@ -6,6 +6,7 @@ import signal
 import stat
 import subprocess
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -65,12 +66,18 @@ def test_the_printed_commands_work_and_everything_survives_kill_9(server: Server
 
 @pytest.mark.long
 def test_each_part_that_dies_is_started_again(server: ServerProcess) -> None:
+    def serves() -> bool:
+        # The new API listens only some time after its process has started.
+        with suppress(urllib3.exceptions.MaxRetryError):
+            return urllib3.request("GET", f"{server.url}/readyz").status == 200
+        return False
+
     with server.start().client() as client:
         for name in ("dts-manager", "dts-api", "dts-fence", "valkey-server"):
             killed = server.part(name)
             killed.kill()
             until(lambda: server.part(name) != killed)  # noqa: B023
-        until(lambda: urllib3.request("GET", f"{server.url}/readyz", retries=10).status == 200)
+        until(serves)
         assert client.run("true").status is Status.SUCCESS
     assert server.log.count("was ended by signal 9") == 4
 
