@@ -35,7 +35,14 @@ class Sentinel:
     """One Sentinel. It changes its configuration file itself."""
 
     def __init__(
-        self, binary: Path, directory: Path, master: int, options: Sequence[str] = (), host: str = LOOPBACK
+        self,
+        binary: Path,
+        directory: Path,
+        master: int,
+        options: Sequence[str] = (),
+        host: str = LOOPBACK,
+        *,
+        down_after: float = DOWN_AFTER,
     ) -> None:
         self._binary, self._config = binary, directory / "sentinel.conf"
         directory.mkdir()
@@ -46,7 +53,7 @@ class Sentinel:
             f"dir {directory}",
             *options,
             f"sentinel monitor {SERVICE} {host} {master} 2",
-            f"sentinel down-after-milliseconds {SERVICE} {int(DOWN_AFTER * 1000)}",
+            f"sentinel down-after-milliseconds {SERVICE} {int(down_after * 1000)}",
             f"sentinel failover-timeout {SERVICE} 3000",
         ]
         self._config.write_text("\n".join(lines) + "\n")

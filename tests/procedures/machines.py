@@ -24,6 +24,8 @@ from tests.servers import kill_when_we_die
 
 PASSWORDS = {"PASSWORD": "first-secret", "NEW_PASSWORD": "second-secret", "ADMIN_PASSWORD": "admin-secret"}
 DURABLE = ("appendonly yes", "appendfsync always")
+DOWN_AFTER = 30.0
+"""The default of Sentinel. With a second, each restart of the servers could end in a failover."""
 
 
 def section(page: str, heading: str) -> list[DocumentedCommand]:
@@ -148,7 +150,8 @@ def site(binary: Path, directory: Path, lines: Sequence[str], *, watched: bool =
             )
             start(machines[1])
             for number in range(3):
-                sentinels.append(Sentinel(binary, directory / f"sentinel-{number}", machines[0].port))
+                folder = directory / f"sentinel-{number}"
+                sentinels.append(Sentinel(binary, folder, machines[0].port, down_after=DOWN_AFTER))
                 start(sentinels[-1])
         programs = directory / "bin"
         programs.mkdir()

@@ -14,7 +14,7 @@ from tests.archives import on_shared_servers
 from tests.conftest import BinaryOf, OwnServers
 from tests.house.pages import ROOT
 from tests.procedures.ladder import PASSWORD, Site, site
-from tests.procedures.machines import DURABLE, Machine
+from tests.procedures.machines import DOWN_AFTER, DURABLE, Machine
 from tests.sentinels import SERVICE, Sentinel
 from tests.stage5.deployment_files import DEPLOY, documents
 
@@ -47,7 +47,9 @@ def start_sentinels(binary: Path, directory: Path, cleanup: ExitStack) -> str:
     lines = ("min-replicas-to-write 1", "min-replicas-max-lag 10")
     master = start_redis(binary, directory / "master", cleanup, *lines)
     start_redis(binary, directory / "replica", cleanup, *lines, f"replicaof {LOOPBACK} {master}")
-    sentinels = [Sentinel(binary, directory / f"sentinel-{number}", master) for number in range(3)]
+    sentinels = [
+        Sentinel(binary, directory / f"sentinel-{number}", master, down_after=DOWN_AFTER) for number in range(3)
+    ]
     for one in sentinels:
         cleanup.callback(one.kill)
         one.start()
