@@ -4,10 +4,12 @@ import os
 import shutil
 import sys
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 from tests.forks import DTS, Program
 from tests.house.pages import ROOT
@@ -51,6 +53,8 @@ def test_documented_commands_print_the_documented_output(
         try:
             for typed in commands_on(ROOT / name):
                 _check(shell, typed)
+                if typed.command.startswith("dts fault start"):
+                    _await_agents(Cluster.at(tmp_path / ".dts"))
         finally:
             shell.run("dts down")
 
@@ -66,6 +70,14 @@ def _check(shell: Shell, typed: DocumentedCommand) -> None:
 
         until(looks_right, within=60, every=0.5, what=f"{typed.command!r} to print {typed.printed!r}")
     assert typed.fits(seen), f"$ {typed.command}\n--- the page says\n{typed.printed}\n--- it printed\n{seen}"
+
+
+def _await_agents(cluster: Cluster) -> None:
+    """A new agent registers a moment after it has its lease. A reader could not submit a task so soon."""
+    agents = {one.pid for one in cluster.members() if one.role == "agent" and one.state == "running"}
+    if registry := cluster.registry():
+        with closing(registry):
+            until(lambda: agents <= {info.get("pid") for info in registry.members("live-agents").values()})
 
 
 def _environment(programs: Path) -> dict[str, str]:
