@@ -1,5 +1,6 @@
 """Runs a process: handles signals, waits for a usable Redis, and starts one boot after another."""
 
+import atexit
 import gc
 import logging
 import signal
@@ -52,6 +53,8 @@ class Signals:
         for number in (signal.SIGTERM, signal.SIGINT):
             # Event.set could deadlock here, because the main thread may hold the event's lock.
             signal.signal(number, lambda number, _: received.put(number))
+            # Python removes its handlers while it exits. A further signal would then turn exit code 0 into a kill.
+            atexit.register(signal.signal, number, signal.SIG_IGN)
 
 
 class Lifecycle(Protocol):
