@@ -12,6 +12,7 @@ from redis.exceptions import ConnectionError as NoConnection
 from common.clock import SystemClock
 from common.contracts import Registry
 from common.registries.memory import MemoryBroker, MemoryRegistry
+from common.registries.polling import PollingRegistry
 from common.registries.redis_lease import RedisLeaseRegistry
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from common.store.keys import Keys
@@ -20,7 +21,9 @@ from dts_tools.lab.cluster.fault_proxy import FaultProxy
 from tests.servers import FakeRedisServer, RedisProcess
 
 SESSION = 1.0
-"""The session time in seconds; ZooKeeper grants no shorter one."""
+"""The session time in seconds of a handle that is cut off; ZooKeeper grants no shorter one."""
+LONG_SESSION = 60.0
+"""The session time of all other handles. A busy machine does not make them miss it."""
 GONE = 2 * SESSION + 2
 """Seconds until a silent member is noticed: ZooKeeper checks twice a second, and the machine may be busy."""
 
@@ -30,7 +33,7 @@ Cut = Callable[[bool], None]
 class RegistryBackend(Protocol):
     """The server of a registry."""
 
-    def handle(self) -> Registry:
+    def handle(self, session: float = LONG_SESSION) -> Registry:
         """Return a new handle, which is closed after the test."""
         ...
 
@@ -46,7 +49,9 @@ class _Handles:
         self._cuts: dict[int, Cut] = {}
         self.at_the_end = ExitStack()
 
-    def keep(self, registry: Registry, cut: Cut) -> Registry:
+    def keep(self, registry: PollingRegistry, cut: Cut) -> Registry:
+        # With a long session, too, a renewal soon shows what has changed.
+        registry._pace = lambda: SESSION / 8  # type: ignore[method-assign]
         self._cuts[id(registry)] = cut
         self.at_the_end.callback(registry.close)
         return registry
@@ -63,8 +68,8 @@ class MemoryBackend(_Handles):
         super().__init__()
         self._broker = MemoryBroker()
 
-    def handle(self) -> Registry:
-        registry = MemoryRegistry(self._broker, SESSION)
+    def handle(self, session: float = LONG_SESSION) -> Registry:
+        registry = MemoryRegistry(self._broker, session)
         return self.keep(registry, lambda off: setattr(registry, "cut_off", off))
 
 
@@ -73,11 +78,11 @@ class FakeBackend(_Handles):
         super().__init__()
         self._fake = fake
 
-    def handle(self) -> Registry:
+    def handle(self, session: float = LONG_SESSION) -> Registry:
         redis, cut = self._fake.client(), _Switch()
         ask = redis.execute_command
         redis.execute_command = lambda *args, **options: cut.asked(ask, *args, **options)  # type: ignore[method-assign]
-        return self.keep(lease_registry(redis), cut.turn)
+        return self.keep(lease_registry(redis, session), cut.turn)
 
 
 class _Switch:
@@ -97,14 +102,14 @@ class RedisBackend(_Handles):
         super().__init__()
         self._server = server
 
-    def handle(self) -> Registry:
+    def handle(self, session: float = LONG_SESSION) -> Registry:
         way = self.at_the_end.enter_context(closing(FaultProxy(self._server.port)))
-        redis = connect(self._server.url_by(way.port), repeats=1, answer_within=0.2)
-        return self.keep(lease_registry(redis), lambda off: way.cut() if off else way.mend())
+        redis = connect(self._server.url_by(way.port), repeats=1, answer_within=session / 5)
+        return self.keep(lease_registry(redis, session), lambda off: way.cut() if off else way.mend())
 
 
-def lease_registry(redis: Redis) -> Registry:
-    return RedisLeaseRegistry(redis, Keys(), SESSION, SystemClock())
+def lease_registry(redis: Redis, session: float) -> PollingRegistry:
+    return RedisLeaseRegistry(redis, Keys(), session, SystemClock())
 
 
 class ZooKeeperBackend(_Handles):
@@ -115,9 +120,9 @@ class ZooKeeperBackend(_Handles):
         self._port, self._chroot = port, f"/contract-{uuid4().hex}"
         self.at_the_end.callback(self._remove)
 
-    def handle(self) -> Registry:
+    def handle(self, session: float = LONG_SESSION) -> Registry:
         way = self.at_the_end.enter_context(closing(FaultProxy(self._port)))
-        registry = ZooKeeperRegistry(f"127.0.0.1:{way.port}{self._chroot}", SESSION, SystemClock())
+        registry = ZooKeeperRegistry(f"127.0.0.1:{way.port}{self._chroot}", session, SystemClock())
         return self.keep(registry, lambda off: way.cut() if off else way.mend())
 
     def _remove(self) -> None:

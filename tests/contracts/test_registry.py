@@ -10,11 +10,11 @@ from common.contracts import Info
 from common.domain.errors import BadSetting, Unavailable
 from common.domain.term import Term
 from dts_tools.lab.until import until
-from tests.contracts.registry_backends import GONE, SESSION, RegistryBackend
+from tests.contracts.registry_backends import GONE, LONG_SESSION, SESSION, RegistryBackend
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, agent, boots, sees
 
-AT_ONCE = SESSION * 0.9
-"""Seconds; less than any session time."""
+AT_ONCE = LONG_SESSION / 6
+"""Seconds; far less than the session time."""
 
 
 def test_members_see_each_other_with_their_properties(backend: RegistryBackend) -> None:
@@ -84,7 +84,7 @@ def test_a_new_boot_on_the_same_handle_replaces_the_old_one_which_is_notified(ba
 
 @pytest.mark.long
 def test_a_new_boot_stays_when_the_session_of_the_dead_one_expires(backend: RegistryBackend) -> None:
-    dead, new, other = backend.handle(), backend.handle(), backend.handle()
+    dead, new, other = backend.handle(SESSION), backend.handle(), backend.handle()
     dead.register(GROUP, "agent-1", agent("b1"))
     until(sees(other, agent_1="b1"))
     backend.cut(dead)
@@ -96,7 +96,7 @@ def test_a_new_boot_stays_when_the_session_of_the_dead_one_expires(backend: Regi
 
 
 def test_a_silent_member_disappears_after_it_has_noticed_and_returns_by_itself(backend: RegistryBackend) -> None:
-    silent, other = backend.handle(), backend.handle()
+    silent, other = backend.handle(SESSION), backend.handle()
     registration = silent.register(GROUP, "agent-1", agent("b1"))
     assert registration.proved_until < time.monotonic() + SESSION
     until(lambda: registration.proved_until > time.monotonic())
@@ -148,7 +148,7 @@ def test_a_watch_of_a_missing_group_reports_nobody_and_continues_after_an_error_
 
 
 def test_a_watch_survives_an_outage(backend: RegistryBackend) -> None:
-    watching, other, seen = backend.handle(), backend.handle(), WatchRecorder()
+    watching, other, seen = backend.handle(SESSION), backend.handle(), WatchRecorder()
     first = other.register(GROUP, "agent-1", agent("b1"))
     watching.watch(GROUP, seen)
     until(lambda: seen.told and seen.told[-1] == {"agent-1": "b1"})
@@ -162,7 +162,7 @@ def test_a_watch_survives_an_outage(backend: RegistryBackend) -> None:
 
 @pytest.mark.long
 def test_calls_during_an_outage_take_effect_when_the_server_returns(backend: RegistryBackend) -> None:
-    away, other, seen, leading = backend.handle(), backend.handle(), WatchRecorder(), TermRecorder()
+    away, other, seen, leading = backend.handle(SESSION), backend.handle(), WatchRecorder(), TermRecorder()
     backend.cut(away)
     registration = away.register(GROUP, "agent-1", agent("b1"))
     away.watch(GROUP, seen)
@@ -187,7 +187,18 @@ def test_one_candidate_leads_and_all_see_which(backend: RegistryBackend) -> None
     there.campaign("another", "scheduler-2", third := TermRecorder())
     until(lambda: third.leads)
     assert there.leader(OFFICE) == here.leader(OFFICE) == ("scheduler-1", first.terms[0].epoch)
-    over = time.monotonic() + SESSION
+    assert first.leads
+    assert not second.terms
+
+
+@pytest.mark.long
+def test_a_leader_stays_for_longer_than_its_session(backend: RegistryBackend) -> None:
+    session, first, second = 3 * SESSION, TermRecorder(), TermRecorder()
+    backend.handle(session).campaign(OFFICE, "scheduler-1", first)
+    until(lambda: first.leads)
+    backend.handle().campaign(OFFICE, "scheduler-2", second)
+
+    over = time.monotonic() + session
     until(lambda: time.monotonic() > over)
     assert first.leads
     assert len(first.terms) == 1
@@ -250,22 +261,19 @@ def test_lead_can_close_its_own_campaign(backend: RegistryBackend) -> None:
 
 
 def test_a_disconnected_leader_notices_before_another_leads(backend: RegistryBackend) -> None:
-    here, there, first, second = backend.handle(), backend.handle(), TermRecorder(), TermRecorder()
+    here, there, first, second = backend.handle(SESSION), backend.handle(), TermRecorder(), TermRecorder()
     here.campaign(OFFICE, "scheduler-1", first)
     until(lambda: first.leads)
-    there.campaign(OFFICE, "scheduler-2", second)
-    lost_at: list[float] = []
+    noticed: list[bool] = []
 
-    def note() -> None:
-        first.terms[0].lost.wait()
-        lost_at.append(time.monotonic())
+    def lead(term: Term) -> None:
+        noticed.append(first.terms[-1].lost.is_set())
+        second(term)
 
-    noting = threading.Thread(target=note)
-    noting.start()
+    there.campaign(OFFICE, "scheduler-2", lead)
     backend.cut(here)
     until(lambda: second.leads, within=GONE)
-    noting.join()
-    assert lost_at[0] < second.began[0]
+    assert noticed == [True]
     assert second.terms[0].epoch > first.terms[0].epoch
     backend.mend(here)
     assert second.leads
@@ -273,7 +281,7 @@ def test_a_disconnected_leader_notices_before_another_leads(backend: RegistryBac
 
 
 def test_a_lead_that_hangs_does_not_block_others_and_is_never_called_twice(backend: RegistryBackend) -> None:
-    here, there, second, free = backend.handle(), backend.handle(), TermRecorder(), threading.Event()
+    here, there, second, free = backend.handle(SESSION), backend.handle(), TermRecorder(), threading.Event()
     terms: list[Term] = []
 
     def hangs(term: Term) -> None:
