@@ -34,7 +34,8 @@ from dts_tools.lab.until import until
 from tests.servers import RedisServer
 
 T = TypeVar("T")
-SESSION = 1.0
+SESSION = 10.0
+"""Seconds. On a busy machine, a manager can miss a shorter one, and loses its messages to the next."""
 WITHIN = 45.0
 TASK = Attempt("task-1", 2, "agent-1", "boot-1")
 
@@ -44,13 +45,13 @@ class BusBackend:
     """The server of a bus: creates handles, and shows the stored messages."""
 
     kind: str
-    bus: Callable[[], Bus]
+    bus: Callable[[float], Bus]
     tell: Callable[[bytes], None]
     letters: Callable[[], DeadLetters]
     made: list[Bus] = field(default_factory=list)
 
-    def handle(self) -> Bus:
-        bus = self.bus()
+    def handle(self, session: float = SESSION) -> Bus:
+        bus = self.bus(session)
         self.made.append(bus)
         return bus
 
@@ -70,7 +71,7 @@ def _redis(served: RedisServer) -> BusBackend:
     keys, redis = Keys(), served.client()
     return BusBackend(
         "lists",
-        lambda: RedisBus(served.client, keys, IdGenerator(SystemClock()), SESSION),
+        lambda session: RedisBus(served.client, keys, IdGenerator(SystemClock()), session),
         lambda raw: _none(redis.lpush(keys.status_queue, raw)),
         lambda: RedisDeadLetters(redis, keys),
     )
@@ -87,7 +88,7 @@ def _kafka(servers: str) -> BusBackend:
 
     return BusBackend(
         "kafka",
-        lambda: KafkaBus(KafkaConnections(servers, "test"), namespace, SESSION),
+        lambda session: KafkaBus(KafkaConnections(servers, "test"), namespace, session),
         tell,
         lambda: KafkaDeadLetters(KafkaConnections(servers, "test"), namespace),
     )
@@ -202,7 +203,7 @@ def test_the_newest_heartbeat_of_each_agent_is_returned(backend: BusBackend) -> 
 def test_messages_that_a_silent_manager_did_not_settle_go_to_another(backend: BusBackend) -> None:
     updates = [StatusUpdate(f"agent-{n}", "b", n, [ReturnedAttempt(TASK)]) for n in range(1, 9)]
     backend.handle().status().put(updates)
-    first = backend.handle().status("manager-1")
+    first = backend.handle(session=1.0).status("manager-1")
     some = taken(first, 1)
     if backend.kind == "kafka":
         # Stop all its threads, as if it had been killed, so that it sends no heartbeats.

@@ -1,14 +1,16 @@
 """The contract of Queue, for every implementation."""
 
 import threading
+import time
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
 
 from common.contracts import Message, Queue
 from common.domain.errors import Unavailable
+from common.transports.kafka.queue import KafkaQueue
 from dts_tools.lab.until import until
 from tests.background import in_background
 from tests.contracts.conftest import KEPT_ELSEWHERE, SHARED, QueueHarness
@@ -19,6 +21,13 @@ SOON = 5.0
 
 def bodies(messages: Sequence[Message[Any]]) -> list[Any]:
     return [message.body for message in messages]
+
+
+def connected(queue: Queue[Any]) -> Queue[Any]:
+    """Do now what the first `take` would: Kafka can take longer than SOON to create a topic and a group."""
+    if isinstance(queue, KafkaQueue):
+        queue.open()
+    return queue
 
 
 def take_all(queue: Queue[Any]) -> list[Any]:
@@ -46,24 +55,24 @@ def test_any_json_value_is_returned_unchanged(harness: QueueHarness) -> None:
 
 
 def test_take_waits_for_a_message_up_to_its_timeout(harness: QueueHarness) -> None:
-    queue = harness.handle()
+    queue = connected(harness.handle())
     assert in_background(lambda: queue.take(1, 0)).result(SOON) == []
-    taking = in_background(lambda: queue.take(1, 1.0))
-    assert not wait([taking], 0.15).done
-    assert taking.result(SOON) == []
+    began = time.monotonic()
+    assert in_background(lambda: queue.take(1, 1.0)).result(SOON) == []
+    assert time.monotonic() - began > 0.15
 
 
 def test_a_message_that_arrives_during_the_wait_is_returned_at_once(harness: QueueHarness) -> None:
     queue, producer = harness.handle(), harness.handle("producer")
     with ThreadPoolExecutor(1) as waiting:
-        taken = waiting.submit(queue.take, 10, 2.0)
+        taken = waiting.submit(queue.take, 10, 30.0)
         # The result must be the same whether it arrives before or during the wait.
         producer.put(["here"])
         assert bodies(taken.result(timeout=10)) == ["here"]
 
 
 def test_take_returns_what_there_is_without_waiting_for_more(harness: QueueHarness) -> None:
-    queue = harness.handle()
+    queue = connected(harness.handle())
     queue.put([1])
     assert bodies(in_background(lambda: queue.take(10, 3600)).result(SOON)) == [1]
 
