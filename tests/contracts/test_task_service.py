@@ -205,6 +205,7 @@ def test_the_overview_shows_the_whole_system(harness: ServiceHarness) -> None:
     def seen() -> dict[str, Any]:
         found = harness.service.overview()
         assert found["schedulers"]
+        assert found["managers"]
         assert found["managers"][0]["address"]
         assert found["agents"][0]["load"]
         assert found["letters"]
