@@ -14,7 +14,8 @@ from tests.store.task_driver import TaskDriver
 
 @pytest.fixture
 def store(redis: Redis, keys: Keys) -> TaskStore:
-    return TaskStore(redis, keys)
+    # A random delay before a retry can be zero, and then the task does not wait.
+    return TaskStore(redis, keys, jitter=lambda: 0.5)
 
 
 @pytest.fixture

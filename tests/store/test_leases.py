@@ -30,17 +30,17 @@ def test_a_held_lease_can_not_be_taken_by_others(leases: Leases, redis: Redis) -
 
 
 def test_taking_it_again_renews_it(leases: Leases, redis: Redis) -> None:
-    assert leases.take("agent-1", "boot-1", 1, {})
+    assert leases.take("agent-1", "boot-1", 30, {})
     assert leases.take("agent-1", "boot-1", 60, {})
-    assert redis.pttl("agent:agent-1") > 1000
+    assert redis.pttl("agent:agent-1") > 30_000
 
 
 def test_only_the_holder_can_renew_a_lease(leases: Leases, redis: Redis) -> None:
     assert not leases.renew("agent-1", "boot-1", 60)
     assert redis.exists("agent:agent-1") == 0
-    assert leases.take("agent-1", "boot-1", 1, {})
+    assert leases.take("agent-1", "boot-1", 30, {})
     assert leases.renew("agent-1", "boot-1", 60)
-    assert redis.pttl("agent:agent-1") > 1000
+    assert redis.pttl("agent:agent-1") > 30_000
 
 
 def test_only_the_holder_can_release_a_lease(leases: Leases) -> None:
