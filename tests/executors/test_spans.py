@@ -1,7 +1,7 @@
 """Each attempt is a span, and nothing waits for the collector."""
 
 import os
-import socket
+import select
 import subprocess
 import sys
 import threading
@@ -45,6 +45,8 @@ class _Handler(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def collector(monkeypatch: pytest.MonkeyPatch) -> Iterator[Collector]:
+    # On a busy machine, the last spans take longer than an agent waits for them.
+    monkeypatch.setattr("common.executors.spans.LAST_WITHIN", 30)
     with Collector() as server:
         monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", f"http://127.0.0.1:{server.server_port}")
         thread = threading.Thread(target=server.serve_forever, args=[0.01])
@@ -68,8 +70,8 @@ def test_an_attempt_is_a_span_below_its_submission(collector: Collector, context
 def test_nothing_waits_for_a_collector_that_never_answers(
     context: ExecutorContext, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-        monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", f"http://127.0.0.1:{silent.getsockname()[1]}")
+    with Collector() as silent:
+        monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", f"http://127.0.0.1:{silent.server_port}")
         # Each span is sent at once, and only two may wait.
         monkeypatch.setenv("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "1")
         monkeypatch.setenv("OTEL_BSP_MAX_QUEUE_SIZE", "2")
@@ -77,10 +79,15 @@ def test_nothing_waits_for_a_collector_that_never_answers(
         spans = Spans("agent-1")
         executor = spans.around(ShellExecutor(context))
         assert {Attempt(executor, task_of("true")).result().status for _ in range(10)} == {Status.SUCCESS}
-        with silent.accept()[0]:
-            spans.close()
-            # The tasks and `close` have returned, and the first span still waits for its answer.
-            assert "last-spans" in [thread.name for thread in threading.enumerate()]
+        assert select.select([silent], [], [], 30)[0]
+        spans.close()
+        # The tasks and `close` have returned, and the first span still waits for its answer.
+        (last,) = [thread for thread in threading.enumerate() if thread.name == "last-spans"]
+
+        # Without an answer, the thread would log a warning half a minute later, in another test.
+        silent.timeout = 0.01
+        while last.is_alive():
+            silent.handle_request()
 
 
 def test_without_a_collector_nothing_changes(context: ExecutorContext) -> None:
