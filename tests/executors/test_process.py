@@ -11,12 +11,26 @@ from common.domain.output import TaskOutput
 from common.domain.result import Reason
 from common.domain.status import Status
 from common.executors.context import ExecutorContext
+from common.executors.process import _Run
 from common.executors.shell import ShellExecutor
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import CancelToken
 from tests.executors.conftest import Start, alive, pid_in, task_of
 
 IGNORES_TERM = "trap '' TERM; echo ready; sleep 60; echo woke"
+
+
+@pytest.fixture
+def begun(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
+    """A command before which no time limit ends a task. On a busy machine, a shell can start later than its limit."""
+    file, time_is_up = tmp_path / "begun", _Run._time_is_up
+
+    def after_the_command(run: _Run) -> None:
+        until(file.exists)
+        time_is_up(run)
+
+    monkeypatch.setattr(_Run, "_time_is_up", after_the_command)
+    return f": > {file}"
 
 
 def test_a_signal_is_named(start: Start) -> None:
@@ -33,23 +47,24 @@ def test_an_unnamed_signal_is_shown_by_its_number(start: Start) -> None:
     assert start("kill -40 $$").result().error == "ended by signal 40"
 
 
-def test_the_time_limit_ends_it_with_sigterm(start: Start) -> None:
-    attempt = start("echo begun; sleep 60", timeout=0.5, settings={"grace": 30})
+def test_the_time_limit_ends_it_with_sigterm(start: Start, begun: str) -> None:
+    attempt = start(f"echo begun; {begun}; sleep 60", timeout=0.5, settings={"grace": 30})
     result = attempt.result()
     assert (result.status, result.reason, result.exit_code) == (Status.FAILED, Reason.TIMEOUT, 128 + signal.SIGTERM)
     assert result.error == "stopped at its time limit of 0.5 s"
     assert attempt.log == "begun\n"
 
 
-def test_a_process_that_ignores_sigterm_is_killed_after_the_grace_period(start: Start) -> None:
-    attempt = start(IGNORES_TERM, timeout=0.5)
+def test_a_process_that_ignores_sigterm_is_killed_after_the_grace_period(start: Start, begun: str) -> None:
+    attempt = start(f"trap '' TERM; echo ready; {begun}; sleep 60; echo woke", timeout=0.1)
     result = attempt.result()
     assert (result.reason, result.exit_code) == (Reason.TIMEOUT, 128 + signal.SIGKILL)
     assert attempt.log == "ready\n"
 
 
-def test_exit_code_0_after_sigterm_is_no_success(start: Start) -> None:
-    result = start("trap 'echo bye; exit 0' TERM; while :; do sleep 0.01; done", timeout=0.5).result()
+def test_exit_code_0_after_sigterm_is_no_success(start: Start, begun: str) -> None:
+    script = f"trap 'echo bye; exit 0' TERM; {begun}; while :; do sleep 0.01; done"
+    result = start(script, timeout=0.1, settings={"grace": 30}).result()
     assert (result.status, result.reason, result.exit_code) == (Status.FAILED, Reason.TIMEOUT, 0)
 
 
@@ -99,17 +114,20 @@ def test_without_a_lease_the_agent_kills_at_once(start: Start) -> None:
     assert result.handed_back
 
 
-def test_an_agent_that_loses_its_lease_during_a_grace_period_kills_at_once(start: Start) -> None:
-    attempt = start("trap 'echo termed' TERM; while :; do sleep 0.01; done", timeout=0.1, settings={"grace": 60})
+def test_an_agent_that_loses_its_lease_during_a_grace_period_kills_at_once(start: Start, begun: str) -> None:
+    script = f"trap 'echo termed' TERM; {begun}; while :; do sleep 0.01; done"
+    attempt = start(script, timeout=0.1, settings={"grace": 60})
     attempt.printed("termed")
     attempt.cancel(Reason.FENCED)
     assert attempt.result(within=10).reason is Reason.TIMEOUT
 
 
-def test_cancelling_during_the_grace_period_changes_nothing(start: Start) -> None:
-    attempt = start("trap 'echo termed' TERM; echo ready; while :; do sleep 0.01; done", timeout=0.2)
+def test_cancelling_during_the_grace_period_changes_nothing(start: Start, begun: str, tmp_path: Path) -> None:
+    script = f"trap 'echo termed' TERM; {begun}; until [ -e {tmp_path}/go ]; do sleep 0.01; done"
+    attempt = start(script, timeout=0.1, settings={"grace": 30})
     attempt.printed("termed")
     attempt.cancel()
+    (tmp_path / "go").touch()
     assert attempt.result().reason is Reason.TIMEOUT
 
 
