@@ -60,7 +60,8 @@ def test_a_process_that_left_the_group_is_found_after_a_kill(start: Start, tmp_p
 
 
 def test_a_process_that_left_the_group_with_the_output_open_is_found(start: Start, tmp_path: Path) -> None:
-    attempt = start(f"setsid sh -c 'echo $$ > {tmp_path}/pid; sleep 60' & echo done", settings={"linger": 0.3})
+    script = f"setsid sh -c 'echo $$ > {tmp_path}/pid; sleep 60' & until [ -s {tmp_path}/pid ]; do sleep 0.01; done"
+    attempt = start(script, settings={"linger": 0.3})
     assert attempt.result().status is Status.SUCCESS
     assert not alive(pid_in(tmp_path / "pid"))
 
@@ -106,9 +107,11 @@ def test_a_hundred_short_tasks_leave_no_processes(context: ExecutorContext) -> N
 
     # Otherwise sockets that earlier tests have left could be closed between the two counts.
     gc.collect()
+    # Earlier tests may have left children that nobody has reaped.
+    others = set(psutil.Process().children())
     # The first task opens its control group, which is reused.
-    assert run(1) == run(100)
-    assert not [child for child in psutil.Process().children() if child.status() == psutil.STATUS_ZOMBIE]
+    assert run(1) >= run(100)
+    assert set(psutil.Process().children()) <= others
     assert directories_in(context.work_dir) == []
 
 

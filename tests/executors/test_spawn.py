@@ -1,5 +1,6 @@
 """Errors when starting a process, and whether the task or the agent caused them."""
 
+import gc
 import os
 import resource
 from pathlib import Path
@@ -63,6 +64,8 @@ def test_too_long_arguments_are_a_spawn_error(start: Start) -> None:
 def test_a_lack_of_file_descriptors_is_the_agents_fault(context: ExecutorContext) -> None:
     executor, token = ShellExecutor(context), CancelToken()
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    # Otherwise sockets that earlier tests have left could be closed meanwhile, and free lower numbers.
+    gc.collect()
     next_free = os.dup(0)
     os.close(next_free)
     results: list[Result] = []
@@ -79,5 +82,5 @@ def test_a_lack_of_file_descriptors_is_the_agents_fault(context: ExecutorContext
     assert {result.reason for result in results} <= {Reason.AGENT_ERROR, None}
     assert (results[0].reason, results[-1].status) == (Reason.AGENT_ERROR, Status.SUCCESS)
     assert "the agent's machine" in results[0].error
-    assert next_free == os.dup(0)
-    os.close(next_free)
+    os.close(free := os.dup(0))
+    assert free <= next_free

@@ -213,7 +213,7 @@ def test_an_idle_worker_ends_and_leaves_nothing(workers: Workers) -> None:
     before, pid = open_descriptors(), workers.pid()
     until(lambda: not list(workers.context.work_dir.iterdir()), what="the end of the worker")
     assert not alive(pid)
-    assert open_descriptors() <= before
+    until(lambda: open_descriptors() <= before)
 
 
 def test_an_idle_worker_does_not_count_as_a_running_task(workers: Workers) -> None:

@@ -122,8 +122,8 @@ def test_a_call_that_catches_sigterm_can_clean_up_and_stays_cancelled(caller: Ca
     "code",
     [
         "value = subprocess.Popen(['sleep', '600']).pid",
-        "value = int(os.popen('sleep 600 > /dev/null & echo $!').read())",
-        """value = int(os.popen("env -i setsid sh -c 'sleep 600 > /dev/null & echo $!'").read())""",
+        "value = int(subprocess.check_output('sleep 600 > /dev/null & echo $!', shell=True))",
+        """value = int(subprocess.check_output("env -i setsid sh -c 'sleep 600 > /dev/null & echo $!'", shell=True))""",
     ],
     ids=["child", "orphan", "daemon"],
 )
