@@ -68,12 +68,13 @@ def test_the_trace_of_a_task_has_all_processes(apis: ClusterApis, home: Path) ->
     assert what(events, "api-1") == ["submitted by api-1/admin: OK"]
     assert what(events, "scheduler-1") == ["dispatched", "dispatched"]
     assert what(events, "agent-1") == ["started", "ended FAILED (EXIT_CODE)", "started", "ended SUCCESS"]
-    assert [text for text in what(events, "manager-1") if text != "applied: RUNNING"] == [
-        "submitted by api-1/admin: OK",
-        "asked to start: OK",
+    # Several threads log these, each after its change is stored, so the lines can overtake each other.
+    assert sorted(text for text in what(events, "manager-1") if text != "applied: RUNNING") == [
         "applied: FAILED, now PENDING",
-        "asked to start: OK",
         "applied: SUCCESS",
+        "asked to start: OK",
+        "asked to start: OK",
+        "submitted by api-1/admin: OK",
     ]
     assert what(events, "store")[0] == "submit → PENDING"
     assert what(events, "store")[-1] == "report → SUCCESS"
@@ -83,8 +84,9 @@ def test_the_trace_of_a_task_has_all_processes(apis: ClusterApis, home: Path) ->
 
 
 def test_a_cancel_can_be_traced_from_the_api_to_the_end_of_the_command(apis: ClusterApis, home: Path) -> None:
-    task_id = apis.submit("sleep 300").body["taskId"]
-    until(lambda: (task := apis.store.get(task_id)) and task.status is Status.RUNNING, WITHIN)
+    task_id = apis.submit("echo begun; sleep 300").body["taskId"]
+    # A task is RUNNING before its agent has started it.
+    until(lambda: apis.store.read_log(task_id, 1).text, WITHIN)
     assert apis.ask("DELETE", f"/api/v1/tasks/{task_id}").status == 202
     until(lambda: (task := apis.store.get(task_id)) and task.status is Status.CANCELLED, WITHIN)
     events = traced(home, task_id, "applied: CANCELLED")

@@ -92,8 +92,9 @@ def test_normal_waiting_is_not_logged(own_redis: OwnRedis, agents: StartAgent) -
     real_client = QueueClient(server.client())
     agent = agents(server.url, log_level="debug").ready()
     real_client.works()
-    # The last line about the task, after its result was stored.
-    until(lambda: " reported: SUCCESS " in agent.log)
+    # Two threads write these lines, each after its change was stored.
+    agent.says(" submitted from queue:tasks")
+    agent.says(" reported: SUCCESS ")
     events = agent.log
     looks = _looks(real_client)
     until(lambda: _looks(real_client) >= looks + 3)
