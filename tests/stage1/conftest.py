@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -9,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from stage1_mvp.agent.backend import RedisBackend
 from tests.servers import USUAL, RedisServer, SharedDatabase
 from tests.stage1.processes import AgentProcess
 from tests.stage1.queue_client import QueueClient
@@ -69,6 +71,13 @@ def thread_agents(redis_at: RedisServer, queue_client: QueueClient, tmp_path: Pa
             return agent
 
         yield start
+
+
+@pytest.fixture
+def frequent_renewals(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let agents in this process notice a lost lease soon. A short lease would also run out on a busy machine."""
+    timing = RedisBackend.timing
+    monkeypatch.setattr(RedisBackend, "timing", lambda backend: replace(timing(backend), renew_after=0.3))
 
 
 @pytest.fixture

@@ -20,7 +20,8 @@ from tests.stage1.journal import Journal
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import WITHIN, QueueClient
 
-LEASE = 1.5
+LEASE = 3
+"""Seconds; only a frozen agent has to wait for its end."""
 MAX_LOST = 3
 
 
@@ -38,13 +39,15 @@ def survives(
 ) -> None:
     """Trigger the failure, and check that no task is lost, runs twice at once, or runs too often."""
     journal, reached = Journal(home), home / "reached"
-    agent = agents(server.url, lease=LEASE, max_lost=MAX_LOST, failpoint=f"{point}:{action}:{reached}").ready()
+    lease = LEASE if action == "freeze" else 60
+    agent = agents(server.url, lease=lease, max_lost=MAX_LOST, failpoint=f"{point}:{action}:{reached}").ready()
     boot = boot_of(real_client)
 
     ids = []
     if action != "lose":
         # Only the fence ends the task, unless it starts later.
-        ids += [real_client.push(journal.task(f"$(test -e {reached} && echo 0 || echo 60)", meanwhile=journal.daemon))]
+        endless = journal.task(f"$(test -e {reached} && echo 0 || echo 60)", meanwhile=journal.daemon)
+        ids += [real_client.push(f"echo hello; {endless}")]
     ids += real_client.push_many([f"echo hello; {journal.task(0.2)}"] * 8)
     ids += [real_client.push(journal.task() + "; test $TASK_ATTEMPT -gt 1", retries=3, retryDelay=0)]
     pid = int(until(lambda: reached.exists() and reached.read_text(), WITHIN, what=f"{point} to be reached"))
@@ -52,6 +55,9 @@ def survives(
     if action != "lose":
         pids = [line.pid for line in journal.lines() if line.what != "end"]
         assert ended or point not in KNOWN_ON_DISK
+        if action == "kill":
+            agent.says("the agent died; ")
+            real_client.expire_lease()
         until(lambda: boot_of(real_client) != boot, WITHIN, every=0.001, what="the lease to expire")
         assert [pid for pid in pids if not gone(pid)] == []
         # If no task was running, the agent may still be frozen, because there was nothing to fence.

@@ -42,6 +42,18 @@ class Journal:
         note = f"read at _ < /proc/uptime; echo daemon $TASK_ID $TASK_ATTEMPT '$$ $at' >> {self._path}"
         return f'env -i setsid sh -c "setsid sh -c \\"{note}; exec sleep 60\\" &" > /dev/null 2>&1'
 
+    def until_started(self, count: int) -> str:
+        """Return a command that waits until so many attempts have started."""
+        return f"until [ $(grep -c ^start {self._path}) -ge {count} ]; do sleep 0.02; done"
+
+    @property
+    def gate(self) -> str:
+        """Return a command that waits for `open_gate`."""
+        return f"until [ -e {self._path}.open ]; do sleep 0.02; done"
+
+    def open_gate(self) -> None:
+        self._path.with_suffix(".open").touch()
+
     def lines(self) -> list[JournalLine]:
         return list(read_lines(self._path))
 

@@ -93,6 +93,7 @@ class AgentProcess:
         self.process.kill()
         self.process.wait()
         body.send(signal.SIGKILL)
+        until(lambda: not body.alive(), WITHIN)
 
     def exit_code(self, within: float = WITHIN) -> int:
         """Wait for its end."""

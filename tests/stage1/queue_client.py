@@ -81,6 +81,10 @@ class QueueClient:
     def cancel(self, task_id: str) -> Answer:
         return self.store.cancel([task_id], "person")[0]
 
+    def expire_lease(self, agent: str = "agent-1") -> None:
+        """End the lease of a dead agent now. On a busy machine, a short lease would run out while its agent lives."""
+        self.redis.delete(self.keys.agent(agent))
+
     def log(self, task_id: str, attempt: int = 1) -> str:
         return self.store.read_log(task_id, attempt, limit=10_000_000).text
 

@@ -76,10 +76,11 @@ def test_twenty_boots_leave_nothing_behind(server: RedisProcess, real_client: Qu
     real_client.settled()
 
 
+@pytest.mark.usefixtures("frequent_renewals")
 def test_an_agent_that_loses_its_lease_repeatedly_keeps_nothing_of_its_earlier_boots(
     queue_client: QueueClient, thread_agents: StartThreadAgent, tmp_path: Path
 ) -> None:
-    agent = thread_agents(lease=0.6)
+    agent = thread_agents(lease=60)
     queue_client.works()
     threads, files = service_threads(), [open_files(queue_client)]
     boot = agent.ready(queue_client)
@@ -89,7 +90,6 @@ def test_an_agent_that_loses_its_lease_repeatedly_keeps_nothing_of_its_earlier_b
         boot = until(lambda former=former: _another(agent.ready(queue_client), former))  # type: ignore[misc]
         queue_client.works()
         files.append(open_files(queue_client))
-    # On a busy machine, it may lose its lease again at any time.
     until(
         lambda: (
             [path.name for path in (tmp_path / "home" / "work" / "agent-1").iterdir()] == [agent.ready(queue_client)]
@@ -148,17 +148,20 @@ def test_an_idle_boot_without_a_lease_is_not_fenced_while_it_searches_leftovers(
         assert fence.recv(NAME) == resources.boot.encode()
         boot.runs.add([Task("runs", TaskSpec(content="x"), Status.RUNNING, attempt=1)])
         told: list[bytes] = []
+        looked = threading.Event()
 
         def look(*_: object, **__: object) -> int:
             fence.setblocking(False)
             with suppress(BlockingIOError):
                 told.append(fence.recv(NAME))
+            looked.set()
             return 0
 
         monkeypatch.setattr("stage1_mvp.agent.process.kill_marked", look)
         ending = threading.Thread(target=boot.end_tasks)
         ending.start()
-        until(boot.lost.is_set)
+        until(looked.is_set)
+        assert boot.lost.is_set()
         (run,) = boot.runs.held()
         assert run.cancelled.is_set()
         assert told == [], "what runs is fenced until it has ended"

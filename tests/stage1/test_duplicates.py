@@ -19,7 +19,7 @@ LEASE = 1.2
 def test_the_second_agent_ends_with_a_clear_error_and_the_first_continues(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent
 ) -> None:
-    first = bare_agents(server.url, lease=LEASE).ready()
+    first = bare_agents(server.url).ready()
     task_id = real_client.push("touch precious; echo started; until [ -e go ]; do sleep 0.02; done; ls; pwd -P")
     real_client.printed(task_id, "started\n")
     boot = real_client.task(task_id).boot
@@ -46,10 +46,10 @@ def test_the_second_agent_ends_with_a_clear_error_and_the_first_continues(
 def test_the_second_agent_takes_over_if_the_first_was_killed(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent
 ) -> None:
-    first = bare_agents(server.url, lease=LEASE).ready()
+    first = bare_agents(server.url, lease=3).ready()
     task_id = real_client.push("[ $TASK_ATTEMPT = 2 ] || exec sleep 60")
     real_client.running(task_id)
-    second = bare_agents(server.url, lease=LEASE)
+    second = bare_agents(server.url, lease=60)
     second.says("waiting: the lease")
     first.kill()
     second.ready()
@@ -107,8 +107,9 @@ def test_agents_of_two_namespaces_can_have_the_same_id_and_home(
 def test_a_second_agent_in_the_same_process_is_refused(
     queue_client: QueueClient, thread_agents: StartThreadAgent
 ) -> None:
-    thread_agents(lease=1)
-    second = thread_agents(lease=1)
+    thread_agents()
+    # It waits for as long as its own lease lasts.
+    second = thread_agents(lease=0.5)
     second.gone()
     assert isinstance(second.error, DuplicateAgent)
     queue_client.works()

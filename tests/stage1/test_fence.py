@@ -18,8 +18,8 @@ from tests.stage1.journal import Journal
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import QueueClient
 
-LEASE = 1.2
-
+LEASE = 3
+"""Seconds, for tests that wait for its end. On a busy machine, an agent can miss a shorter lease."""
 ESCAPE = "env -i setsid sh -c 'setsid sh -c \"echo \\$\\$ >> {pids}; exec sleep 60\" & exec sleep 60' >/dev/null 2>&1 &"
 """A daemon without its task's group, session, parent and variables."""
 
@@ -90,7 +90,7 @@ def test_the_commands_of_a_frozen_agent_end_before_its_lease(
 def test_the_commands_of_a_killed_agent_end_at_once_and_it_restarts_as_a_new_boot(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:
-    agent = agents(server.url, lease=LEASE).ready()
+    agent = agents(server.url).ready()
     boot, escaping = boot_of(real_client), EscapingTask(tmp_path)
     task_id = real_client.push(escaping.content)
     pids = escaping.pids(2)
@@ -98,7 +98,7 @@ def test_the_commands_of_a_killed_agent_end_at_once_and_it_restarts_as_a_new_boo
     agent.body.send(signal.SIGKILL)
     until(lambda: all(gone(pid) for pid in pids), within=LEASE)
     assert boot_of(real_client) == boot
-
+    real_client.expire_lease()
     (task,) = real_client.succeeded(task_id)
     assert (task.attempt, task.lost) == (2, 1)
     assert killed(real_client, task_id, boot) >= 3
@@ -110,15 +110,15 @@ def test_the_commands_of_a_killed_agent_end_at_once_and_it_restarts_as_a_new_boo
 def test_if_the_fence_is_killed_its_agent_ends_with_all_tasks(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent
 ) -> None:
-    agent = agents(server.url, lease=LEASE).ready()
+    agent = agents(server.url).ready()
     task_id = real_client.push("echo $$; [ $TASK_ATTEMPT -gt 1 ] || sleep 60")
     real_client.printed(task_id, "\n")
     pid, body = int(real_client.log(task_id)), agent.body
 
     agent.process.kill()
     until(lambda: gone(pid) and not body.alive(), within=LEASE)
-
-    agents(server.url, lease=LEASE).ready()
+    real_client.expire_lease()
+    agents(server.url).ready()
     (task,) = real_client.succeeded(task_id)
     assert (task.attempt, task.lost) == (2, 1)
 
@@ -127,23 +127,26 @@ def test_if_the_fence_is_killed_its_agent_ends_with_all_tasks(
 def test_a_task_that_kills_its_agent_is_given_up_at_the_limit(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent
 ) -> None:
-    agent = agents(server.url, lease=LEASE, max_lost=2).ready()
+    agent = agents(server.url, lease=1.2, max_lost=2).ready()
     task_id = real_client.push("kill -9 $PPID; exec sleep 60")
     task = real_client.ended(task_id)
     assert task.result
-    assert (task.status, task.attempt, task.result.reason) == (Status.FAILED, 2, Reason.AGENT_LOST)
+    # It may have had more attempts: on a busy machine, an agent can miss its lease and return the task.
+    assert (task.status, task.lost, task.result.reason) == (Status.FAILED, 2, Reason.AGENT_LOST)
     assert agent.lives
     real_client.works()
 
 
 @pytest.mark.long
 def test_signals_and_exit_codes_are_passed_through(
-    server: RedisProcess, real_client: QueueClient, agents: StartAgent
+    server: RedisProcess, real_client: QueueClient, agents: StartAgent, journal: Journal
 ) -> None:
-    agent = agents(server.url, lease=LEASE).ready()
-    task_id = real_client.push("sleep 0.5")
+    agent = agents(server.url).ready()
+    task_id = real_client.push(journal.gate)
     real_client.running(task_id)
     agent.term()
+    agent.says("stopping: waiting for 1 running tasks")
+    journal.open_gate()
     assert agent.exit_code() == 0
     (task,) = real_client.succeeded(task_id)
     assert task.attempt == 1
@@ -157,7 +160,7 @@ def test_under_nohup_closing_the_terminal_changes_nothing(
     # nohup ignores this signal, and some supervisors ignore SIGCHLD. Both are inherited.
     usual = {number: signal.signal(number, signal.SIG_IGN) for number in (signal.SIGHUP, signal.SIGCHLD)}
     try:
-        agent = agents(server.url, lease=LEASE, new_python=True)
+        agent = agents(server.url, new_python=True)
     finally:
         for number, handler in usual.items():
             signal.signal(number, handler)
@@ -166,6 +169,7 @@ def test_under_nohup_closing_the_terminal_changes_nothing(
     agent.process.send_signal(signal.SIGHUP)
     agent.body.send(signal.SIGKILL)
     agent.says("started again, as a new boot")
+    real_client.expire_lease()
     real_client.works()
 
 
@@ -173,8 +177,8 @@ def test_under_nohup_closing_the_terminal_changes_nothing(
 def test_an_agent_with_a_fatal_error_is_not_restarted(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent
 ) -> None:
-    agents(server.url, lease=LEASE).ready()
-    second = agents(server.url, lease=LEASE)
+    agents(server.url).ready()
+    second = agents(server.url, lease=0.5)
     assert second.exit_code() == 1
     assert "another live process is agent 'agent-1'" in second.log
     assert "started again" not in second.log
@@ -208,7 +212,7 @@ def test_a_long_outage_of_redis_ends_the_tasks_and_the_process_continues_as_a_ne
 def test_an_idle_agent_waits_for_redis_without_a_restart(own_redis: OwnRedis, agents: StartAgent) -> None:
     server = own_redis()
     real_client = QueueClient(server.client())
-    agent = agents(server.url, lease=0.6).ready()
+    agent = agents(server.url, lease=LEASE).ready()
     body = agent.body
     server.freeze()
     agent.says("lease lost")
@@ -221,7 +225,7 @@ def test_an_idle_agent_waits_for_redis_without_a_restart(own_redis: OwnRedis, ag
 
 def test_an_agent_and_its_fence_share_memory(server: RedisProcess, agents: StartAgent) -> None:
     assert os.geteuid() == 0, "the memory of an agent can be seen by root alone"
-    agent = agents(server.url, lease=LEASE, new_python=True).ready()
+    agent = agents(server.url, new_python=True).ready()
     fence = psutil.Process(agent.process.pid).memory_full_info()
     assert fence.uss < fence.rss / 3
     # They have 48 MiB, give or take a half. Without sharing it would be 72.
@@ -235,11 +239,11 @@ def _own_memory(pid: int) -> int:
 
 
 def test_the_fence_reaps_processes_of_tasks(server: RedisProcess, real_client: QueueClient, agents: StartAgent) -> None:
-    agent = agents(server.url, lease=LEASE).ready()
+    agent = agents(server.url).ready()
     real_client.succeeded(*real_client.push_many(["(setsid true &) ; true"] * 20))
 
     def zombies() -> list[int]:
         children = psutil.Process(agent.process.pid).children()
-        return [child.pid for child in children if child.status() == psutil.STATUS_ZOMBIE]
+        return [child.pid for child in children if gone(child.pid)]
 
     until(lambda: not zombies())

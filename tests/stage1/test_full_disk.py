@@ -88,10 +88,11 @@ def test_results_that_do_not_fit_into_the_spool_are_still_stored(
     server, journal = own_redis(), Journal(tmp_path)
     real_client = QueueClient(server.client())
     agent = agents(server.url, home=disk.path, lease=20).ready()
-    task_id = real_client.push(journal.task(0.3))
-    real_client.running(task_id)
+    task_id = real_client.push(journal.task(meanwhile=journal.gate))
+    until(journal.starts)
     disk.fill()
     server.freeze()
+    journal.open_gate()
     until(lambda: "end" in [line.what for line in journal.lines()])
     agent.says("results can't be written to disk")
     server.thaw()
@@ -112,7 +113,7 @@ def test_a_redis_with_a_full_disk_is_waited_for(
     agent = agents(server.url, lease=20).ready()
     ended = queue_client.push(journal.task())
     queue_client.succeeded(ended)
-    running = queue_client.push(journal.task(0.5))
+    running = queue_client.push(journal.task(meanwhile=journal.gate))
     queue_client.running(running)
 
     disk.fill()
@@ -120,6 +121,7 @@ def test_a_redis_with_a_full_disk_is_waited_for(
     with pytest.raises(Unready, match="it can't write to its disk") as refused:
         until(lambda: submit(queue_client), what="Redis to notice that its disk is full")
     assert not refused.value.may_have_happened
+    journal.open_gate()
     agent.says("it can't write to its disk")
     until(lambda: [line.what for line in journal.lines()].count("end") == 2)
     until(lambda: any(file.stat().st_size for file in tmp_path.glob("spool/agent-1/*")))

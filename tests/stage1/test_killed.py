@@ -33,7 +33,7 @@ def pid_in(queue_client: QueueClient, task_id: str, attempt: int = 1) -> int:
 def test_the_tasks_of_a_killed_agent_are_ended_and_run_again(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent, journal: Journal
 ) -> None:
-    agent = bare_agents(server.url, lease=LEASE).ready()
+    agent = bare_agents(server.url).ready()
     boot = str(real_client.redis.hget(real_client.keys.agent("agent-1"), "boot"))
     task_id = real_client.push("echo $$; " + journal.task(ENDLESS_AT_FIRST))
     escaped = real_client.push("setsid sh -c 'echo $$; exec sleep 60' & wait")
@@ -41,8 +41,9 @@ def test_the_tasks_of_a_killed_agent_are_ended_and_run_again(
     left = real_client.running(task_id)
 
     agent.kill()
+    real_client.expire_lease()
     assert not any(gone(pid) for pid in pids)
-    second = bare_agents(server.url, lease=LEASE).ready()
+    second = bare_agents(server.url).ready()
 
     (task,) = real_client.succeeded(task_id)
     assert all(gone(pid) for pid in pids)
@@ -61,11 +62,11 @@ def test_the_tasks_of_a_killed_agent_are_ended_and_run_again(
 def test_its_remaining_processes_are_ended_even_if_redis_lost_its_data(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent
 ) -> None:
-    agent = bare_agents(server.url, lease=LEASE).ready()
+    agent = bare_agents(server.url).ready()
     pid = pid_in(real_client, real_client.push("setsid sh -c 'echo $$; exec sleep 60' & wait"))
     agent.kill()
     real_client.redis.flushdb()
-    bare_agents(server.url, lease=LEASE).ready()
+    bare_agents(server.url).ready()
     until(lambda: gone(pid))
 
 
@@ -73,14 +74,15 @@ def test_its_remaining_processes_are_ended_even_if_redis_lost_its_data(
 def test_its_remaining_files_are_deleted(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent, tmp_path: Path
 ) -> None:
-    agent = bare_agents(server.url, lease=LEASE).ready()
+    agent = bare_agents(server.url).ready()
     task_id = real_client.push("touch some-file; mkdir -m 0 locked; echo $PWD; exec sleep 60")
     real_client.printed(task_id, "\n")
     directory = Path(real_client.log(task_id).strip()).resolve()
     assert directory.is_relative_to(tmp_path / "work" / "agent-1")
     assert (directory / "some-file").exists()
     agent.kill()
-    bare_agents(server.url, lease=LEASE).ready()
+    real_client.expire_lease()
+    bare_agents(server.url).ready()
     until(lambda: not directory.parent.exists())
     real_client.cancel(task_id)
     real_client.ended(task_id)
@@ -90,7 +92,7 @@ def test_its_remaining_files_are_deleted(
 def test_a_task_can_choose_to_fail_when_its_agent_is_lost(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent
 ) -> None:
-    agent = bare_agents(server.url, lease=LEASE).ready()
+    agent = bare_agents(server.url).ready()
     once = real_client.push("sleep 60", onAgentLost="fail", retries=5)
     unwanted = real_client.push("sleep 60")
     for task_id in (once, unwanted):
@@ -98,8 +100,8 @@ def test_a_task_can_choose_to_fail_when_its_agent_is_lost(
     agent.freeze()
     assert real_client.cancel(unwanted) is Answer.REQUESTED
     agent.kill()
-
-    bare_agents(server.url, lease=LEASE).ready()
+    real_client.expire_lease()
+    bare_agents(server.url).ready()
 
     task = real_client.ended(once)
     assert task.result
@@ -127,12 +129,12 @@ def test_a_task_that_kills_its_agents_is_given_up(
 def test_a_frozen_agent_is_replaced_and_ends_itself_when_it_resumes(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent, journal: Journal
 ) -> None:
-    first = bare_agents(server.url, lease=LEASE).ready()
+    first = bare_agents(server.url, lease=2).ready()
     task_id = real_client.push("echo $$; " + journal.task(ENDLESS_AT_FIRST))
     pid = pid_in(real_client, task_id)
 
     first.freeze()
-    second = bare_agents(server.url, lease=LEASE).ready()
+    second = bare_agents(server.url).ready()
     until(lambda: gone(pid))
     (task,) = real_client.succeeded(task_id)
     assert task.attempt == 2

@@ -41,7 +41,7 @@ def test_a_lost_answer_loses_no_task_and_repeats_none(
     tmp_path: Path,
 ) -> None:
     losing = LossyClients(redis_at.client, calls(command), times=2)
-    thread_agents(client=losing.client, lease=3)
+    thread_agents(client=losing.client)
     # Output is only sent by itself while its task runs.
     until_sent = f"until [ -e {tmp_path}/sent ]; do sleep 0.02; done; " if command == "log" else ""
     ids = queue_client.push_many([f"echo printed; {until_sent}{journal.task(0.15)}"] * 6)
@@ -186,7 +186,7 @@ def test_a_redis_that_lost_its_last_second_causes_no_overlap(
 ) -> None:
     """Like after a crash of a Redis that writes to its disk once per second: it has no record of the claim."""
     thread_agents()
-    task_id = queue_client.push(journal.task(0.8))
+    task_id = queue_client.push(journal.task(meanwhile=journal.gate))
     queue_client.running(task_id)
     until(journal.starts)
     with queue_client.redis.pipeline() as pipe:
@@ -199,6 +199,7 @@ def test_a_redis_that_lost_its_last_second_causes_no_overlap(
         pipe.execute()
     queue_client.works()
     assert queue_client.task(task_id).status is Status.RUNNING
+    journal.open_gate()
     (task,) = queue_client.succeeded(task_id)
     assert task.attempt == 1
     assert journal.starts() == [task_id]

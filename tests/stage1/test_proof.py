@@ -85,7 +85,7 @@ def beside_the_agent(pid: int) -> bool:
 @pytest.fixture(params=["auto", "off"] if GROUPS else ["off"])
 def agent(request: pytest.FixtureRequest, server: RedisProcess, agents: StartAgent) -> AgentProcess:
     """An agent with control groups, and one without."""
-    return agents(server.url, cgroups=request.param, lease=3).ready()
+    return agents(server.url, cgroups=request.param).ready()
 
 
 def proof_of(real_client: QueueClient, task_id: str) -> Any:
@@ -117,7 +117,9 @@ def test_no_process_is_left_of_a_task_that_the_agent_ends_when_it_stops(
 def escapes(real_client: QueueClient, agent: AgentProcess, home: Path, escape: str, way: str) -> None:
     """Let a task end in this way, and check that none of its processes is left."""
     escaping = DaemonizingTask(home, escape, WAYS[way])
-    task_id = real_client.push(escaping.content, timeout=3 if way == "limit" else 60)
+    # On a busy machine, so many forks take seconds.
+    limit = 10 if escape == "200 children" else 3
+    task_id = real_client.push(escaping.content, timeout=limit if way == "limit" else 60)
     pids = escaping.pids()
     if way == "cancel":
         real_client.cancel(task_id)
@@ -148,7 +150,7 @@ def test_a_task_without_remaining_processes_gets_no_signal(real_client: QueueCli
 def test_each_task_ends_only_its_own_processes(
     real_client: QueueClient, server: RedisProcess, agents: StartAgent, tmp_path: Path
 ) -> None:
-    agents(server.url, cgroups="auto", lease=3).ready()
+    agents(server.url, cgroups="auto").ready()
     escapists = [DaemonizingTask(tmp_path, "scrubbed daemons", "sleep 60") for _ in range(4)]
     tasks = {real_client.push(escaping.content): escaping.pids() for escaping in escapists}
     while tasks:
@@ -163,7 +165,7 @@ def test_each_task_ends_only_its_own_processes(
 def test_without_control_groups_an_end_is_not_certain_while_there_is_an_unknown_orphan(
     real_client: QueueClient, server: RedisProcess, agents: StartAgent, tmp_path: Path
 ) -> None:
-    agents(server.url, cgroups="off", lease=3).ready()
+    agents(server.url, cgroups="off").ready()
     escapists = [DaemonizingTask(tmp_path, "scrubbed daemons", "sleep 60") for _ in range(2)]
     (first, early), (second, late) = [(real_client.push(escaping.content), escaping.pids()) for escaping in escapists]
     real_client.cancel(first)
@@ -179,13 +181,14 @@ def test_without_control_groups_an_end_is_not_certain_while_there_is_an_unknown_
 def test_processes_of_a_killed_agent_and_fence_are_ended_by_the_next_boot(
     real_client: QueueClient, server: RedisProcess, agents: StartAgent, tmp_path: Path
 ) -> None:
-    agent = agents(server.url, lease=1).ready()
+    agent = agents(server.url).ready()
     escaping = DaemonizingTask(tmp_path, "scrubbed daemons", "[ $TASK_ATTEMPT -gt 1 ] || sleep 60")
     task_id = real_client.push(escaping.content)
     pids = escaping.pids()
     agent.kill()
+    real_client.expire_lease()
     assert [pid for pid in pids if gone(pid)] == []
-    agents(server.url, lease=1).ready()
+    agents(server.url).ready()
     real_client.succeeded(task_id)
     assert not GROUPS or [pid for pid in pids if not gone(pid)] == []
 
@@ -194,7 +197,7 @@ def test_processes_of_a_killed_agent_and_fence_are_ended_by_the_next_boot(
 def test_other_processes_beside_the_agent_are_not_touched(
     real_client: QueueClient, server: RedisProcess, agents: StartAgent, tmp_path: Path
 ) -> None:
-    agent = agents(server.url, cgroups="auto", lease=1).ready()
+    agent = agents(server.url, cgroups="auto").ready()
     # Like `kubectl exec`: the process joins the control group of the container's first process.
     stranger = subprocess.Popen(["sleep", "60"])
     try:
@@ -204,6 +207,8 @@ def test_other_processes_beside_the_agent_are_not_touched(
         task_id = real_client.push(escaping.content)
         pids = escaping.pids()
         agent.body.send(signal.SIGKILL)
+        agent.says("the agent died; ")
+        real_client.expire_lease()
         real_client.succeeded(task_id)
         assert [pid for pid in pids if not gone(pid)] == []
         assert stranger.poll() is None

@@ -51,6 +51,7 @@ def test_at_the_start_the_agent_waits_for_redis(own_redis: OwnRedis, bare_agents
     agent = bare_agents(server.url)
     agent.says("waiting: Redis is away")
     server.start()
+    agent.ready()
     queue_client = client_at(server)
     queue_client.works()
     queue_client.settled()
@@ -60,18 +61,19 @@ def test_at_the_start_the_agent_waits_for_redis(own_redis: OwnRedis, bare_agents
 
 @pytest.mark.long
 def test_a_running_task_survives_an_outage_shorter_than_the_lease(
-    own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal
+    own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal, tmp_path: Path
 ) -> None:
     server = own_redis(*KEPT)
     queue_client = client_at(server)
     agent = bare_agents(server.url, lease=20).ready()
-    short, long = queue_client.push(journal.task(0.1)), queue_client.push(journal.task(1.0))
-    queue_client.running(long)
-
+    short = queue_client.push(journal.task(meanwhile=journal.gate))
+    long = queue_client.push(journal.task(meanwhile=f"until [ -e {tmp_path}/go ]; do sleep 0.02; done"))
+    until(lambda: len(journal.starts()) == 2)
     server.stop()
+    journal.open_gate()
     until(lambda: len(journal.lines()) == 3, what="the short task to end")
     server.start()
-
+    (tmp_path / "go").touch()
     tasks = queue_client.succeeded(short, long)
     assert [task.attempt for task in tasks] == [1, 1]
     agent.says("Redis was restarted, or a replica took over. Its last changes may be lost")
@@ -119,7 +121,7 @@ def test_after_a_restart_without_its_data_the_agent_continues_with_an_empty_stor
 ) -> None:
     server = own_redis()
     queue_client = client_at(server)
-    agent = bare_agents(server.url, lease=2).ready()
+    agent = bare_agents(server.url).ready()
     pid = pid_in(queue_client, queue_client.push("echo $$; exec sleep 60"))
 
     server.kill()
@@ -189,15 +191,16 @@ def test_a_redis_with_full_memory_is_waited_for(own_redis: OwnRedis, bare_agents
     server = own_redis()
     queue_client = client_at(server)
     agent = bare_agents(server.url).ready()
-    running = queue_client.push(journal.task(0.3))
+    running = queue_client.push(journal.task(meanwhile=journal.gate))
     queue_client.running(running)
     waiting = queue_client.push_many([journal.task()] * 10)
     queue_client.redis.config_set("maxmemory", "1")
     full = r"^Redis refuses it now: its memory is full; give it more \(CONFIG SET maxmemory\)"
     with pytest.raises(Unready, match=full):
         queue_client.store.submit([Submission.of(content="true")], "person", IdGenerator(SystemClock()))
+    journal.open_gate()
     agent.says("refuses it now: its memory is full")
-    until(lambda: "end" in {line.what for line in journal.lines()})
+    until(lambda: "end" in {line.what for line in journal.lines() if line.task_id == running})
     assert queue_client.task(running).status is Status.RUNNING
     queue_client.redis.config_set("maxmemory", "0")
     queue_client.succeeded(running, *waiting)

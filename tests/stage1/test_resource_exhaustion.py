@@ -69,7 +69,8 @@ def test_two_hundred_children_are_all_ended(real_client: QueueClient, tmp_path: 
         FORKS,
         type="PYTHON",
         args=[str(pids), "go" if ending == "end" else "stay"],
-        timeout=3 if ending == "timeout" else 60,
+        # On a busy machine, the forks take seconds.
+        timeout=10 if ending == "timeout" else 60,
     )
     if ending == "cancel":
         real_client.printed(task_id, "all there")

@@ -90,7 +90,7 @@ def _pauses(queue_client: QueueClient, task: Task) -> list[timedelta]:
 
 
 def test_a_task_that_waits_for_a_retry_shows_until_when(shared: QueueClient) -> None:
-    task_id = shared.push("echo oh no; exit 5", retries=1, retryDelay=3600)
+    task_id = shared.push("echo oh no; exit 5", retries=1, retryDelay=3600, backoff="fixed")
     until(lambda: shared.redis.zscore(shared.keys.delayed, task_id))
     task = shared.task(task_id)
     assert (task.status, task.failures) == (Status.PENDING, 1)

@@ -28,7 +28,7 @@ def journal(tmp_path: Path) -> Journal:
 def test_no_more_tasks_run_at_once_than_there_are_slots(
     queue_client: QueueClient, thread_agents: StartThreadAgent, journal: Journal
 ) -> None:
-    ids = queue_client.push_many([journal.task(0.05)] * 12)
+    ids = queue_client.push_many([journal.task(0.05, meanwhile=journal.until_started(3))] * 12)
     thread_agents(slots=3)
     queue_client.succeeded(*ids)
     assert journal.most_at_once() == 3
@@ -74,8 +74,9 @@ def test_a_slot_is_free_again_after_any_result(queue_client: QueueClient, thread
     queue_client.works()
 
 
+@pytest.mark.usefixtures("frequent_renewals")
 def test_a_boot_without_a_lease_gets_no_tasks(queue_client: QueueClient, thread_agents: StartThreadAgent) -> None:
-    agent = thread_agents(lease=2)
+    agent = thread_agents(lease=60)
     boot = agent.ready(queue_client)
     lease = queue_client.keys.agent("agent-1")
     queue_client.redis.delete(lease)
@@ -85,17 +86,16 @@ def test_a_boot_without_a_lease_gets_no_tasks(queue_client: QueueClient, thread_
     assert task.attempt == 1
 
 
+@pytest.mark.usefixtures("frequent_renewals")
 def test_a_boot_whose_lease_was_taken_by_another_gets_no_tasks_and_ends_its_own(
     queue_client: QueueClient, thread_agents: StartThreadAgent
 ) -> None:
-    agent = thread_agents(lease=2)
+    agent = thread_agents(lease=60)
     boot = agent.ready(queue_client)
     running = queue_client.push("sleep 60", retries=1)
     queue_client.running(running)
 
     queue_client.redis.hset(queue_client.keys.agent("agent-1"), "boot", "another")
-    # On a busy machine, it could otherwise expire before the end of this test.
-    queue_client.redis.persist(queue_client.keys.agent("agent-1"))
     waiting = queue_client.push("true")
 
     until(lambda: queue_client.task(running).status is Status.PENDING, what="the task to be handed back")
@@ -107,6 +107,7 @@ def test_a_boot_whose_lease_was_taken_by_another_gets_no_tasks_and_ends_its_own(
     assert boot != "another"
 
 
+@pytest.mark.usefixtures("frequent_renewals")
 def test_tasks_granted_while_the_lease_is_lost_do_not_start(
     redis_at: RedisServer,
     queue_client: QueueClient,
@@ -116,14 +117,14 @@ def test_tasks_granted_while_the_lease_is_lost_do_not_start(
 ) -> None:
     task_id = queue_client.push(journal.task(60))
     holding = DelayingClients(redis_at.client)
-    agent = thread_agents(client=holding.client, lease=1.5)
+    agent = thread_agents(client=holding.client, lease=60)
     queue_client.running(task_id)
     queue_client.redis.hset(queue_client.keys.agent("agent-1"), "boot", "another")
     until(lambda: "lease lost" in caplog.text)
 
     holding.let_go.set()
 
-    queue_client.reached(task_id, Status.PENDING, within=5)
+    queue_client.reached(task_id, Status.PENDING)
     assert journal.starts() == []
     agent.stop()
 

@@ -2,6 +2,7 @@
 
 import signal
 import time
+from pathlib import Path
 
 import pytest
 
@@ -21,6 +22,11 @@ NEVER = 300
 """A wait in seconds that no test outlasts."""
 
 
+def wait_for(file: Path) -> str:
+    """Return a command that waits until a file exists."""
+    return f"until [ -e {file} ]; do sleep 0.02; done"
+
+
 def assert_let_go(queue_client: QueueClient) -> None:
     """Check that the agent has released its lease and holds no tasks."""
     assert not queue_client.redis.exists(queue_client.keys.agent("agent-1"))
@@ -30,10 +36,10 @@ def assert_let_go(queue_client: QueueClient) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_the_first_signal_lets_running_tasks_finish_and_takes_no_new_ones(
-    server: RedisProcess, real_client: QueueClient, agents: StartAgent, number: signal.Signals
+    server: RedisProcess, real_client: QueueClient, agents: StartAgent, number: signal.Signals, tmp_path: Path
 ) -> None:
     agent = agents(server.url, slots=1).ready()
-    running = real_client.push("echo started; sleep 4; echo finished")
+    running = real_client.push(f"echo started; {wait_for(tmp_path / 'go')}; echo finished")
     waiting = real_client.push("true")
     real_client.printed(running, "started\n")
     real_client.reached(waiting, Status.PENDING)
@@ -41,7 +47,7 @@ def test_the_first_signal_lets_running_tasks_finish_and_takes_no_new_ones(
     agent.process.send_signal(number)
     agent.says("stopping: waiting for 1 running tasks")
     late = real_client.push("true")
-
+    (tmp_path / "go").touch()
     assert agent.exit_code() == 0
     assert real_client.task(running).status is Status.SUCCESS
     assert real_client.log(running) == "started\nfinished\n"
@@ -115,11 +121,11 @@ def test_after_the_drain_time_tasks_are_handed_back(
 
 @pytest.mark.long
 def test_while_draining_everything_else_continues(
-    server: RedisProcess, real_client: QueueClient, agents: StartAgent
+    server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:
-    """Draining takes longer than the lease. Renewals, live output, cancelling and reporting still work."""
-    agent = agents(server.url, lease=1.5).ready()
-    long = real_client.push("sleep 1.8; echo live; sleep 0.4")
+    """Renewals, live output, cancelling and reporting still work."""
+    agent = agents(server.url, drain=NEVER).ready()
+    long = real_client.push(f"{wait_for(tmp_path / 'print')}; echo live; {wait_for(tmp_path / 'go')}")
     cancelled = real_client.push("sleep 60")
     for task_id in (long, cancelled):
         real_client.running(task_id)
@@ -128,9 +134,13 @@ def test_while_draining_everything_else_continues(
 
     assert real_client.cancel(cancelled) is Answer.REQUESTED
     assert real_client.ended(cancelled).status is Status.CANCELLED
+    (tmp_path / "print").touch()
     real_client.printed(long, "live\n")
+    lease = real_client.keys.agent("agent-1")
+    assert real_client.redis.persist(lease)
+    until(lambda: real_client.redis.pttl(lease) > 0, what="a renewal")
     assert agent.lives
-
+    (tmp_path / "go").touch()
     assert agent.exit_code() == 0
     assert (real_client.task(long).status, real_client.task(long).attempt) == (Status.SUCCESS, 1)
     assert_let_go(real_client)
@@ -189,12 +199,15 @@ def test_signals_at_any_moment_end_it(
 
 
 def test_an_agent_in_this_process_lets_its_task_finish(
-    queue_client: QueueClient, thread_agents: StartThreadAgent
+    queue_client: QueueClient, thread_agents: StartThreadAgent, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
+    caplog.set_level("INFO", "dts.agent")
     agent = thread_agents()
-    task_id = queue_client.push("sleep 0.3")
+    task_id = queue_client.push(wait_for(tmp_path / "go"))
     queue_client.running(task_id)
     agent.tell()
+    until(lambda: "stopping: waiting for 1 running tasks" in caplog.text)
+    (tmp_path / "go").touch()
     agent.gone()
     assert queue_client.task(task_id).status is Status.SUCCESS
     assert_let_go(queue_client)
@@ -204,10 +217,14 @@ def test_an_agent_in_this_process_lets_its_task_finish(
 def test_many_signals_during_work_are_never_lost(server: RedisProcess, agents: StartAgent) -> None:
     """A signal handler that takes a lock could deadlock with the code that it interrupts."""
     agent = agents(server.url, drain=0).ready()
-    hammering = [agent] * 200
-    for target in hammering:
-        if target.lives:
-            target.term()
+
+    def ended_after_more_signals() -> bool:
+        for _ in range(10):
+            agent.term()
+        return not agent.lives
+
+    # Also while Python exits.
+    until(ended_after_more_signals, every=0.002)
     assert agent.exit_code() == 0
 
 
