@@ -17,7 +17,7 @@ from stage5_ops.console.formats import seconds_between
 from stage5_ops.login.errors import LoginRefused
 from stage5_ops.login.sessions.store import MAX_OF_PERSON
 from tests.login.team import Team, _slow_answers_are_waited_for, backend, make_api, team
-from tests.stage5.console.test_live import lines
+from tests.stage5.console.test_live import first_content
 
 __all__ = ["_slow_answers_are_waited_for", "backend", "make_api", "team"]
 
@@ -199,7 +199,7 @@ def test_the_command_lists_and_ends_sessions(team: Team, url: str) -> None:
 def test_a_page_about_its_user_is_not_shared_when_it_updates_itself(team: Team) -> None:
     """After an outage, the error page asks for the wanted page as a live page does."""
     team.provider.add("vince", "staff")
-    shown = [next(lines(team.browser(person), "/me")) for person in ("vera", "vince")]
+    shown = [first_content(team.browser(person), "/me") for person in ("vera", "vince")]
     assert [(team.name("vera") in one, team.name("vince") in one) for one in shown] == [(True, False), (False, True)]
 
 

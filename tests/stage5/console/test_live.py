@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 import pytest
 
@@ -13,13 +14,21 @@ from stage5_ops.console import live
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 
 
-def lines(browser: Browser, path: str) -> Iterator[str]:
-    """Open the page, then yield what its script receives: its content, or '' while that stays the same."""
+@contextmanager
+def lines(browser: Browser, path: str) -> Iterator[Iterator[str]]:
+    """Open the page, then give what its script receives: its content, or '' while that stays the same.
+
+    A stream that is not closed would leave its request active in this thread, also in later tests.
+    """
     browser.get(path)
-    answer = browser.client.get(path, headers={"X-Live": "1", "X-Live-Since": "0"}, buffered=False)
-    assert answer.status_code == 200
-    for line in answer.iter_encoded():
-        yield json.loads(line) if line.strip() else ""
+    with browser.client.get(path, headers={"X-Live": "1", "X-Live-Since": "0"}, buffered=False) as answer:
+        assert answer.status_code == 200
+        yield (json.loads(line) if line.strip() else "" for line in answer.iter_encoded())
+
+
+def first_content(browser: Browser, path: str) -> str:
+    with lines(browser, path) as received:
+        return next(received)
 
 
 def key_in(text: str) -> str:
@@ -28,10 +37,10 @@ def key_in(text: str) -> str:
 
 def test_an_open_page_gets_its_content_again_after_a_change(browser: Browser, backend: ConsoleBackend) -> None:
     backend.submit("first")
-    received = lines(browser, "/tasks")
-    assert "first" in next(received)
-    backend.submit("second")
-    assert "second" in next(text for text in received if "second" in text)
+    with lines(browser, "/tasks") as received:
+        assert "first" in next(received)
+        backend.submit("second")
+        assert "second" in next(text for text in received if "second" in text)
 
 
 @pytest.mark.long
@@ -40,9 +49,9 @@ def test_nothing_is_rendered_or_sent_while_nothing_changes(
 ) -> None:
     monkeypatch.setattr(live, "FIRST_REST", 60.0)
     backend.submit("first")
-    received = lines(browser, "/tasks")
-    assert "first" in next(received)
-    assert next(received) == ""
+    with lines(browser, "/tasks") as received:
+        assert "first" in next(received)
+        assert next(received) == ""
 
 
 def test_people_share_a_page_but_no_form_key(guarded: ConsoleApp, tokens: Tokens, backend: ConsoleBackend) -> None:
@@ -51,13 +60,13 @@ def test_people_share_a_page_but_no_form_key(guarded: ConsoleApp, tokens: Tokens
     for _ in range(2):
         browser = guarded.browser()
         browser.log_in(tokens.operator)
-        response.append((next(lines(browser, "/tasks/t")), browser.form_key()))
+        response.append((first_content(browser, "/tasks/t"), browser.form_key()))
     (first, first_key), (second, second_key) = response
     assert (key_in(first), key_in(second)) == (first_key, second_key)
     assert first_key != second_key
     viewer = guarded.browser()
     viewer.log_in(tokens.viewer)
-    assert not key_in(next(lines(viewer, "/tasks/t"))), "viewers see no buttons"
+    assert not key_in(first_content(viewer, "/tasks/t")), "viewers see no buttons"
 
 
 def test_an_open_page_gets_nothing_after_its_token_was_removed(
@@ -66,11 +75,11 @@ def test_an_open_page_gets_nothing_after_its_token_was_removed(
     monkeypatch.setattr("common.process.tokens.POLL_INTERVAL", 0.0)
     browser = guarded.browser()
     browser.log_in(tokens.viewer)
-    received = lines(browser, "/tasks")
-    next(received)
-    tokens.path.write_text("")
-    backend.submit("secret")
-    assert "secret" not in "".join(received)
+    with lines(browser, "/tasks") as received:
+        next(received)
+        tokens.path.write_text("")
+        backend.submit("secret")
+        assert "secret" not in "".join(received)
 
 
 def test_one_look_serves_all_open_pages(
@@ -83,7 +92,8 @@ def test_one_look_serves_all_open_pages(
     paths = ["/overview", "/tasks", "/tasks?type=SHELL"] * 2
 
     def response(path: str) -> bool:
-        return any("later" in text for text in lines(api.browser(), path))
+        with lines(api.browser(), path) as received:
+            return any("later" in text for text in received)
 
     with ThreadPoolExecutor(len(paths)) as pool:
         found = [pool.submit(response, path) for path in paths]
@@ -102,7 +112,7 @@ def test_pages_are_updated_by_task_managers_without_an_audit_log(
         raise Unanswered("no such method")
 
     monkeypatch.setattr(backend.service, "audit_page", unknown)
-    received = lines(browser, "/tasks")
-    next(received)
-    backend.submit("second")
-    assert any("second" in text for text in received)
+    with lines(browser, "/tasks") as received:
+        next(received)
+        backend.submit("second")
+        assert any("second" in text for text in received)
