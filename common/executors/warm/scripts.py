@@ -38,6 +38,7 @@ class ScriptRunner:
             if not self._begun:
                 self._begun = True
                 threading.Thread(target=self._begin, name="warm-scripts", daemon=True).start()
+                return False
         return self._ready and not needs_new_python(env)
 
     def start(self, command: Command, output: int, own: Iterable[str] = ()) -> ForkedProcess:
