@@ -148,9 +148,9 @@ def test_the_language_is_that_of_the_browser_until_one_is_selected(browser: Brow
     [
         (
             failure(Reason.EXIT_CODE, "exit code 75", exit_code=75),
-            r"Failed: exit code 75 after \d+ ms on agent-2, attempt 3 of 3",
+            r"Failed: exit code 75 after [\d.]+ m?s on agent-2, attempt 3 of 3",
         ),
-        (success(), r"Succeeded after \d+ ms on agent-2, attempt 3 of 3"),
+        (success(), r"Succeeded after [\d.]+ m?s on agent-2, attempt 3 of 3"),
     ],
 )
 def test_the_first_line_of_a_task_says_how_it_ended(
@@ -170,9 +170,14 @@ def test_the_first_line_of_a_task_says_how_it_ended(
     assert "Not successful: exit code 1. Another attempt follows." in text
 
 
-def test_charts_show_what_the_task_managers_recorded(browser: Browser, backend: ConsoleBackend) -> None:
+def test_charts_show_what_the_task_managers_recorded(
+    browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
     assert "The first figures appear after a minute." in browser.get("/overview").text
     backend.submit("t")
+    # Both calls must be in the same minute.
+    now = backend.redis.time()
+    monkeypatch.setattr(backend.redis, "time", lambda: now)
     backend.store.record_minute()
     backend.store.record_minute()
     assert [one["PENDING"] for one in backend.store.minutes()] == [1]

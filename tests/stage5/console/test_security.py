@@ -40,7 +40,10 @@ def test_no_address_cookie_or_page_contains_a_token(guarded: ConsoleApp, tokens:
     assert not [text for text in seen if tokens.admin in text or "sha256" in text]
 
 
-def test_scripts_and_other_sites_can_not_read_the_cookie(guarded: ConsoleApp) -> None:
+def test_scripts_and_other_sites_can_not_read_the_cookie(guarded: ConsoleApp, monkeypatch: pytest.MonkeyPatch) -> None:
+    # Max-Age is what is left of the session when the page has been rendered.
+    now = time.time() // 1
+    monkeypatch.setattr(guarded.app.context.clock, "time", lambda: now)
     browser = guarded.browser()
     cookie = browser.get("/login").headers["Set-Cookie"]
     assert {"HttpOnly", "SameSite=Strict", f"Max-Age={LASTS:.0f}", "Path=/"} <= set(cookie.split("; "))
