@@ -37,8 +37,11 @@ def test_a_part_that_fails_or_hangs_is_down_and_delays_no_other_metric(
         monitor.step()
         return [own.get_sample_value("dts_archive_up", {"part": part.name}) for part in parts]
 
-    until(lambda: up() == [0, 0])
-    assert [part["why"] for part in monitor.latest()["parts"]] == ["no answer", "it is away"]
+    def whys() -> list[str]:
+        return [part["why"] for part in monitor.latest()["parts"]]
+
+    # A refusal that comes late counts as no answer until then.
+    until(lambda: up() == [0, 0] and whys() == ["no answer", "it is away"])
     assert own.get_sample_value("dts_archive_waiting") == monitor.latest()["waiting"] == 2
     back.set()
     until(lambda: up() == [1, 0])
