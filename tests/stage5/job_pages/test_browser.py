@@ -7,11 +7,12 @@ from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
 from dts_tools.lab.errors import MissingServer
+from dts_tools.lab.until import until
 from stage5_ops.jobs.operations import StoreJobs
 from tests.conftest import skip_or_fail
 from tests.stage5.console.chromium import chromium
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
-from tests.stage5.console.page import Page
+from tests.stage5.console.page import EVERY, PATIENCE, Page
 from tests.stage5.job_pages.sample_jobs import REPORT, play, put
 
 pytestmark = pytest.mark.long
@@ -67,6 +68,8 @@ def test_the_editor_selects_the_wrong_line(page: Page) -> None:
     page.run("const editor = document.querySelector('.editor'); editor.value = editor.value.replace('date', 'day')")
     page.click("#save")
     page.shows("#wrong", "line 5")
+    # The browser applies `autofocus` only when it draws the page.
+    until(lambda: page.run("return document.activeElement.matches('.editor')"), PATIENCE, EVERY)
     selected = page.run(
         "const one = document.activeElement; return one.value.slice(one.selectionStart, one.selectionEnd)"
     )
