@@ -75,6 +75,8 @@ def test_people_log_in_and_out_in_a_browser(chrome: Chrome, server: ServerProces
     page.shows(".who .name", "ada")
     assert [one for one in page.complaints() if "Content Security Policy" in one["message"]] == []
 
+    # An open page would notice the end of the session by itself, and use up the message about it.
+    chrome.get("about:blank")
     with server.client() as admin:
         assert len(admin.end_sessions("ada")) == 1
         until(lambda: [one["user"][:6] for one in admin.audit(verb="refused") if one["user"]] == ["guest~"], 60)
