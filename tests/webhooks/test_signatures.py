@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.domain.tracing import Caller, called_by
 from dts_client.webhooks import GITHUB, standard_signature
@@ -120,7 +119,7 @@ def test_a_stranger_gets_the_same_answer_for_every_name(api: ApiClient, backend:
 def test_all_refusals_take_the_same_time(api: ApiClient, monkeypatch: pytest.MonkeyPatch) -> None:
     waits: list[float] = []
     monkeypatch.setattr(routes, "REFUSAL_TAKES", 1000.0)
-    monkeypatch.setattr(SystemClock, "wait", lambda _, __, seconds: waits.append(seconds))
+    monkeypatch.setattr(api.app.context.clock, "wait", lambda _, seconds: waits.append(seconds))
     assert [push(api).status, push(api, secret="x").status, push(api, job="missing").status] == [201, 401, 401]
     assert [0 < seconds < 1000 for seconds in waits] == [True, True]
 
