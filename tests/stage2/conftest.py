@@ -52,12 +52,21 @@ class ManualClock(SystemClock):
         return event.is_set()
 
 
+class StoppedClock(ManualClock):
+    """Its monotonic time moves only when the test advances it, however long a step takes."""
+
+    def monotonic(self) -> float:
+        # A microsecond for each reading, so that rounding never keeps a time from being reached.
+        self.ahead += 1e-6
+        return 1000.0 + self.ahead
+
+
 class LeaderHarness:
     """Everything that a leader needs."""
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
         self.redis, self.keys = redis, keys
-        self.clock = ManualClock()
+        self.clock = StoppedClock()
         self.store, self.leases = TaskStore(redis, keys), Leases(redis, keys)
         self.registry, self.told = FakeRegistry(), RecordingDispatch()
         self.term = Term("scheduler-1", EPOCH)
