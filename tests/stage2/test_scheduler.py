@@ -80,9 +80,10 @@ def test_a_leader_whose_commands_are_refused_resigns() -> None:
 
 
 def test_no_thread_is_left_after_a_term() -> None:
-    before = threading.active_count()
+    before = set(threading.enumerate())
     registry = FakeRegistry()
     harness = SchedulerHarness(registry, "scheduler-1")
     until(lambda: harness.terms and harness.terms[0].steps)
     harness.scheduler.close()
-    assert threading.active_count() == before
+    # Threads of earlier tests may end meanwhile.
+    assert set(threading.enumerate()) <= before
