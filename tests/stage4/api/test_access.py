@@ -80,18 +80,21 @@ def test_a_removed_token_is_refused(guarded: tuple[ApiClient, dict[str, str]], t
 
 
 def test_a_token_with_too_many_requests_is_told_when_to_retry_and_affects_no_others(
-    make_api: MakeApi, tmp_path: Path
+    make_api: MakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     one, two = new_token("one", Role.VIEWER), new_token("two", Role.VIEWER)
     for _, token in (one, two):
         append_token(tmp_path / "tokens", token)
     api = make_api(api_tokens=tmp_path / "tokens", api_rate=5)
+    now = api.app.context.clock.monotonic()
+    monkeypatch.setattr(api.app.context.clock, "monotonic", lambda: now)
     answers = [asked(api, one[0], "GET", TASKS) for _ in range(7)]
     assert [answer.status for answer in answers[:5]] == [200] * 5
     assert (answers[6].status, answers[6].code) == (429, "RATE_LIMITED")
     assert int(answers[6].headers["Retry-After"]) >= 1
     assert asked(api, two[0], "GET", TASKS).status == 200
-    until(lambda: asked(api, one[0], "GET", TASKS).status == 200, every=0.3)
+    now += int(answers[6].headers["Retry-After"])
+    assert asked(api, one[0], "GET", TASKS).status == 200
 
 
 @pytest.mark.parametrize(
