@@ -187,16 +187,17 @@ def test_clients_that_keep_a_closed_connection_open_block_no_others(
 
 @pytest.mark.long
 def test_it_stops_within_seconds_whatever_clients_do(api: ApiClient) -> None:
-    task_id = api.submit()
-    stream, waiting, idle, half = (
+    task_id, earlier = api.submit(), set(threading.enumerate())
+    # They are accepted in this order, so the answer to the last one shows that the API has all of them.
+    stream, waiting, half, idle = (
         raw(api, f"GET {TASKS}/{task_id}/log/stream HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()),
         raw(api, f"GET {TASKS}/{task_id} HTTP/1.1\r\nHost: localhost\r\nPrefer: wait=60\r\n\r\n".encode()),
-        raw(api, ASK),
         raw(api, b"GET /heal"),
+        raw(api, ASK),
     )
     assert answered(stream).status == 200
     assert answered(idle).read()
-    until(lambda: api.app.context.follower._waiting)
+    until(lambda: len(api.app.context.follower._waiting.get(task_id, ())) == 2)
     ended = threading.Event()
     host = api._host
     assert host
@@ -216,7 +217,7 @@ def test_it_stops_within_seconds_whatever_clients_do(api: ApiClient) -> None:
         socket.create_connection(("127.0.0.1", api.server.port))
     # Open connections of clients do not keep the process from ending.
     assert closed(half)
-    until(lambda: not [one for one in threading.enumerate() if one.name.startswith("ThreadPoolExecutor")])
+    until(lambda: not [one for one in {*threading.enumerate()} - earlier if one.name.startswith("ThreadPoolExecutor")])
 
 
 def test_a_stopping_api_still_serves_and_reports_that_it_is_not_ready(api: ApiClient) -> None:
