@@ -123,10 +123,11 @@ def test_a_server_with_another_protocol_is_reported() -> None:
 
 
 def test_a_refused_connection_means_that_nothing_was_carried_out() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as gone:
-        port = gone.getsockname()[1]
-    with pytest.raises(Unavailable, match="can't reach") as raised:
-        dial(f"127.0.0.1:{port}", SECRET, SERVICE)
+    with socket.socket() as deaf:
+        # The port stays bound, so that no other server gets it.
+        deaf.bind(("127.0.0.1", 0))
+        with pytest.raises(Unavailable, match="can't reach") as raised:
+            dial(f"127.0.0.1:{deaf.getsockname()[1]}", SECRET, SERVICE)
     assert not raised.value.may_have_happened
 
 
