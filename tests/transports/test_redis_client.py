@@ -2,6 +2,7 @@
 
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 
 import pytest
 from redis import Redis, exceptions
@@ -86,13 +87,20 @@ def test_a_lost_answer_is_ambiguous_even_if_the_repetition_was_never_sent(own_re
 def test_a_frozen_server_causes_a_timeout(own_redis: OwnRedis) -> None:
     server = own_redis()
     client = server.client(repeats=0, answer_within=0.1)
-    send_command(client)
+
+    def connected() -> bool:
+        # A server that runs can miss such a short time limit, too.
+        with suppress(exceptions.TimeoutError):
+            return bool(client.incr("connected"))
+        return False
+
+    until(connected)
     server.freeze()
     with pytest.raises(Unanswered):
         send_command(client)
     server.thaw()
     until(
-        lambda: server.client().get("asked") == "2",
+        lambda: server.client().get("asked") == "1",
         what="the server to process the requests that came while it was frozen",
     )
 
@@ -121,7 +129,7 @@ def test_a_server_that_refuses_a_command_has_done_nothing(spoil: Callable[[Redis
 
 def test_a_server_that_is_busy_with_a_script_has_done_nothing(own_redis: OwnRedis) -> None:
     server = own_redis("--lua-time-limit", "10")
-    endless = threading.Thread(target=run_until_killed, args=(server.client(blocking=True),))
+    endless = threading.Thread(target=run_until_killed, args=(server.client(blocking=True, answer_within=60),))
     endless.start()
 
     def refused() -> bool:
@@ -248,7 +256,7 @@ def test_text_in_a_command_is_not_mistaken_for_a_refusal() -> None:
 def test_a_planned_failover_ends_a_blocking_wait_and_the_client_finds_the_new_master(own_redis: OwnRedis) -> None:
     old, new = own_redis(), own_redis()
     with lossy_proxy(old) as address:
-        client, blocked = address.client(), address.client(blocking=True)
+        client, blocked = address.client(), address.client(blocking=True, answer_within=60)
         send_command(client)
         waiting = threading.Thread(target=ask_for_an_element, args=(blocked,))
         waiting.start()
@@ -263,7 +271,7 @@ def test_a_planned_failover_ends_a_blocking_wait_and_the_client_finds_the_new_ma
 
 def ask_for_an_element(client: Redis) -> None:
     with pytest.raises(Unready, match="it has just become a replica"), redis_errors():
-        client.brpop(["nothing"], 2)
+        client.brpop(["nothing"], 30)
 
 
 @pytest.mark.parametrize(

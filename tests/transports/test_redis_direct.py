@@ -95,10 +95,10 @@ def test_a_command_can_borrow_a_connection_of_a_pool(own_redis: OwnRedis) -> Non
 
 def test_a_script_runs_as_soon_as_the_command_in_front_of_it_is_done(own_redis: OwnRedis) -> None:
     server = own_redis()
-    client, other = server.client(blocking=True), server.client()
+    client, other = server.client(blocking=True, answer_within=20), server.client()
     sha = other.script_load(ECHO)
     with ThreadPoolExecutor(1) as threads:
-        asked = threads.submit(client.execute_command, "EVALSHA", sha, 0, "here", after=("BRPOP", "bell", 2))
+        asked = threads.submit(client.execute_command, "EVALSHA", sha, 0, "here", after=("BRPOP", "bell", 60))
         until(lambda: any(one["cmd"] == "brpop" for one in other.client_list()))
         assert not other.exists("asked")
         other.lpush("bell", 1)

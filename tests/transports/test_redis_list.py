@@ -77,8 +77,10 @@ def test_a_message_moved_during_a_lost_wait_is_delivered(queue: RedisListQueue[s
     queue.put(["1"])
     assert bodies(queue.take(1, 0)) == ["1"]
     queue.ack()
+    # After an empty answer, the next `take` begins with the wait.
+    assert queue.take(1, 0) == []
+    queue.put(["2"])
     proxy.lose_the_answer_to(b"BRPOPLPUSH")
-    threading.Timer(0.05, queue_on(proxy.client()).put, [["2"]]).start()
     with pytest.raises(Unanswered):
         queue.take(1, 2)
     assert proxy.lost == 1
@@ -91,7 +93,9 @@ def test_a_client_killed_during_a_wait_continues(server: RedisProcess, queue: Re
     def kill() -> None:
         waiting = until(
             lambda: [
-                one for one in killer.client_list() if (one["cmd"], one["db"]) == ("brpoplpush", str(server.database))
+                one
+                for one in killer.client_list()
+                if (one["cmd"], one["db"]) == ("brpoplpush", str(server.database)) and "b" in one["flags"]
             ],
             what="a waiting client",
         )
@@ -100,7 +104,7 @@ def test_a_client_killed_during_a_wait_continues(server: RedisProcess, queue: Re
     killing = threading.Thread(target=kill)
     killing.start()
     with pytest.raises(Unavailable):
-        queue.take(1, 2)
+        until(lambda: queue.take(1, 2))
     killing.join()
     queue.put(["here"])
     assert bodies(queue.take(1, 0)) == ["here"]

@@ -200,7 +200,8 @@ def test_durable_requires_a_master_that_refuses_writes_without_a_replica(pair: S
 @on_both_servers
 def test_a_change_without_a_replica_is_not_confirmed(own_redis: OwnRedis) -> None:
     server = own_redis()
-    with connect(f"{server.url}?replicas=1", answer_within=0.2) as client:
+    with connect(f"{server.url}?replicas=1") as client:
+        client.copied_within = 0.1
         store, task = TaskStore(client), Submission(type="SHELL", content="true", task_id="alone")
         with pytest.raises(Unanswered, match="1 of its replicas must confirm it, and 0 did"):
             store.submit([task], "test", IdGenerator(SystemClock()))
