@@ -1,5 +1,9 @@
 """The server ends the session of a live process."""
 
+import threading
+from typing import Any
+
+import pytest
 from kazoo.client import KazooClient
 
 from common.registries.zookeeper.registry import ZooKeeperRegistry
@@ -9,12 +13,25 @@ from tests.registries.registry_server import SESSION, RegistryServer
 
 
 def expire(registry: ZooKeeperRegistry, hosts: str) -> None:
-    """Take over the session with another client, and close it."""
-    client_id = registry._link.zk.client_id
-    thief = KazooClient(hosts, client_id=client_id, timeout=SESSION)
-    thief.start(timeout=10)
-    thief.stop()
-    thief.close()
+    """Take over the session with another client, and close it. Returns when the registry has a new one."""
+    zk, dropped, closed = registry._link.zk, threading.Event(), threading.Event()
+    session, connect = until(lambda: zk.client_id), zk._connection._connect
+
+    def later(*args: Any) -> Any:
+        # Otherwise the registry may take its session back before that is closed.
+        dropped.set()
+        closed.wait(30)
+        return connect(*args)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(zk._connection, "_connect", later)
+        thief = KazooClient(hosts, client_id=session, timeout=SESSION)
+        thief.start(timeout=10)
+        assert dropped.wait(30)
+        thief.stop()
+        thief.close()
+        closed.set()
+    until(lambda: zk.client_id not in (None, session))
 
 
 def test_after_its_session_expired_a_member_registers_again_and_its_term_is_lost_before_another_leads(
@@ -34,13 +51,11 @@ def test_after_its_session_expired_a_member_registers_again_and_its_term_is_lost
     other.watch(GROUP, seen)
     other.campaign(OFFICE, "agent-2", everybody[1])
     for _ in range(3):
-        session = registry._link.session().id
         expire(registry, hosts)
-        until(lambda session=session: registry._link.zk.client_id and registry._link.session().id != session)  # type: ignore[misc]
         proved = registration.proved_until
         until(lambda proved=proved: registration.proved_until > proved and boots(other) == {"agent-1": "b1"})  # type: ignore[misc]
     until(lambda: any(leading.leads for leading in everybody))
-    until(lambda: seen.told[-1] == {"agent-1": "b1"})
+    until(lambda: seen.told[-1:] == [{"agent-1": "b1"}])
     assert everybody[0].terms[0].lost.is_set()
     registry.close()
     other.close()
