@@ -7,6 +7,7 @@ from itertools import pairwise
 from typing import Any
 
 from common.contracts import Info, Registry
+from common.domain.errors import Unavailable
 from common.domain.term import Term
 
 GROUP = "live-agents"
@@ -18,7 +19,11 @@ def agent(boot: str, **more: Any) -> Info:
 
 
 def boots(registry: Registry) -> dict[str, Any]:
-    return {member: info.get("boot") for member, info in registry.members(GROUP).items()}
+    """Return the boot of each member. Short sessions have short time limits, so a late answer fails like an assert."""
+    try:
+        return {member: info.get("boot") for member, info in registry.members(GROUP).items()}
+    except Unavailable as error:
+        raise AssertionError(str(error)) from error
 
 
 def sees(registry: Registry, **expected: str) -> Callable[[], bool]:

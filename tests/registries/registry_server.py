@@ -17,6 +17,8 @@ from common.transports.redis.client import connect
 SESSION = 2.0
 SOON = 1.0
 """Time limits in seconds: in addition to a session, and for events that are reported at once."""
+LONG_SESSION = 120.0
+"""Longer than a test waits for anything. With it, no change comes from an expired session."""
 
 
 def registry_by(environ: Mapping[str, str]) -> Registry:
@@ -32,8 +34,8 @@ class RegistryServer:
     settings: Mapping[str, str]
     at_the_end: ExitStack
 
-    def handle(self) -> Registry:
-        registry = registry_by(self.settings)
+    def handle(self, session: float | None = None) -> Registry:
+        registry = registry_by({**self.settings, "DTS_SESSION": str(session)} if session else self.settings)
         self.at_the_end.callback(registry.close)
         return registry
 
@@ -60,7 +62,7 @@ def of_zookeeper(hosts: str, **other: str) -> Iterator[RegistryServer]:
 @contextmanager
 def raw_client(hosts: str) -> Iterator[KazooClient]:
     """Return a plain client, like that of an operator."""
-    client = KazooClient(hosts, timeout=SESSION)
+    client = KazooClient(hosts, timeout=30)
     client.start(timeout=20)
     try:
         yield client

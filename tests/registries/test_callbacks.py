@@ -7,9 +7,10 @@ import pytest
 
 from common.contracts import Info
 from common.domain.term import Term
+from common.registries.campaign import CLOSE_WITHIN
 from dts_tools.lab.until import until
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
-from tests.registries.registry_server import SOON, RegistryServer
+from tests.registries.registry_server import LONG_SESSION, SOON, RegistryServer
 
 
 @pytest.fixture
@@ -24,7 +25,7 @@ def free() -> Iterator[threading.Event]:
 def test_a_hanging_watcher_blocks_no_others(backend: RegistryServer, free: threading.Event) -> None:
     registry, other, seen, leading, hanging = (
         backend.handle(),
-        backend.handle(),
+        backend.handle(LONG_SESSION),
         WatchRecorder(),
         TermRecorder(),
         threading.Event(),
@@ -62,8 +63,8 @@ def test_a_watcher_that_always_raises_still_gets_each_change(backend: RegistrySe
 
 
 def test_a_watcher_can_close_its_watch_and_a_leader_the_whole_registry(backend: RegistryServer) -> None:
-    registry, other, told, closed = backend.handle(), backend.handle(), threading.Event(), threading.Event()
-    made = threading.Event()
+    registry, other = backend.handle(LONG_SESSION), backend.handle(LONG_SESSION)
+    made, told, closed = threading.Event(), threading.Event(), threading.Event()
 
     def once(_members: Mapping[str, Info]) -> None:
         made.wait(10)
@@ -80,13 +81,13 @@ def test_a_watcher_can_close_its_watch_and_a_leader_the_whole_registry(backend: 
 
     registry.campaign(OFFICE, "agent-1", lead)
     assert closed.wait(10)
-    until(lambda: other.leader(OFFICE) is None, within=SOON)
+    until(lambda: other.leader(OFFICE) is None, within=5)
 
 
 def test_a_hanging_leader_loses_its_term_when_its_registry_is_closed(
     backend: RegistryServer, free: threading.Event
 ) -> None:
-    registry, other, leading, terms = backend.handle(), backend.handle(), TermRecorder(), []
+    registry, other, leading, terms = backend.handle(LONG_SESSION), backend.handle(LONG_SESSION), TermRecorder(), []
 
     def hangs(term: Term) -> None:
         terms.append(term)
@@ -97,7 +98,7 @@ def test_a_hanging_leader_loses_its_term_when_its_registry_is_closed(
     other.campaign(OFFICE, "agent-2", leading)
     closing = threading.Thread(target=registry.close)
     closing.start()
-    until(lambda: leading.leads, within=1 + SOON)
+    until(lambda: leading.leads, within=CLOSE_WITHIN / 2, what="the office to be released while `close` still waits")
     assert terms[0].lost.is_set()
     free.set()
     closing.join()

@@ -14,7 +14,7 @@ from common.domain.term import Term
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
-from tests.registries.registry_server import RegistryServer, raw_client
+from tests.registries.registry_server import LONG_SESSION, RegistryServer, raw_client
 
 RUBBISH = (b"", b"\xff\xfe\x00", b'{"boot":', b'["boot"]', b"1" * 5000, b"[" * 50_000, b'{"boot": {"b1": []}}')
 
@@ -99,9 +99,11 @@ def test_after_the_election_is_deleted_the_leader_gets_a_new_term_with_a_larger_
     for number, (registry, leading) in enumerate(zip(registries, everybody, strict=True)):
         registry.campaign(OFFICE, f"scheduler-{number}", leading)
 
+    observer = editor.place.handle(LONG_SESSION)
+
     def leading_now() -> Term | None:
         terms = [leading.terms[-1] for leading in everybody if leading.leads]
-        known = registries[0].leader(OFFICE)
+        known = observer.leader(OFFICE)
         return terms[0] if known and [term.epoch for term in terms] == [known[1]] else None
 
     for _ in range(3):
@@ -133,19 +135,21 @@ def test_an_invalid_member_has_no_properties_and_hides_no_others(editor: Editor)
     registry.register(GROUP, "agent-1", {"boot": "b1"})
     until(lambda: boots(registry) == {"agent-1": "b1"})
     registry.watch(GROUP, seen)
+    until(lambda: seen.told)
     for number, garbage in enumerate(RUBBISH):
         editor.write(f"odd-{number}", garbage)
     odd = {f"odd-{number}" for number in range(len(RUBBISH))}
     until(lambda: seen.told[-1].keys() == {"agent-1", *odd})
-    assert boots(registry)["agent-1"] == "b1"
-    assert all(info == {} for name, info in registry.members(GROUP).items() if name in odd - {"odd-6"})
+    members = editor.place.handle(LONG_SESSION).members(GROUP)
+    assert members["agent-1"] == {"boot": "b1"}
+    assert all(info == {} for name, info in members.items() if name in odd - {"odd-6"})
     # Registering there replaces it.
     registry.register(GROUP, "odd-0", {"boot": "b9"})
     until(lambda: boots(registry)["odd-0"] == "b9")
 
 
 def test_unknown_nodes_in_an_election_are_ignored(in_zookeeper: RegistryServer) -> None:
-    registry, leading = in_zookeeper.handle(), TermRecorder()
+    registry, leading = in_zookeeper.handle(LONG_SESSION), TermRecorder()
     hosts, _, chroot = in_zookeeper.settings["DTS_ZOOKEEPER"].partition("/")
     with raw_client(hosts) as client:
         for name in ("rubbish", "by-hand-0000000000", "-0000000001", "x-00000000000000000002", "日本-0000000000"):

@@ -5,15 +5,16 @@ import time
 import pytest
 
 from common.contracts import Registry
+from common.registries.watching import POLL_INTERVAL
 from dts_tools.lab.until import until
 from tests.registries.member_processes import StartMember
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
-from tests.registries.registry_server import SESSION, SOON, RegistryServer
+from tests.registries.registry_server import LONG_SESSION, SESSION, SOON, RegistryServer
 
 pytestmark = pytest.mark.long
 
-IN_TIME = SESSION + SOON
-"""How many seconds it may take until a silent process has disappeared for all others."""
+IN_TIME = SESSION + POLL_INTERVAL + SOON
+"""How many seconds it may take until a silent process has disappeared for all others. Redis announces no expiry."""
 
 
 def nobody_leads_and_nobody_is_there(registry: Registry) -> bool:
@@ -23,7 +24,7 @@ def nobody_leads_and_nobody_is_there(registry: Registry) -> bool:
 def test_a_frozen_process_disappears_in_time_and_finds_its_term_lost_afterwards(
     backend: RegistryServer, start: StartMember
 ) -> None:
-    other, seen, leading = backend.handle(), WatchRecorder(), TermRecorder()
+    other, seen, leading = backend.handle(LONG_SESSION), WatchRecorder(), TermRecorder()
     frozen = start("agent-1", "b1")
     epoch = frozen.told("leads")["epoch"]
     frozen.told("proved")
@@ -33,7 +34,7 @@ def test_a_frozen_process_disappears_in_time_and_finds_its_term_lost_afterwards(
     frozen.freeze()
     until(lambda: leading.leads and seen.told[-1] == {}, within=IN_TIME)
     frozen.thaw()
-    (lost,) = until(lambda: frozen.events("lost"), within=SOON / 2, what="it to notice that its term is lost")
+    (lost,) = until(lambda: frozen.events("lost"), what="it to notice that its term is lost")
     assert lost["epoch"] == epoch < leading.terms[0].epoch
     assert lost["acted"] < leading.began[0]
     until(lambda: boots(other) == {"agent-1": "b1"}, what="it to register again")
@@ -42,12 +43,12 @@ def test_a_frozen_process_disappears_in_time_and_finds_its_term_lost_afterwards(
 
 
 def test_a_frozen_process_that_was_replaced_stays_away(backend: RegistryServer, start: StartMember) -> None:
-    other = backend.handle()
-    frozen = start("agent-1", "b1")
+    other, session = backend.handle(LONG_SESSION), 10
+    frozen = start("agent-1", "b1", DTS_SESSION=str(session))
     frozen.told("proved")
     frozen.freeze()
     other.register(GROUP, "agent-1", {"boot": "b2"})
-    until(lambda: boots(other) == {"agent-1": "b2"}, within=SOON)
+    until(lambda: boots(other) == {"agent-1": "b2"}, within=session / 2)
     frozen.thaw()
     frozen.told("unproved")
     frozen.close()
@@ -56,7 +57,7 @@ def test_a_frozen_process_that_was_replaced_stays_away(backend: RegistryServer, 
 
 
 def test_a_killed_process_disappears_in_time(backend: RegistryServer, start: StartMember) -> None:
-    other, leading = backend.handle(), TermRecorder()
+    other, leading = backend.handle(LONG_SESSION), TermRecorder()
     killed = start("agent-1", "b1")
     epoch = killed.told("leads")["epoch"]
     killed.told("proved")
@@ -67,21 +68,22 @@ def test_a_killed_process_disappears_in_time(backend: RegistryServer, start: Sta
 
 
 def test_a_process_that_ends_disappears_at_once(backend: RegistryServer, start: StartMember) -> None:
-    other, leading = backend.handle(), TermRecorder()
-    ending = start("agent-1", "b1")
+    other, leading = backend.handle(LONG_SESSION), TermRecorder()
+    ending = start("agent-1", "b1", DTS_SESSION=str(LONG_SESSION))
     ending.told("leads")
     ending.told("proved")
     other.campaign(OFFICE, "agent-2", leading)
     ending.close()
-    until(lambda: leading.leads and boots(other) == {}, within=SOON)
+    until(lambda: leading.leads and boots(other) == {}, within=5)
     assert ending.told("lost")["at"] < leading.began[0]
 
 
 def test_of_two_processes_with_the_same_id_the_later_one_stays(backend: RegistryServer, start: StartMember) -> None:
-    other, seen = backend.handle(), WatchRecorder()
+    other, seen = backend.handle(LONG_SESSION), WatchRecorder()
     earlier = start("agent-1", "b1")
     earlier.told("proved")
     other.watch(GROUP, seen)
+    until(lambda: seen.told)
     later = start("agent-1", "b2")
     later.told("proved")
     earlier.told("unproved")

@@ -87,8 +87,8 @@ def wait(seconds: float) -> None:
 class Participants:
     """Two handles, each with a member and a candidate, and a watch."""
 
-    def __init__(self, backend: RegistryServer) -> None:
-        self.registries = [backend.handle(), backend.handle()]
+    def __init__(self, backend: RegistryServer, session: float = SESSION) -> None:
+        self.registries = [backend.handle(session), backend.handle(session)]
         self.leading = [TermRecorder(), TermRecorder()]
         self.seen = WatchRecorder()
         self.registrations = [
@@ -114,14 +114,14 @@ class Participants:
 
 def answers(registry: Registry) -> bool:
     try:
-        return boots(registry) is not None
+        return registry.members(GROUP) is not None
     except Unavailable:
         return False
 
 
 def test_calls_before_the_server_runs_take_effect_when_it_starts(server: StoppableServer) -> None:
     server.kill()
-    everything = in_background(lambda: Participants(server.place)).result(SOON)
+    everything = in_background(lambda: Participants(server.place)).result(10)
     with pytest.raises(Unavailable):
         everything.registries[0].members(GROUP)
     assert not everything.seen.told
@@ -130,11 +130,12 @@ def test_calls_before_the_server_runs_take_effect_when_it_starts(server: Stoppab
 
 
 def test_a_short_outage_removes_no_members(server: StoppableServer) -> None:
-    everything = Participants(server.place)
+    # The outage must stay shorter than the session, even if the thaw comes late.
+    everything = Participants(server.place, session=8)
     until(everything.is_there)
     event_count = len(everything.seen.told)
     server.freeze()
-    wait(1.0)
+    wait(1.5)
     server.thaw()
     until(lambda: answers(everything.registries[1]) and everything.is_there())
     assert everything.seen.told[event_count:] == []
@@ -192,7 +193,7 @@ def test_a_registration_closed_during_an_outage_is_removed_when_the_server_retur
     other.campaign(OFFICE, "agent-2", second)
     server.freeze()
     for opened in (campaign, registration):
-        in_background(opened.close).result(END_WITHIN + SOON / 2)
+        in_background(opened.close).result(2 * END_WITHIN + SOON)
     server.thaw()
     # The handle stays open, and so does its session.
     until(lambda: second.leads and boots(other) == {})

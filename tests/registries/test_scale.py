@@ -12,7 +12,7 @@ from common.contracts import Info
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
 from tests.registries.observers import GROUP, WatchRecorder, boots
-from tests.registries.registry_server import RegistryServer, raw_client
+from tests.registries.registry_server import LONG_SESSION, RegistryServer, raw_client
 from tests.servers import RedisProcess
 
 pytestmark = pytest.mark.long
@@ -44,7 +44,7 @@ def fill_redis(redis: Redis) -> None:
 
 def changes_are_reported(backend: RegistryServer, seen: WatchRecorder) -> None:
     """One member joins, one is replaced and one leaves. Each change is reported with all members."""
-    registry = backend.handle()
+    registry = backend.handle(LONG_SESSION)
     all_boots = {member: said["boot"] for member, said in THOUSAND.items()}
     registry.register(GROUP, "agent-late", {"boot": "late"})
     until(lambda: seen.told[-1] == {**all_boots, "agent-late": "late"})
@@ -56,7 +56,7 @@ def changes_are_reported(backend: RegistryServer, seen: WatchRecorder) -> None:
 
 def test_a_thousand_in_zookeeper(in_zookeeper: RegistryServer, monkeypatch: pytest.MonkeyPatch) -> None:
     hosts, _, chroot = in_zookeeper.settings["DTS_ZOOKEEPER"].partition("/")
-    registry, seen, read = in_zookeeper.handle(), WatchRecorder(), []
+    registry, seen, read = in_zookeeper.handle(LONG_SESSION), WatchRecorder(), []
     assert isinstance(registry, ZooKeeperRegistry)
     zk = registry._link.zk
     get = zk.get_async
@@ -76,7 +76,7 @@ def test_a_thousand_in_zookeeper(in_zookeeper: RegistryServer, monkeypatch: pyte
 
 
 def test_a_thousand_in_redis(in_redis: RegistryServer, redis_of: Callable[[str], RedisProcess]) -> None:
-    registry, seen = in_redis.handle(), WatchRecorder()
+    registry, seen = in_redis.handle(LONG_SESSION), WatchRecorder()
     fill_redis(redis_of("real").client())
     assert registry.members(GROUP) == THOUSAND
     registry.watch(GROUP, seen)
