@@ -82,7 +82,7 @@ def test_another_scheduler_leads_when_the_leader_stops(client: Client, fault: st
 
 
 def test_the_tasks_of_a_killed_agent_run_elsewhere(client: Client) -> None:
-    (task_id,) = client.submit("sleep 5; echo done by $TASK_ATTEMPT")
+    (task_id,) = client.submit('[ "$TASK_ATTEMPT" != 1 ] || sleep 600')
     (task,) = until(lambda: [t for t in client.tasks([task_id]) if t.status is Status.RUNNING], WITHIN)
     client.cluster.fault("kill", task.agent)
     (after,) = client.succeeded([task_id])

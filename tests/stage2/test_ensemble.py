@@ -7,10 +7,10 @@ import pytest
 
 from common.domain.status import Status
 from dts_tools.lab.cluster.cluster import Cluster
-from dts_tools.lab.servers.zookeeper import mode_of
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.scans.crash_loops import BOOTS
+from tests.registries.test_ensemble import leading_node
 from tests.shared_stage import on_shared_servers
 from tests.stage1.journal import Journal
 from tests.stage2.test_end_to_end import SETTINGS, WITHIN, Client
@@ -33,10 +33,9 @@ def client(
 
 
 def test_tasks_continue_when_the_leader_of_the_ensemble_dies(client: Client, ensemble: Cluster, tmp_path: Path) -> None:
-    journal = Journal(tmp_path)
+    journal, leads = Journal(tmp_path), leading_node(ensemble)
     running = client.submit(*[journal.task(4)] * 3)
     until(lambda: len(journal.starts()) == 3, WITHIN)
-    (leads,) = [node.name for node in ensemble.members() if mode_of(node.port) == "leader"]
     ensemble.fault("kill", leads)
     meanwhile = client.submit(*[journal.task()] * 12)
     assert {(task.attempt, task.lost) for task in client.succeeded(running)} == {(1, 0)}
@@ -60,7 +59,9 @@ def test_an_agent_that_crashes_repeatedly_gets_no_tasks_for_a_while(client: Clie
             killed.add(boot)
             client.cluster.fault("kill", "agent-3")
             client.cluster.start("agent-3")
-            made.extend(client.submit(*[journal.task(0.5)] * 9))
+        # The other agents may have run all tasks before the leader saw the new boot.
+        if all(task.status is not Status.PENDING for task in client.tasks(made)):
+            made.extend(client.submit(*[journal.task(0.5)] * 6))
         return False
 
     made += client.submit(*[journal.task(0.5)] * 9)

@@ -133,9 +133,10 @@ def test_processes_started_during_an_outage_of_zookeeper_wait_for_it(client: Cli
     client.succeeded(waiting)
 
 
-def test_all_processes_stop_normally_without_zookeeper(client: Client) -> None:
-    task = running(client, "sleep 1")
+def test_all_processes_stop_normally_without_zookeeper(client: Client, tmp_path: Path) -> None:
+    task = running(client, f"until [ -e {tmp_path}/go ]; do sleep 0.05; done; sleep 1")
     client.cluster.fault("kill", "zookeeper")
+    (tmp_path / "go").touch()
     for name in ("scheduler-1", "scheduler-2", task.agent):
         client.cluster.fault("stop", name)
     (ended,) = client.tasks([task.task_id])
@@ -204,11 +205,17 @@ def test_an_agent_that_receives_nothing_is_skipped_and_its_tasks_run_elsewhere(c
     leases = Leases(client.redis, client.store.keys)
     registry.register("live-agents", "deaf", {"boot": "b", "slots": 100, "types": ["SHELL"]})
     assert leases.take("deaf", "b", 60, {"slots": 100})
+    tasks: list[str] = []
+
+    def has_tasks() -> bool:
+        # The leader may assign the first ones before it knows this agent.
+        found = client.tasks(tasks)
+        if all(task.status.final for task in found):
+            tasks.extend(client.submit(*["true"] * 8))
+        return any(task.agent == "deaf" for task in found)
+
     try:
-        until(lambda: "deaf" in registry.members("live-agents"), WITHIN)
-        passed(0.5)
-        tasks = client.submit(*["true"] * 8)
-        until(lambda: "deaf" in {task.agent for task in client.tasks(tasks)}, WITHIN)
+        until(has_tasks, WITHIN)
         client.succeeded(tasks)
         assert client.store.shut() == {"deaf": "quarantined"}
     finally:
