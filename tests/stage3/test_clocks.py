@@ -42,7 +42,8 @@ class Clocks:
 
 @contextmanager
 def stage_3(place_of: Callable[[str], str], home: Path, clocks: Path) -> Iterator[Client]:
-    env = {**SETTINGS, "PYTHONPATH": str(clocks)}
+    # With a short session, a leader that is only late would step down.
+    env = {**SETTINGS, "DTS_SESSION": "10", "PYTHONPATH": str(clocks)}
     with on_shared_servers(place_of, home, "3", RoleCounts(agents=2), env) as cluster:
         client = Client(cluster)
         yield client

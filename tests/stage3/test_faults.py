@@ -27,9 +27,8 @@ from tests.stage2.test_outages import passed
 
 pytestmark = pytest.mark.long
 
-SETTINGS = {"DTS_LEASE": "2", "DTS_SESSION": "2", "DTS_SLOTS": "4", "DTS_GRACE": "0.5", "DTS_HEARTBEAT": "0.5"}
-# On a busy machine, agents can miss such a short lease.
-SETTINGS["DTS_MAX_LOST"] = "20"
+SETTINGS = {"DTS_SESSION": "2", "DTS_SLOTS": "4", "DTS_GRACE": "0.5", "DTS_HEARTBEAT": "0.5"}
+"""The lease is the usual one: no test kills an agent, and a late agent would lose its tasks with a short one."""
 WITHIN = 60.0
 
 

@@ -45,7 +45,9 @@ def apis(binary_of: Callable[[str], Path], disk: SmallDisk) -> Iterator[ClusterA
     data = home / "cluster.data" / "kafka"
     data.mkdir(parents=True)
     (data / "log").symlink_to(disk.path)
-    with Cluster.owned(home, stage("4"), "real", sizes=RoleCounts(agents=3), env=SETTINGS) as cluster:
+    # No test waits for a lease to end, and a late agent would lose its tasks with a short one.
+    env = {**SETTINGS, "DTS_LEASE": "15"}
+    with Cluster.owned(home, stage("4"), "real", sizes=RoleCounts(agents=3), env=env) as cluster:
         cluster.fault("stop", "agent-3")
         apis = ClusterApis(cluster)
         yield apis
