@@ -2,6 +2,7 @@
 
 import errno
 import os
+import stat
 import tempfile
 import time
 from collections.abc import Iterable, Iterator, Mapping
@@ -183,7 +184,8 @@ def _make_folders(folder: Path) -> None:
         try:
             folder.mkdir(0o700)
         except FileExistsError:
-            if os.path.lexists(folder) and not folder.is_dir():
+            # A single look, because a deletion may remove the folder at any time. Then the caller tries again.
+            if not stat.S_ISDIR(folder.lstat().st_mode):
                 raise NotADirectoryError(errno.ENOTDIR, f"{folder} is not a directory") from None
         _sync(folder.parent)
 

@@ -2,8 +2,11 @@
 
 import os
 import stat
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -78,3 +81,31 @@ def test_the_folder_of_a_task_goes_with_its_last_object_also_while_others_write(
     with ThreadPoolExecutor() as pool:
         list(pool.map(write_and_delete, ["t/1/a", "t/1/b", "t/1/c"]))
     assert list((tmp_path / "t").iterdir()) == []
+
+
+@pytest.mark.parametrize("looks", [0, 1])
+def test_a_folder_that_others_create_and_delete_during_a_write_is_created_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, looks: int
+) -> None:
+    """Another writer creates it first, and a deletion removes it after this writer has had so many looks at it."""
+    objects, folder, left = FolderStore(tmp_path), tmp_path / "t", iter(range(looks))
+    objects.check()
+    mkdir = os.mkdir
+
+    def look(read: Callable[..., os.stat_result], path: Path, **options: Any) -> os.stat_result:
+        if path == folder and next(left, None) is None:
+            monkeypatch.undo()
+            folder.rmdir()
+        return read(path, **options)
+
+    def come_second(path: Path, mode: int) -> None:
+        mkdir(path, mode)
+        for name in ("stat", "lstat"):
+            monkeypatch.setattr(os, name, partial(look, getattr(os, name)))
+        raise FileExistsError
+
+    monkeypatch.setattr(os, "mkdir", come_second)
+    objects.put("t/a", b"x")
+    monkeypatch.undo()
+
+    assert objects.get("t/a") == b"x"
