@@ -9,11 +9,16 @@ from tests.joined.servers import Site, site  # noqa: F401
 from tests.live_files import files_with
 
 VALUE = "Zq7-correct/horse+battery"
+OWN_MEMORY = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" /dev/shm && exec "$@"')
+"""Runs a command with a folder as its /dev/shm. In the real one, the agents of other tests remove abandoned files."""
 
 
 @pytest.mark.long
 def test_live_output_is_masked_and_the_next_boot_removes_the_files_of_a_crash(site: Site) -> None:  # noqa: F811
-    agent = site.join("db1")
+    agent, memory = site.agent("db1"), site.home / "memory"
+    memory.mkdir()
+    agent.wrapper = [*OWN_MEMORY, str(memory)]
+    site.wait_for(agent.join(site.url, site.token()))
     assert site.request("PUT", "/api/v1/secrets/db", {"value": VALUE, "anyTask": True}).status == 201
     script = 'echo "$PASSWORD" | base64; cat "$KEY"; printf " $KEY "; sleep 600'
     task = {"taskId": "t", "content": script, "secrets": {"PASSWORD": "db"}, "secretFiles": {"KEY": "db"}}
@@ -25,9 +30,10 @@ def test_live_output_is_masked_and_the_next_boot_removes_the_files_of_a_crash(si
 
     *masked, path = until(printed, within=60, what="the output of a running task")
     assert masked == ["***", "***"]
+    file = memory / Path(path).relative_to("/dev/shm")
     agent.kill()
-    assert Path(path).read_text() == VALUE
+    assert file.read_text() == VALUE
     site.wait_for(agent.run())
 
-    assert not Path(path).parent.exists()
+    assert not file.parent.exists()
     assert files_with("correct/horse", site.home) == []
