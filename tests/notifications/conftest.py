@@ -66,10 +66,14 @@ class NotificationHarness:
     def notifies(self, after: float = 0.0) -> None:
         """Let so many seconds pass, decide on all ends, and try to send what is due."""
         self.now += after
+        self.begins_to_notify()
+        self.notifier.close()
+
+    def begins_to_notify(self) -> None:
+        """Decide on all ends, and start to send what is due. Does not wait for the receivers."""
         while self.notices.step() == 0:
             pass
         self.notifier.step()
-        self.notifier.close()
 
     def tests(self, url: str, **headers: str) -> dict[str, Any]:
         """Send a test, and return how it ended."""

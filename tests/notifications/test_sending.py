@@ -9,6 +9,7 @@ import pytest
 
 from common.domain.errors import Unanswered
 from dts_tools.lab.ports import LOOPBACK
+from dts_tools.lab.until import until
 from stage4_api.manager import notifier
 from stage5_ops.notifications.delivery.addresses import ascii_host, is_allowed_address, parse_networks
 from stage5_ops.notifications.delivery.signing import parse_secrets, signature_headers
@@ -74,14 +75,24 @@ def test_sending_ends_after_a_day(harness: NotificationHarness) -> None:
 
 
 def test_a_slow_receiver_delays_no_other(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
-    harness.set(within=0.3)
+    harness.set(within=60)
     with receiving() as slow:
         slow.slow = True
         harness.ends("slow", notify={"url": slow.url})
         harness.ends("quick", notify={"url": receiver.url})
-        harness.notifies()
-    assert [one["state"] for one in harness.sent()] == ["waiting", "sent"]
-    assert harness.sent()[0]["error"] == "no answer within 0.3 s"
+        harness.begins_to_notify()
+        until(lambda: slow.got and [one["state"] for one in harness.sent()] == ["waiting", "sent"])
+    harness.notifier.close()
+
+
+def test_a_receiver_that_does_not_answer_in_time_is_tried_again(
+    harness: NotificationHarness, receiver: WebhookReceiver
+) -> None:
+    harness.set(within=0.1)
+    receiver.slow = True
+    harness.ends("slow", notify={"url": receiver.url})
+    harness.notifies()
+    assert [(one["state"], one["error"]) for one in harness.sent()] == [("waiting", "no answer within 0.1 s")]
 
 
 def test_a_redirect_to_a_private_address_is_not_followed(
