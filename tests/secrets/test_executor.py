@@ -75,9 +75,16 @@ def test_a_function_returns_a_masked_value_and_the_next_call_has_no_secret(agent
 
     assert first.returned == {"dsn": "db://***", "size": len(VALUE)}
     assert second.returned == {"dsn": "db://none", "size": 0}
-    warm = [one for one in psutil.Process().children() if "start.py" in " ".join(one.cmdline())]
+    warm = [one for one in psutil.Process().children() if "start.py" in command_of(one)]
     assert warm
     assert not any(VALUE.encode() in part for one in warm for part in memory_of(one.pid))
+
+
+def command_of(process: psutil.Process) -> str:
+    """Return '' for a process that has ended, such as a child that an earlier test has not waited for."""
+    with suppress(psutil.NoSuchProcess):
+        return " ".join(process.cmdline())
+    return ""
 
 
 def memory_of(pid: int) -> Iterator[bytes]:
@@ -113,8 +120,7 @@ def test_a_file_is_private_in_memory_and_gone_after_a_cancellation(agent: Agent,
     assert file.stat().st_uid == pwd.getpwnam(user or "nobody").pw_uid
     assert "Permission denied" in printed(start(agent, f"cat {file} || true", user="www-data"))
     for process in psutil.Process().children(recursive=True):
-        with suppress(psutil.NoSuchProcess):
-            assert VALUE not in " ".join(process.cmdline())
+        assert VALUE not in command_of(process)
     assert files_with(VALUE, agent.directory) == []
     attempt.cancel()
     attempt.result()
