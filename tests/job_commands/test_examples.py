@@ -15,7 +15,7 @@ import pytest
 from tests import postgres as databases
 from tests.house.pages import ROOT
 from tests.house.shell import Shell, commands_in
-from tests.joined.servers import Site
+from tests.joined.servers import LONG_LEASES, Site
 from tests.postgres import Postgres
 
 pytestmark = pytest.mark.long
@@ -76,7 +76,7 @@ class Examples:
 def examples(tmp_path_factory: pytest.TempPathFactory, postgres: Postgres) -> Iterator[Examples]:
     postgres.sql("CREATE DATABASE shop")
     postgres.sql(SHOP, "shop")
-    with Site(tmp_path_factory.mktemp("site")) as site:
+    with Site(tmp_path_factory.mktemp("site"), LONG_LEASES) as site:
         examples = Examples(site.start(), postgres)
         labels = {"db1": "role=db", "web1": "role=web", "web2": "role=web"}
         for agent in [site.agent(name).join(site.url, site.token(label)) for name, label in labels.items()]:

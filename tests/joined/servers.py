@@ -36,6 +36,8 @@ from tests.server.running import AS_OWN_USER, PROGRAM, QUICK, ServerProcess, run
 
 LEASE = 3.0
 """The lease of joined agents in a `Site`, in seconds."""
+LONG_LEASES = dict.fromkeys(QUICK, "9")
+"""Settings for a `Site` in which no lease may end. On a busy machine, a short one can end by itself."""
 
 
 class JoinedAgent:

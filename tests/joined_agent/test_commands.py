@@ -16,7 +16,7 @@ import pytest
 from dts_tools.lab.until import until
 from stage5_ops.joined_agent.run import REVOKED
 from tests.certificates import create_certificate
-from tests.joined.servers import JoinedAgent, Site
+from tests.joined.servers import LONG_LEASES, JoinedAgent, Site
 from tests.joined_agent.proxies import ConnectProxy, ReverseProxy
 from tests.server.running import PROGRAM
 from tests.tls_proxy import tls_proxy
@@ -26,7 +26,7 @@ long = pytest.mark.long
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("site"), {"DTS_JOINED_LEASE": "9"}) as started:
+    with Site(tmp_path_factory.mktemp("site"), LONG_LEASES) as started:
         yield started.start()
 
 
