@@ -2,16 +2,23 @@
 
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from dts_tools.lab.until import until
-from tests.joined.servers import Site, site  # noqa: F401
+from tests.joined.servers import LONG_LEASES, Site
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Iterator[Site]:
+    with Site(tmp_path, LONG_LEASES) as started:
+        yield started.start()
 
 
 @pytest.mark.long
-def test_an_agent_written_from_the_page_runs_cancels_and_is_revoked(site: Site) -> None:  # noqa: F811
+def test_an_agent_written_from_the_page_runs_cancels_and_is_revoked(site: Site) -> None:
     token = site.request("POST", "/api/v1/join-tokens", {"labels": {"role": "tiny"}}).json()["token"]
     # Without site-packages, it can't use anything of dts.
     command = [sys.executable, "-I", "-S", Path(__file__).with_name("tiny_agent.py"), site.url, token, "tiny"]
@@ -27,6 +34,9 @@ def test_an_agent_written_from_the_page_runs_cancels_and_is_revoked(site: Site) 
         body = {"taskId": task_id, "content": content, "env": {"WHO": "you"}, "labels": {"role": "tiny"}}
         assert site.request("POST", "/api/v1/tasks", body).status == 201
 
+    def metrics() -> str:
+        return site.request("GET", "/metrics").data.decode()
+
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env={"PATH": "/usr/bin:/bin"}) as agent:
         try:
             submit("hello", "echo hello $WHO")
@@ -41,9 +51,10 @@ def test_an_agent_written_from_the_page_runs_cancels_and_is_revoked(site: Site) 
             site.request("DELETE", "/api/v1/tasks/endless")
             assert task("endless", "CANCELLED")["attempt"] == 1
 
-            metrics = site.request("GET", "/metrics").data.decode()
-            assert 'dts_api_requests_total{code="200",method="POST",route="/agent/v1/report"} 3.0' in metrics
-            assert "tiny" not in metrics
+            # A report is counted after it is stored.
+            reports = 'dts_api_requests_total{code="200",method="POST",route="/agent/v1/report"} 3.0'
+            until(lambda: reports in metrics(), what=reports)
+            assert "tiny" not in metrics()
 
             assert site.request("POST", "/api/v1/agents/tiny/revoke").status == 200
             assert "agent 'tiny' was revoked" in agent.communicate(timeout=30)[1]
