@@ -3,6 +3,7 @@
 import shlex
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from functools import partial
 from os import getpid
@@ -71,6 +72,9 @@ class Ticker:
     def ticks(self) -> str:
         return (self._folder / "ticks").read_text() if (self._folder / "ticks").exists() else ""
 
+    def ticked_after(self, moment: float) -> bool:
+        return (self._folder / "ticks").stat().st_mtime > moment
+
     @property
     def starts(self) -> int:
         return len((self._folder / "pids").read_text().split())
@@ -125,7 +129,7 @@ def test_a_task_outlasts_ten_leases_without_its_server_and_ends_once(site: Site,
         assert result
         assert (result.reason, task.starts) == ("AGENT_LOST", 1)
     # A new task shows that the agents are back while the long ones still run.
-    for task in [*each(site, tmp_path, "new"), *long]:
+    for task in [*each(site, tmp_path, "new", on_agent_lost="wait"), *long]:
         assert runs(task.process)
         task.finish()
     with site.client() as client:
@@ -137,13 +141,15 @@ def test_a_task_outlasts_ten_leases_without_its_server_and_ends_once(site: Site,
 def test_the_fence_alone_ends_the_task_of_a_frozen_agent_after_its_timeout(
     site: Site, agents: dict[str, JoinedAgent], tmp_path: Path
 ) -> None:
-    tasks = []
+    tasks, frozen_at = [], []
     for kind, agent in agents.items():
         frozen = agent.part()
         tasks.append(Ticker(site, kind, tmp_path / kind, on_agent_lost="wait", timeout=3))
         frozen.suspend()
-    for task in tasks:
-        until(lambda task=task: task.ticks.count("\n") > 2 * LEASE / TICK, within=60, what="two leases")  # type: ignore[misc]
+        frozen_at.append(time.time())
+    for task, moment in zip(tasks, frozen_at, strict=True):
+        # By the clock, like the fence. On a busy machine, ticks take longer.
+        until(partial(task.ticked_after, moment + 2 * LEASE), within=60, what="two leases")
         assert task.starts == 1
     for task in tasks:
         task.gone()
