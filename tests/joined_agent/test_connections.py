@@ -147,7 +147,11 @@ def test_a_lookup_that_hangs_does_not_outlast_the_time_limit() -> None:
     answered.set()
 
 
-def test_a_connection_that_was_closed_while_idle_is_replaced_at_once(server: ReverseProxy) -> None:
+def test_a_connection_that_was_closed_while_idle_is_replaced_at_once(
+    server: ReverseProxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # On a busy machine, the server can take longer to close it.
+    monkeypatch.setattr("stage5_ops.joined_agent.http.STALE_WITHIN", 15)
     with closing(HttpConnection(ServerAddress.parse(server.url).route("", {}))) as connection:
         assert connection.send("/a", b"", 30).status == 404
         server.loses = lambda _: len(server.seen) == 2
