@@ -100,8 +100,12 @@ class TaskLists(TaskReads):
             else:
                 found[at] = fields
         if by_status:
-            for at in self._outdated({at: row for at, row in part.entries.items() if row and at in found}):
+            rows = {at: row for at, row in part.entries.items() if row and at in found}
+            for at, still_in_redis in self._outdated(rows).items():
                 del found[at]
+                if not still_in_redis:
+                    # It has left just now, and its row may have been written again. So read that again.
+                    archived[at] = rows[at].key
         found |= self._archived_hashes(archived, just_left, by_status=by_status)
         return [found[at] for at in part.entries if at in found]
 
@@ -118,15 +122,15 @@ class TaskLists(TaskReads):
             if task and (task.ended_ms if by_status else task.created_ms) == at.score
         }
 
-    def _outdated(self, rows: Mapping[IndexEntry, ListEntry]) -> list[IndexEntry]:
-        """Return the positions of tasks that were retried after their rows were written."""
+    def _outdated(self, rows: Mapping[IndexEntry, ListEntry]) -> dict[IndexEntry, bool]:
+        """Return the positions that Redis does not have, each with whether it has the task, as after a retry."""
         with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
             for row in rows.values():
                 pipe.zscore(self.keys.index(Status(row.status)), row.task_id)
                 pipe.zscore(self.keys.all, row.task_id)
             scores = pipe.execute()
-        # One that is in no index has left Redis just now, so its row is right.
-        return [at for at, own, live in zip(rows, scores[::2], scores[1::2], strict=True) if live and own != at.score]
+        places = zip(rows, scores[::2], scores[1::2], strict=True)
+        return {at: bool(live) for at, own, live in places if own != at.score}
 
 
 def archived_part(query: Query, border: float, start: str = "", end: str = "") -> Query | None:

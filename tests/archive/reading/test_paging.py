@@ -18,12 +18,14 @@ from common.domain.task import Task
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.domain.workflows.workflow import Workflow
 from common.service.store_service import StoreService
+from common.store.keys import Keys
 from stage5_ops.archive.keys import ArchiveKeys
 from stage5_ops.archive.opening import Archive
 from stage5_ops.archive.reading.store import ArchivedStore
 from stage5_ops.jobs.model import Job
 from stage5_ops.jobs.operations import StoreJobs
 from stage5_ops.runners.operations import StoreRuns
+from tests.archive.moving.world import HASH_LEAVES, World
 from tests.archive.reading.history import BROKE, Moves, drain
 from tests.stage5.console.conftest import ConsoleBackend
 
@@ -190,3 +192,25 @@ def _play(redis: Redis, archive: Archive, seed: int, *, rounds: int) -> None:
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_lists_have_no_gap_and_no_repeat_while_tasks_move(redis: Redis, archive: Archive, seed: int) -> None:
     _play(redis, archive, seed, rounds=1)
+
+
+def test_a_retried_task_that_leaves_redis_while_it_is_listed_is_only_in_its_new_place(
+    redis: Redis, keys: Keys, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = World(redis, keys, local_archive)
+    world.settle()
+    world.ended("retried", fails=True)
+    world.ended("other")
+    world.settle(HASH_LEAVES)
+    world.store.retry(["retried"], "ada")
+    world.run("retried")
+    outdated = world.store._outdated
+
+    def leave_first(rows: Any) -> Any:
+        world.settle(HASH_LEAVES)
+        return outdated(rows)
+
+    monkeypatch.setattr(world.store, "_outdated", leave_first)
+    page = world.store.find(Query((Status.FAILED, Status.SUCCESS), oldest_first=True))
+
+    assert [task.task_id for task in page.tasks] == ["other", "retried"]
