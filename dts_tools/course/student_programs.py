@@ -105,9 +105,11 @@ class StudentPrograms:
                 raise CheckFailed(claim, program=name, command=program.command, file=file)
 
     def kill(self, name: str = "agent-1") -> None:
-        """Kill a program. Its commands continue to run."""
+        """Kill a program. Its commands continue to run. What it has sent to Redis is lost unless it has arrived."""
         self.did(f"kill -9 $({name})")
         self.programs[name].kill()
+        # The cable may notice its death late. Until then, its last BRPOP would still take a message.
+        self.cables[name].drop()
 
     def stop(self, name: str) -> None:
         """Send SIGTERM to a program."""

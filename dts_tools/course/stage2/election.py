@@ -52,8 +52,6 @@ def _kill_agent_and_leader(trial: CheckRun, leader: str) -> None:
     left.go_on()
     await_absence(trial, TARGET)
     trial.kill(leader)
-    # Its last commands must never arrive.
-    cable.drop()
     cable.holds = None
     after = trial.push(trial.task("after", "echo here"))
     trial.expect("takeover", trial.fields(after, status="SUCCESS"), within=TAKEOVER, leader=leader)
