@@ -63,8 +63,8 @@ class StudentPrograms:
     """Their cables to ZooKeeper."""
     session: float = SESSION
     """The session timeout for programs that are started next, in seconds."""
-    slowness: float = 0.0
-    """The delay of each answer of ZooKeeper, in seconds, for programs that are started next."""
+    unanswered_while: Expectation | None = None
+    """ZooKeeper's answers to all programs wait while this is met. The threads of the cables look at it."""
     run: str = field(default_factory=lambda: secrets.token_hex(4))
     """An id, by which the processes and files of this check are found."""
 
@@ -171,6 +171,10 @@ class StudentPrograms:
         self.did(f"{setting} {program.command.replace(sys.executable, 'python')}")
         program.start()
 
+    def _unanswered(self) -> bool:
+        expectation = self.unanswered_while
+        return expectation is not None and expectation.look()[0]
+
     def _new(self, name: str) -> Program:
         role = name.rpartition("-")[0]
         if role not in self.commands:
@@ -184,7 +188,7 @@ class StudentPrograms:
         }
         lines: list[FaultProxy] = [cable]
         if self.servers.zookeeper_port:
-            line = self.lines[name] = DelayProxy(self.servers.zookeeper_port, self.slowness)
+            line = self.lines[name] = DelayProxy(self.servers.zookeeper_port, self._unanswered)
             settings |= {"DTS_ZOOKEEPER": f"{LOOPBACK}:{line.port}", "DTS_SESSION": f"{self.session:g}"}
             lines.append(line)
         if self.servers.bus:

@@ -1,5 +1,7 @@
 """3.1: listen first."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 from dts_tools.course.check_run import CheckRun
@@ -9,25 +11,23 @@ from dts_tools.course.stage3.report import describe_end, reported
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.tasks import JournaledTask
 
-SLOW = 0.25
-"""The delay of each answer of ZooKeeper, in seconds. So a task is sent before its agent has the answer."""
-
 
 def check(trial: CheckRun) -> None:
     """Send a task at the moment of registration, before and after a restart, and one for the earlier boot."""
-    trial.slowness = SLOW
     leader = FakeScheduler(trial)
-    trial.start()
-    trial.expect("listed", leader.registered(), within=15)
-    before = leader.boot()
-    first = _at_once(trial, leader, "first")
+    with _unanswered(trial, leader.registered()):
+        trial.start()
+        trial.expect("listed", leader.registered(), within=15)
+        before = leader.boot()
+        first = leader.assign(trial.task("first", "echo first"), before)
     # Don't look at the hash: from the next step on, agents don't write to it.
     trial.expect("first", trial.runs(first, 1), task=first.id)
     trial.kill()
     old = leader.assign(trial.task("old", "echo old"), before)
-    trial.start()
-    trial.expect("back", leader.registered(but=before), within=15)
-    after = _at_once(trial, leader, "next")
+    with _unanswered(trial, leader.registered(but=before)):
+        trial.start()
+        trial.expect("back", leader.registered(but=before), within=15)
+        after = leader.assign(trial.task("next", "echo next"), leader.boot())
     trial.expect("next", trial.runs(after, 1), task=after.id)
     # An agent that begins at the end of its topic has not received the old order. So it gets one that is late.
     late = leader.assign(trial.task("late", "echo late"), before)
@@ -54,22 +54,23 @@ def _result(trial: CheckRun, task: JournaledTask, output: str) -> Expectation:
     return replace(stored, look=look)
 
 
-def _at_once(trial: CheckRun, leader: FakeScheduler, name: str) -> JournaledTask:
-    """Send a task to the agent before it gets ZooKeeper's answer to its registration."""
-    line = trial.lines[leader.agent]
-    line.cut()
-    task = leader.assign(trial.task(name, f"echo {name}"), leader.boot())
-    line.mend()
-    return task
+@contextmanager
+def _unanswered(trial: CheckRun, registered: Expectation) -> Iterator[None]:
+    """Hold back ZooKeeper's answer to a registration until the end of the block, so that a task can be sent first."""
+    trial.unanswered_while = registered
+    try:
+        yield
+    finally:
+        trial.unanswered_while = None
 
 
 def show(trial: CheckRun) -> None:
     """An agent registers, and does not receive a task that is sent at once."""
-    trial.slowness = SLOW
     leader = FakeScheduler(trial)
-    trial.start()
-    trial.await_(leader.registered(), within=15)
-    task = _at_once(trial, leader, "first")
+    with _unanswered(trial, leader.registered()):
+        trial.start()
+        trial.await_(leader.registered(), within=15)
+        task = leader.assign(trial.task("first", "echo first"), leader.boot())
     trial.ask("show.ask")
     trial.wait(2)
     trial.see(leader.registered())
