@@ -75,6 +75,10 @@ class RedisFaultProxy(FaultProxy):
         """Hold back only what `holds` says from now on, and wait until Redis has answered to a command."""
         before = self.answers
         self.holds = holds
+        self.await_answer(before)
+
+    def await_answer(self, before: int) -> None:
+        """Wait until more than `before` answers have come from Redis, for 3 seconds at most."""
         with contextlib.suppress(WaitTimeout):
             until(lambda: self.answers > before, within=3)
 
@@ -96,6 +100,8 @@ class RedisFaultProxy(FaultProxy):
                 self._whole.wait()
                 server.sendall(raw)
         self._hang_up(client, server)
+        # A command that was held back until after the end of its connection gets no answer.
+        self._asked.pop(client, None)
 
     def _answers(self, server: socket.socket, client: socket.socket) -> None:
         with contextlib.suppress(OSError, ValueError), server.makefile("rb") as stream:

@@ -31,6 +31,7 @@ def check(trial: CheckRun) -> None:
     trial.expect("came", trial.live("agent-1", "agent-2", "agent-3"), within=15)
     trial.stop("agent-1")
     trial.expect("left", trial.live("agent-2", "agent-3"))
+    _await_next_round(trial)
     later = _push(trial, MANY)
     _wait_while_they_end(trial, later)
     trial.expect("later", all_ended(trial, later), within=0)
@@ -38,10 +39,17 @@ def check(trial: CheckRun) -> None:
     trial.stop("agent-2")
     trial.stop("agent-3")
     trial.wait_for(trial.live(), CALM)
+    _await_next_round(trial)
     alone = trial.push(trial.task("alone", "echo here I am"))
     trial.wait_for(_taken(trial, 1), UNSERVED)
     trial.start("agent-2")
     trial.expect("waited", trial.fields(alone, status="SUCCESS"), within=15)
+
+
+def _await_next_round(trial: CheckRun) -> None:
+    """Wait for the scheduler's next command. It may have chosen the agent in it before that agent left."""
+    cable = trial.cables["scheduler-1"]
+    cable.await_answer(cable.answers)
 
 
 def _push(trial: CheckRun, count: int) -> list[JournaledTask]:
