@@ -53,6 +53,12 @@ class _KillTrigger:
             self.last = short(command)
             return True
 
+    def begin(self) -> None:
+        """Push the task. The last commands for the task before it may still arrive, and must not be counted."""
+        with self._lock:
+            self._trial.cables["agent-1"].cuts = self
+            self._trial.push(self._task)
+
     def end(self) -> str:
         """Don't kill any more. Returns the last command before the kill, or ''."""
         with self._lock:
@@ -66,10 +72,10 @@ class _KillTrigger:
 def kill_after(trial: CheckRun, task: JournaledTask, moment: int) -> str:
     """Return the last command before the kill, or '' if the task ended with fewer commands."""
     blow = _KillTrigger(trial, task, moment)
-    trial.cables["agent-1"].cuts = blow
-    trial.push(task)
+    blow.begin()
     if poll_until(lambda: blow.last or _ended(trial, task), within=8):
         # Include the commands after the end was stored.
+        poll_until(lambda: blow.last or not trial.redis.llen(OWN), within=2)
         poll_until(lambda: blow.last, within=0.4)
     last = blow.end()
     trial.cables["agent-1"].cuts = None
