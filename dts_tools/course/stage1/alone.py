@@ -7,6 +7,8 @@ from dts_tools.lab.fair_clock import poll_until
 
 NOTES_WITHIN = 0.5
 """The time in which an agent stores which process it has started, in seconds."""
+SENDS_WITHIN = 1.0
+"""How long the check waits before that for a Redis command with the id of the process. An agent may use a file."""
 
 
 def check(trial: CheckRun) -> None:
@@ -19,6 +21,8 @@ def check(trial: CheckRun) -> None:
     trial.expect("began", sleeping(trial.run, seconds, 2))
     trial.expect("running", trial.fields(alone, status="RUNNING"))
     # An agent can only store the id of a process after it has started the process.
+    pid, cable = str(alone.seen()[0].pid), trial.cables["agent-1"]
+    poll_until(lambda: any(pid in word for command in tuple(cable.seen) for word in command), SENDS_WITHIN)
     poll_until(trial.gave_up, NOTES_WITHIN)
     trial.kill()
     # The first attempt must be gone while the second one runs, not only after it.
