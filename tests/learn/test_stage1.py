@@ -32,7 +32,7 @@ WAITS = "output, _ = command.communicate(timeout=limit)"
 END_OLD = "os.killpg(int(group), signal.SIGKILL)"
 END_LATER = f'run(task["content"], None, 2, key); {END_OLD}'
 MISTAKES = [
-    ("ends after one task", "1.1", 1, "while True:", "if True:", "again"),
+    ("ends after one task", "1.1", 1, "while True:", 'while not redis.keys("task:*"):', "again"),
     ("leaves messages in the queue", "1.1", 1, BRPOP, PEEK, "taken"),
     ("throws away stderr", "1.2", 2, "stderr=subprocess.STDOUT", "stderr=subprocess.DEVNULL", "stderr"),
     ("stores only the error message", "1.2", 2, JOINED, ONE_OF_BOTH, "both"),
