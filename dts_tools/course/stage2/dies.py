@@ -1,6 +1,7 @@
 """2.3: an agent dies."""
 
 from dts_tools.course.check_run import WITHIN, CheckRun
+from dts_tools.course.expectations import Expectation
 from dts_tools.course.servers import SESSION
 from dts_tools.course.stage2.agents import SURVIVOR, TARGET, await_absence, start_agents
 from dts_tools.course.step import BOTH, SourceRef, Step
@@ -37,7 +38,10 @@ def _leaves_the_living(trial: CheckRun) -> None:
     # When this task has run, the scheduler is at work.
     trial.wait_for(trial.fields(trial.push(trial.task("hello", "echo hello")), status="SUCCESS"), WITHIN)
     task = trial.give(SURVIVOR, trial.task("slow", "echo once", held=True))
-    trial.wait_for(trial.runs(task, 2), WATCHED)
+    taken = Expectation("", lambda: (len(task.seen()) > 1 or not _has(trial, f"queue:agent:{SURVIVOR}", task), ""))
+    if trial.wait_for(taken, WATCHED)[0]:
+        # A scheduler may give it to the busy agent again, several times.
+        trial.wait_for(trial.runs(task, 2), WITHIN)
     task.go_on()
     trial.wait_for(trial.fields(task, status="SUCCESS"), WITHIN)
     trial.expect("living", trial.runs(task, 1), within=0, task=task.id, agent=SURVIVOR)
