@@ -20,7 +20,8 @@ REMEMBER = """ended, key = globals().setdefault("ended", set()), f"task:{of['tas
             redis.hset(key, mapping=fields)
             ended.update([key] if "result" in update else [])"""
 GIVE = "if attempt := give("
-SEND_THEN_GIVE = """send(agent, boot, task["taskId"], int(redis.hget(keys[3], "attempt") or 0) + 1)
+# Not for the first task: its order could be early enough to end the agent, before the check looks for this mistake.
+SEND_THEN_GIVE = """sent and send(agent, boot, task["taskId"], int(redis.hget(keys[3], "attempt") or 0) + 1)
             if attempt := give("""
 MISTAKES = [
     ("begins at the end, and ignores boots", "3.1", 1, FROM_THE_START, FROM_NOW, "old"),

@@ -1,24 +1,23 @@
 """3.6: a student's scheduler sends tasks to agents by Kafka."""
 
 import threading
-import time
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.redis_proxy import Command
 from dts_tools.course.servers import SESSION
-from dts_tools.course.stage2.election import TAKEOVER
+from dts_tools.course.stage2.election import READS, TAKEOVER
 from dts_tools.course.stage3.fake_scheduler import bus_of
 from dts_tools.course.step import BOTH, MANAGER, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import ONLY_FIRST, JournaledTask
-from dts_tools.lab.fair_clock import poll_until
+from dts_tools.lab.fair_clock import FairClock, poll_until
 
 AGENT, OTHER, SCHEDULER = "agent-1", "agent-2", "scheduler-1"
 WORKERS = (AGENT, "manager-1", SCHEDULER)
 TRIES = 3
 """How often the scheduler is killed before it sends, until the agent keeps its lease meanwhile."""
-SLOW = 0.4
+SLOW = 0.8
 """Seconds by which a command to Redis is delayed, so that an order which was sent before it arrives first."""
 
 
@@ -52,15 +51,22 @@ def check(trial: CheckRun) -> None:
 def _stores_first(trial: CheckRun) -> None:
     """Delay the scheduler's commands about a task. Raises CheckFailed if its order arrives before it is stored."""
     task = trial.task("careful", "echo stored")
-    held_since: dict[tuple[str, ...], float] = {}
+    held: dict[tuple[str, ...], FairClock] = {}
+    released: set[tuple[str, ...]] = set()
 
     def is_slow(command: Command) -> bool:
-        if task.key not in command or trial.redis.hexists(task.key, "attempt"):
+        if task.key not in command or command[0].upper() in READS or trial.redis.hexists(task.key, "attempt"):
             return False
-        return time.monotonic() - held_since.setdefault(tuple(command), time.monotonic()) < SLOW
+        held.setdefault(tuple(command), FairClock())
+        return tuple(command) not in released
 
     def ordered() -> tuple[bool, str]:
-        return any(task.id.encode() in order.body for order in bus_of(trial).orders(AGENT)), ""
+        due = [command for command, clock in list(held.items()) if clock.passed() >= SLOW]
+        found = any(task.id.encode() in order.body for order in bus_of(trial).orders(AGENT))
+        # Only a look that finds no order releases commands, so it does not matter how late the check is.
+        if not found:
+            released.update(due)
+        return found, ""
 
     # The first read connects, which takes longer than the delay.
     ordered()
