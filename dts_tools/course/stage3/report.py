@@ -1,6 +1,7 @@
 """3.2: only tell."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.messages import StartedAttempt, StatusUpdate, Update
@@ -133,12 +134,13 @@ def show(trial: CheckRun) -> None:
     first, second = (FakeScheduler(trial, agent) for agent in agents)
     for leader in (first, second):
         trial.await_(leader.registered(), within=15)
-    task = trial.task("report", "[ $TASK_ATTEMPT -gt 1 ] || sleep 3; echo by $TASK_ATTEMPT")
+    task = trial.task("report", "echo by $TASK_ATTEMPT", held=True)
     first.assign(task, first.boot())
     trial.await_(trial.runs(task, 1))
-    second.assign(task, second.boot(), attempt=2)
+    second.assign(replace(task, held=False), second.boot(), attempt=2)
     trial.see(trial.fields(task, status="SUCCESS", attempt="2", result="by 2\n"))
     trial.ask("show.ask")
+    task.go_on()
     trial.see(trial.fields(task, status="SUCCESS", attempt="2", agent="agent-2", result="by 1\n"))
     trial.tell("show.end")
 
