@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.redis_proxy import Command
+from dts_tools.course.servers import CALM
 from dts_tools.course.stage4.providers import FIRST, SECOND, start_providers, with_service
 from dts_tools.course.stage4.requests import API as NAME
 from dts_tools.course.stage4.requests import CREATED, Reply, post, post_until_accepted, queued
@@ -41,6 +42,7 @@ def check(trial: CheckRun) -> None:
 
 
 def _start(trial: CheckRun) -> None:
+    trial.session = CALM
     start_providers(trial, *with_service(trial, FIRST, SECOND))
     trial.start_all(*APIS)
 

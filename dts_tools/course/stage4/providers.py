@@ -7,6 +7,7 @@ from kazoo.exceptions import NoNodeError
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
+from dts_tools.course.servers import CALM
 from dts_tools.course.stage4.requests import API
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.lab.ports import LOOPBACK, free_ports
@@ -29,6 +30,8 @@ def writer(trial: CheckRun) -> str:
 
 def start_api(trial: CheckRun) -> None:
     """Start the API, also again, with a provider if the student has written the service."""
+    # If a session ended by itself on a busy machine, the API would find no provider.
+    trial.session = CALM
     start_providers(trial, *with_service(trial, FIRST))
     trial.start(API)
 
