@@ -18,7 +18,7 @@ from dts_tools.course.tasks import JournaledTask
 from dts_tools.lab.fair_clock import poll_until
 
 AWAY = 2.0
-"""How long Redis is away, in seconds. Leases last longer: a second attempt would hide a lost report."""
+"""How long Redis is away, in seconds. No lease expires meanwhile: a second attempt would hide a lost report."""
 IDLE = 2.0
 """A pause without tasks, in seconds, in which nothing should be logged."""
 FLOOD = 30
@@ -66,6 +66,8 @@ def _outage(trial: CheckRun) -> None:
     trial.did(f"# Redis is away for {AWAY:.0f} seconds")
     for cable in trial.cables.values():
         cable.take_away()
+    # The outage takes longer on a busy machine, and the agent's lease has to outlast it.
+    trial.redis.persist("agent:agent-1")
     running.go_on()
     trial.wait(AWAY)
     for name in trial.cables.keys() - {"manager-1"}:
