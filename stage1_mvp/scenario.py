@@ -20,10 +20,11 @@ from dts_tools.demo.engine.scenario import (
 )
 from dts_tools.demo.probes.bus import dead_letter, queue_length
 from dts_tools.demo.probes.logs import agent_logged
-from dts_tools.demo.probes.members import lease, member, process
+from dts_tools.demo.probes.members import lease, lease_lasts, member, process
 from dts_tools.demo.probes.tasks import fields, has_authors, output, same_field, status_sequence, verbs
 
 AGENT = "agent-1"
+LEASE = 2
 ONCE = ("submit", "assign", "start", "report")
 """What is done to a task that runs once."""
 
@@ -135,7 +136,12 @@ BEATS = (
         "back",
         Do(InjectFault("start", "redis")),
         Do(Push("later", "echo here we are again")),
-        Claim("on", fields("later", status="SUCCESS"), shows="waits-for-redis"),
+        # Until the lease is renewed, the agent may still lose it because of the outage, and with it the next task.
+        Claim(
+            "on",
+            all_of(fields("later", status="SUCCESS"), lease_lasts(AGENT, LEASE - A_WHILE)),
+            shows="waits-for-redis",
+        ),
         Claim(
             "kept",
             fields("hello", status="SUCCESS", result="working\nhello, world\n"),
@@ -183,7 +189,7 @@ SCENARIO = Scenario(
     BEATS,
     LEDGER,
     texts="stage1_mvp.lesson",
-    settings={"DTS_LEASE": "2", "DTS_GRACE": "1", "DTS_SLOTS": "2"},
+    settings={"DTS_LEASE": str(LEASE), "DTS_GRACE": "1", "DTS_SLOTS": "2"},
     next_commands=(
         "dts up 1 -d",
         'eval "$(dts env)"',

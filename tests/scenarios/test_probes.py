@@ -167,6 +167,11 @@ CASES: list[tuple[Probe, SystemSnapshot, list[SystemSnapshot]]] = [
         picture(leases={"x": LeaseSnapshot("x", {})}),
         [picture(leases={"x": LeaseSnapshot("x", {"boot": "b"})})],
     ),
+    (
+        members.lease_lasts("x", 1.5),
+        picture(leases={"x": LeaseSnapshot("x", {"boot": "b"}, 1.9)}),
+        [picture(leases={"x": LeaseSnapshot("x", {"boot": "b"}, 0.9)})],
+    ),
     (members.registered("agent", 0), registry(), [registry(agents={"x": {}})]),
     (members.unregistered("a"), registry(A), [picture(A), registry(WAITS), registry(A, agents={"x": {}})]),
     (

@@ -61,6 +61,15 @@ def lease(agent: str, *, held: bool) -> Probe:
     )
 
 
+def lease_lasts(agent: str, seconds: float) -> Probe:
+    """The agent's lease is valid for more than so many seconds."""
+    return Probe(
+        lambda picture: agent in picture.leases and picture.leases[agent].left > seconds,
+        True,
+        lambda names: names.redis_cli("PTTL", names.keys.agent(agent)),
+    )
+
+
 def registered(role: str, count: int) -> Probe:
     """So many members with this role (agent or scheduler) are registered."""
 
