@@ -128,10 +128,11 @@ class Narrator:
 
     def _wait(self, scene: _Scene, line: Text) -> None:
         """Show a line in the middle of a step, for as long as the pace wants."""
+        # Before the line appears, so that a quick answer to it is not ignored.
+        self._pace.settle()
         scene.awaited = line
         if not self._live:
             self._console.print(line, soft_wrap=True)
-        self._pace.settle()
         self._pace.rest(" ".join(one.plain for one in scene.done[-READ:]))
         scene.awaited = None
 
