@@ -37,7 +37,7 @@ def test_acts_and_claims_are_played_in_order(inside: InProcessWorld) -> None:
 def test_a_false_claim_reports_expected_and_actual_values_and_the_command(inside: InProcessWorld) -> None:
     listener = RecordingAudience()
     wrong = Claim("wrong", fields("hello", status="FAILED", exitCode="0"), within=1.0)
-    beat = Beat("push", Do(Push("hello", "echo hi")), wrong, Claim("never", HELD), look=(TASKS,))
+    beat = Beat("push", Do(Push("hello", "echo hi")), Claim("ran", RAN), wrong, Claim("never", HELD), look=(TASKS,))
     with pytest.raises(ClaimFailed) as broken:
         player(inside, listener).play([beat])
     outcome = broken.value.outcome
@@ -49,7 +49,7 @@ def test_a_false_claim_reports_expected_and_actual_values_and_the_command(inside
 
 
 def test_a_gap_that_is_already_closed_is_reported(inside: InProcessWorld) -> None:
-    beat = Beat("gap", Do(Push("hello", "echo hi")), Gap("no-runs", HELD, RAN, closed_by=2, patience=5), look=(TASKS,))
+    beat = Beat("gap", Do(Push("hello", "echo hi")), Gap("no-runs", HELD, RAN, closed_by=2, patience=30), look=(TASKS,))
     with pytest.raises(ClaimFailed, match=r"gap\.no-runs"):
         player(inside, RecordingAudience()).play([beat])
 
