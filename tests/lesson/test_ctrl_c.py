@@ -152,7 +152,8 @@ def ctrl_c(screen: Screen, dts: Dts, moment: Moment) -> int:
     screen.interrupt()
     code = screen.ends()
     until(lambda: all(is_free(port) for port in ports), what=f"ports {ports} to be free")
-    return code
+    # If the signal comes while Python sets itself up, its exit code is 1.
+    return BY_SIGNAL if code == 1 and screen.raw.startswith("^CFatal Python error: init_") else code
 
 
 def assert_clean_exit(screen: Screen) -> None:
