@@ -1,5 +1,6 @@
 """A terminal with a simulated user."""
 
+import codecs
 import contextlib
 import fcntl
 import os
@@ -19,6 +20,8 @@ from tests.lesson.conftest import DTS
 FOREGROUND = ("env", "--default-signal=INT", "setsid", "--ctty")
 """Starts a program like a shell does: in the foreground of the terminal, with default signal handlers."""
 CONTROL = re.compile(r"\x1b\[[0-9;?]*[a-zA-Z]|\r")
+UNFINISHED = re.compile(r"\x1b(?:\[[0-9;?]*)?\Z")
+"""The beginning of a control sequence, at the end of what was read so far."""
 
 
 class Screen:
@@ -38,7 +41,8 @@ class Screen:
         os.close(inside)
         self.raw = ""
         """The whole output so far."""
-        self._text = ""
+        self._text = self._unfinished = ""
+        self._decoder = codecs.getincrementaldecoder("utf-8")(errors="replace")
 
     def __enter__(self) -> Self:
         return self
@@ -96,7 +100,10 @@ class Screen:
             # Reading fails if no process has the terminal open.
             with contextlib.suppress(OSError):
                 data = os.read(self._terminal, 65536)
-        text = data.decode(errors="replace")
+        # A read may end in the middle of a character or of a control sequence.
+        text = self._decoder.decode(data)
         self.raw += text
-        self._text += CONTROL.sub("", text)
+        text = self._unfinished + text
+        self._unfinished = "".join(UNFINISHED.findall(text))
+        self._text += CONTROL.sub("", text.removesuffix(self._unfinished))
         return bool(data)
