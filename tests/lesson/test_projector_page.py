@@ -37,10 +37,11 @@ def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
         chrome.find_element(By.TAG_NAME, "body").send_keys(Keys.PAGE_DOWN)
         _shows(chrome, "#key", "死掉的进程无法善后")
         _shows(chrome, ".node.agent.dead", "agent-1")
+        # A menu that opens before the demo waits has disabled buttons.
+        _shows(chrome, "#next:enabled", "下一步")
         _click(chrome, ".node.agent")
         _click(chrome, "#menu button")
         _shows(chrome, ".node.agent.running", "agent-1")
-        _shows(chrome, "#next:enabled", "下一步")
         _click(chrome, "#next")
         _shows(chrome, "#key", "演示结束")
         _shows(chrome, "#where", "小结")
