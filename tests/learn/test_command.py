@@ -11,6 +11,7 @@ import pytest
 from dts_tools.course.course import solutions_of
 from dts_tools.course.stage5.broken import OPEN
 from dts_tools.lab.home import Home
+from dts_tools.lab.processes import command_line_of
 from dts_tools.lab.until import until
 from tests.lesson.conftest import Dts, place
 from tests.lesson.screen import Screen
@@ -130,7 +131,7 @@ def test_ctrl_c_leaves_nothing_also_of_a_program_that_refuses_to_end(dts: Dts) -
     Path("agent.py").write_text(program)
     Path("learn.toml").write_text('agent = "python agent.py"')
     running = dts.start("learn")
-    until(lambda: any("agent.py" in " ".join(one.cmdline()) for one in dts.processes()), 80)
+    until(lambda: any("agent.py" in " ".join(command_line_of(one.pid)) for one in dts.processes()), 80)
     running.send_signal(signal.SIGINT)
     assert running.wait(80) == 130
     running.communicate()

@@ -49,7 +49,12 @@ class Dts:
     def processes(self) -> list[psutil.Process]:
         """Return all processes that use this folder: commands, servers, agents and tasks."""
         needle = os.fsencode(self.tmp.parent) + b"/"
-        return [psutil.Process(pid) for pid in psutil.pids() if needle in proc_file(pid, "environ")]
+        found = []
+        for pid in psutil.pids():
+            with contextlib.suppress(psutil.NoSuchProcess):
+                if needle in proc_file(pid, "environ"):
+                    found.append(psutil.Process(pid))
+        return found
 
     def ports(self) -> list[int]:
         """Return the ports on which its processes listen."""
@@ -111,7 +116,7 @@ def place(parent: Path) -> Iterator[Dts]:
 
 @contextmanager
 def _running(dts: Dts) -> Iterator[None]:
-    started = dts("up", "1", "-d", DTS_SLOTS="2", DTS_LEASE="2")
+    started = dts("up", "1", "-d", DTS_SLOTS="2", DTS_LEASE="9")
     assert started.returncode == 0, started.stderr
     yield
     dts("down")

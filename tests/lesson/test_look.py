@@ -3,11 +3,13 @@
 import json
 import re
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from redis import Redis
 
 from common.transports.redis.client import connect
+from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.until import until
 from tests.lesson.conftest import Dts
 from tests.lesson.screen import Screen
@@ -38,7 +40,7 @@ def test_a_snapshot_shows_all_panels_with_their_commands(running: Dts, redis: Re
     assert re.search(r"^# queues\t.*LRANGE queue:tasks 0 -1", ended.stdout, re.MULTILINE)
     assert re.search(r"^queue:tasks:dead\t1\tnot JSON.* ← no task at all$", ended.stdout, re.MULTILINE)
     assert re.search(r"^# agents\tdts redis HGETALL agent:agent-1", ended.stdout, re.MULTILINE)
-    assert re.search(r"^agent-1\theld\t0\t2\t\d+\t\w{26}\t(?:[01]\.\d|2\.0) s$", ended.stdout, re.MULTILINE)
+    assert re.search(r"^agent-1\theld\t0\t2\t\d+\t\w{26}\t\d\.\d s$", ended.stdout, re.MULTILINE)
     assert re.search(r"^# processes\tdts ps", ended.stdout, re.MULTILINE)
     assert re.search(r"^redis\trunning\t\d+$", ended.stdout, re.MULTILINE)
 
@@ -57,7 +59,8 @@ def test_looking_changes_nothing(running: Dts, redis: Redis) -> None:
 def test_the_json_document_has_the_same_data(running: Dts, redis: Redis) -> None:
     _run(redis, "hello", "echo hi")
     redis.lpush("queue:tasks", '{"taskId":"long","content":"exec sleep 600"}')
-    until(lambda: redis.hget("task:long", "status") == "RUNNING")
+    # The status is stored before the process starts.
+    until(lambda: [one.name for one in task_processes(running.home)] == ["sleep"])
     document = json.loads(running("look", "--json").stdout)
     assert document["counts"]["SUCCESS"] == 1
     assert [task["taskId"] for task in document["tasks"]] == ["long", "hello"]
@@ -83,12 +86,16 @@ def test_control_characters_in_output_are_escaped(running: Dts, redis: Redis, ar
 
 
 @pytest.mark.long
-def test_on_a_terminal_changes_are_shown_live_and_q_quits(running: Dts, redis: Redis) -> None:
+def test_on_a_terminal_changes_are_shown_live_and_q_quits(running: Dts, redis: Redis, tmp_path: Path) -> None:
+    gate = tmp_path / "go"
     with Screen(["look"], running.environment(), size=(50, 140)) as screen:
         screen.shows("q or Ctrl-C: quit")
-        redis.lpush("queue:tasks", '{"taskId":"slow","content":"sleep 1; echo done"}')
+        redis.lpush(
+            "queue:tasks", json.dumps({"taskId": "slow", "content": f"until [ -e {gate} ]; do sleep 0.05; done"})
+        )
         screen.shows("PENDING → SCHEDULED → RUNNING ")
         screen.shows("start by agent-1")
+        gate.touch()
         screen.shows("PENDING → SCHEDULED → RUNNING → SUCCESS")
         screen.shows("report by agent-1")
         _print_hostile(redis)

@@ -7,6 +7,7 @@ import pytest
 from redis import Redis
 
 from common.transports.redis.client import connect
+from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.home import Home
 from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
@@ -60,7 +61,8 @@ def test_a_false_claim_shows_both_values_and_the_others_are_still_checked(own_re
     with Imposter(server.url):
         ended = dts("verify", "1", "--redis-url", server.url, "--within", "0.5")
     assert ended.returncode == 1, ended.stdout + ended.stderr
-    assert re.search(r"✗ The command ran and ended well\.\n.*\n +expected  status=SUCCESS .*\n +actual  ", ended.stdout)
+    # The only claim of the third step. Others come after a claim that is true only if the imposter is quick.
+    assert re.search(r"✗ The script added .*\n.*\n +expected  status=SUCCESS .*\n +actual  ", ended.stdout)
 
 
 @pytest.mark.long
@@ -94,6 +96,7 @@ def test_without_an_agent_or_without_redis_nothing_can_be_checked(up: Dts, own_r
 def test_if_all_slots_are_in_use_or_another_stage_runs_nothing_can_be_checked(up: Dts) -> None:
     for _ in range(2):
         assert up("submit", "sleep 600").returncode == 0
+    until(lambda: len({one.task_id for one in task_processes(up.home)}) == 2, what="both tasks to run")
     ended = up("verify", "1", "--within", "1")
     assert ended.returncode == 2, ended.stdout
     assert "all 2 slots are taken" in ended.stdout

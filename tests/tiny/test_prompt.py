@@ -15,6 +15,7 @@ import urllib3
 from redis import AuthenticationError, Redis
 
 from dts_tools.demo.engine.texts import load
+from dts_tools.lab.processes import command_line_of
 from dts_tools.lab.until import until
 from dts_tools.tiny import clients
 from dts_tools.tiny.playground import Mistake, Playground, playground
@@ -84,7 +85,7 @@ def test_no_process_is_left_not_even_the_command_of_a_killed_agent(ending: signa
         assert tiny.stdin
         tiny.stdin.write(b"submit sleep 600\n")
         family = psutil.Process(tiny.pid)
-        until(lambda: any(one.cmdline() == ["sleep", "600"] for one in _alive(family.children(recursive=True))), 90)
+        until(lambda: any(command_line_of(one.pid) == ["sleep", "600"] for one in family.children(recursive=True)), 90)
         started = family.children(recursive=True)
         tiny.stdin.write(b"kill agent-1\nstart agent-1\nfreeze agent-1\nhelp\n")
         until(lambda: "> help" in printed.read_text())
