@@ -22,6 +22,7 @@ from dts_tools.demo.engine.leftovers import (
     spooled_bytes,
 )
 from dts_tools.doctor.history.leftovers import check_leftovers
+from dts_tools.lab.until import until
 from tests.doctor.conftest import NoWaitClock
 from tests.store.task_driver import TaskDriver
 
@@ -43,6 +44,7 @@ def test_a_registered_agent_without_a_lease_is_a_leftover(redis: Redis, keys: Ke
     assert leases.take("replaced", "new", 60, {"slots": 1})
     for agent, boot in (("sound", "b1"), ("replaced", "old"), ("gone", "b1")):
         registry.register("live-agents", agent, {"boot": boot})
+    until(lambda: len(registry.members("live-agents")) == 3)
     assert [text.partition(":")[0] for text in agents_without_lease(registry, store)] == [
         "live-agents/gone",
         "live-agents/replaced",
