@@ -63,7 +63,9 @@ class StudentPrograms:
     """Their cables to ZooKeeper."""
     session: float = SESSION
     """The session timeout for programs that are started next, in seconds."""
-    unanswered_while: Expectation | None = None
+    slowness: float = 0.0
+    """The delay of each answer of ZooKeeper, in seconds, for programs that are started next."""
+    unanswered_while: Expectation | None = field(default=None, kw_only=True)
     """ZooKeeper's answers to all programs wait while this is met. The threads of the cables look at it."""
     run: str = field(default_factory=lambda: secrets.token_hex(4))
     """An id, by which the processes and files of this check are found."""
@@ -188,7 +190,7 @@ class StudentPrograms:
         }
         lines: list[FaultProxy] = [cable]
         if self.servers.zookeeper_port:
-            line = self.lines[name] = DelayProxy(self.servers.zookeeper_port, self._unanswered)
+            line = self.lines[name] = DelayProxy(self.servers.zookeeper_port, self.slowness, self._unanswered)
             settings |= {"DTS_ZOOKEEPER": f"{LOOPBACK}:{line.port}", "DTS_SESSION": f"{self.session:g}"}
             lines.append(line)
         if self.servers.bus:
