@@ -4,8 +4,8 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import time
+from threading import Event
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
@@ -56,10 +56,12 @@ def handle(message: str) -> None:
     redis.hset(key, mapping=run(task["content"], attempt))
 
 
-signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+# Not sys.exit(): it raises an exception at any line, and kazoo ignores those at some.
+stopping = Event()
+signal.signal(signal.SIGTERM, lambda *_: stopping.set())
 zookeeper.start()
 try:
-    while True:
+    while not stopping.is_set():
         try:
             message = redis.lindex(in_hand, -1) if registered() else None
         except KazooException:

@@ -5,8 +5,8 @@ import os
 import secrets
 import signal
 import subprocess
-import sys
 import time
+from threading import Event
 
 from kafka import KafkaConsumer, TopicPartition
 from kazoo.client import KazooClient
@@ -61,10 +61,12 @@ def handle(message: bytes) -> None:
         redis.hset(key, mapping=run(redis.hget(key, "content"), task["attempt"]))
 
 
-signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+# Not sys.exit(): it raises an exception at any line, and kazoo ignores those at some.
+stopping = Event()
+signal.signal(signal.SIGTERM, lambda *_: stopping.set())
 zookeeper.start()
 try:
-    while True:
+    while not stopping.is_set():
         try:
             ready = registered()
         except KazooException:

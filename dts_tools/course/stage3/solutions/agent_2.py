@@ -5,9 +5,9 @@ import os
 import secrets
 import signal
 import subprocess
-import sys
 import time
 from itertools import count
+from threading import Event
 from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
@@ -75,10 +75,12 @@ def handle(message: bytes) -> None:
         report(task, result=result, offset=0, log=result["output"])
 
 
-signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+# Not sys.exit(): it raises an exception at any line, and kazoo ignores those at some.
+stopping = Event()
+signal.signal(signal.SIGTERM, lambda *_: stopping.set())
 zookeeper.start()
 try:
-    while True:
+    while not stopping.is_set():
         try:
             ready = registered()
         except KazooException:

@@ -5,10 +5,9 @@ import os
 import secrets
 import signal
 import subprocess
-import sys
 import time
 from itertools import count
-from threading import Thread
+from threading import Event, Thread
 from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
@@ -114,12 +113,14 @@ def handle(message: bytes) -> None:
         held.remove(task)
 
 
-signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+# Not sys.exit(): it raises an exception at any line, and kazoo ignores those at some.
+stopping = Event()
+signal.signal(signal.SIGTERM, lambda *_: stopping.set())
 zookeeper.start()
 renew()
 Thread(target=beat, daemon=True).start()
 try:
-    while True:
+    while not stopping.is_set():
         try:
             ready = registered()
         except KazooException:

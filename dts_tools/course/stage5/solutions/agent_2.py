@@ -5,9 +5,8 @@ import os
 import secrets
 import signal
 import subprocess
-import sys
 import time
-from threading import Thread
+from threading import Event, Thread
 from typing import Any
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
@@ -118,11 +117,13 @@ def handle(message: bytes) -> None:
         log("ended", **task, exitCode=result["exit_code"])
 
 
-signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+# Not sys.exit(): it raises an exception at any line, and kazoo ignores those at some.
+stopping = Event()
+signal.signal(signal.SIGTERM, lambda *_: stopping.set())
 zookeeper.start()
 Thread(target=keep_alive, daemon=True).start()
 try:
-    while True:
+    while not stopping.is_set():
         try:
             if registered():
                 for records in orders.poll(timeout_ms=200).values():
