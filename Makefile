@@ -7,8 +7,8 @@ ARGS ?=
 # Tests wait more than they compute: six run at once, also on two cores. With more, or with a session for each, agents
 # miss their short leases. Chosen ones run in one process, which starts sooner.
 WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,6)
-# The newest stage in the tree.
-N ?= $(lastword $(sort $(foreach stage,$(dir $(wildcard stage[1-9]*_*/scenario.py)),$(firstword $(subst _, ,$(stage:stage%=%))))))
+# The stage of `make demo`.
+N ?= 1
 
 BIN := .venv/bin
 RUN := .venv/.ready-to-run
@@ -19,30 +19,39 @@ DOCS := .venv/.ready-to-document
 PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadgroup
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all check docs fmt setup clean format lint types layers unused linux
+.PHONY: help demo test test-long test-all check static docs reference fmt setup clean format lint types layers unused linux
 
 help: ## show this
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-demo: linux $(RUN) ## install what is needed, then show the newest stage at work (N=1 chooses, ARGS=--step waits for a key)
+demo: linux $(RUN) ## install what is needed, then show stage 1 at work (N=5 shows the whole system, ARGS=--step waits for a key)
 	@$(BIN)/dts demo $(N) $(ARGS)
 
 test: linux $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
 	$(PYTEST) -m 'not long' $(ARGS)
 
+test-long: linux $(DEV) ## run the tests that `make test` leaves out
+	$(PYTEST) -m long $(ARGS)
+
 test-all: linux $(DEV) ## run all tests, also the long ones, in about 30 minutes (ARGS='-k word' chooses)
 	$(PYTEST) $(ARGS)
 
-check: linux format lint types layers unused test ## all that must hold before a commit
+check: linux static test ## all that must hold before a commit
+
+static: format lint types layers unused ## the checks that run no test
 
 docs: $(DOCS) ## build the documentation as a site, in build/docs/site; fails on a broken link or anchor
 	@$(BIN)/python -m dts_tools.manual.site
+
+reference: $(DEV) ## rewrite the generated tables in docs/ from the code
+	@$(BIN)/python -m tests.reference
 
 fmt: $(DEV) ## format the code and mend what can be mended by itself
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
 setup: $(DEV) ## only install, into .venv
+	@echo 'Next: . $(BIN)/activate && dts'
 
 clean: ## stop what `dts up` runs here, and remove .venv and caches; tasks and schedules stay in .dts
 	@if [ -d .dts ] && [ -x $(BIN)/dts ]; then export DTS_HOME=.dts; $(BIN)/dts down --keep-data && $(BIN)/dts infra down --keep-data; fi

@@ -26,12 +26,13 @@ from common.domain.task import Submission
 from common.process.running import SWITCH_INTERVAL
 from common.process.service import ServiceHost
 from common.process.settings import Settings
-from common.rpc.client import Line, RpcClient
+from common.rpc.client import RpcClient
+from common.rpc.connections import RpcConnection
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
-from dts_tools.cli.views.console import print_table
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import SERVERS_ONLY
+from dts_tools.output.console import print_table
 from stage4_api.api.app import create_app
 from stage4_api.api.server import ApiServer
 from stage4_api.manager.service import RemoteService
@@ -52,7 +53,7 @@ def serve(manager: str) -> None:
     sys.setswitchinterval(SWITCH_INTERVAL)
     clock = SystemClock()
     settings = Settings.load({}, api_listen="127.0.0.1:0", api="costs")
-    caller = RpcClient(lambda: [manager], lambda address: Line(address, SECRET, SERVICE, 5), 5, clock)
+    caller = RpcClient(lambda: [manager], lambda address: RpcConnection(address, SECRET, SERVICE, 5), 5, clock)
     app = create_app(RemoteService(caller), settings, clock, IdGenerator(clock), ready=str)
     bare, api = flask.Flask("bare"), app.wsgi_app
     bare.add_url_rule("/bare", "bare", lambda: {"status": "ok"})

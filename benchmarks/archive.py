@@ -34,7 +34,7 @@ from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.stages import stage
 from dts_tools.lab.until import until
-from stage5_ops.archive.keys import ArchiveKeys
+from stage5_ops.history.archive.keys import ArchiveKeys
 from tests.stage5.roles import roles
 
 OUTPUT = 20_000

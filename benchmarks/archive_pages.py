@@ -30,7 +30,10 @@ PATHS = (
     "/tasks?agent=old-worker",
     "/tasks?tag=customer=c42",
     "/tasks?search=backup",
-    *(f"/tasks?grep={text}" for text in ("processed", "connection+refused", "磁盘", "checksum+mismatch", "segfault")),
+    *(
+        f"/tasks?grep={text}&quick=true"
+        for text in ("processed", "connection+refused", "磁盘", "checksum+mismatch", "segfault")
+    ),
 )
 
 

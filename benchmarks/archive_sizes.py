@@ -18,8 +18,8 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.until import until
-from stage5_ops.archive.moving.mover import Mover, Timing
-from stage5_ops.archive.opening import Archive, open_archive
+from stage5_ops.history.archive.moving.mover import Mover, Timing
+from stage5_ops.history.archive.opening import Archive, open_archive
 
 LONG_COMMAND = f"{COMMAND} --exclude /var/cache --exclude /var/tmp --to /mnt/backups"
 """Redis needs more memory for a hash that has a value of more than 64 bytes."""

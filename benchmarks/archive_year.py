@@ -30,10 +30,10 @@ from common.domain.query import Query
 from common.domain.status import Status
 from common.process.settings import Settings
 from dts_client import Client
-from stage5_ops.archive.opening import Archive, open_archive
-from stage5_ops.archive.sql import audit, writing
-from stage5_ops.archive.sql.database import ArchiveDatabase
-from stage5_ops.archive.sql.records import TaskKey
+from stage5_ops.history.archive.opening import Archive, open_archive
+from stage5_ops.history.archive.sql import audit, writing
+from stage5_ops.history.archive.sql.database import ArchiveDatabase
+from stage5_ops.history.archive.sql.records import TaskKey
 from tests.server.running import ServerProcess
 
 AIM_MS, AIM_SEARCH_MS, AIM_RATIO, AIM_RATE = 200, 2000, 2, 1000
@@ -159,7 +159,8 @@ def reads(database: ArchiveDatabase) -> dict[str, Callable[[], object]]:
         return f"{len(found.entries)}{'+' if found.next_cursor else ''}"
 
     def job_page(job: str) -> int:
-        keys = [TaskKey(run.run.partition(":")[2], run.created_ms) for run in database.job_runs(job, 50)]
+        runs = database.runs_of_jobs([job], 50)[job]
+        keys = [TaskKey(run.run.partition(":")[2], run.created_ms) for run in runs]
         return len(database.workflows_by_key(keys)) + len(database.tasks(keys, with_outputs=False))
 
     now = time.time()

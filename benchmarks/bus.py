@@ -9,7 +9,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from datetime import datetime
+from resource import RUSAGE_SELF, getrusage
 
 import click
 from kafka import TopicPartition
@@ -19,17 +19,18 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission
+from common.domain.timestamps import to_seconds
+from common.messaging.kafka.bus import KafkaBus, status_topic
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.transports.kafka.bus import KafkaBus, status_topic
 from common.transports.kafka.client import KafkaConnections
 from common.transports.redis.client import connect
-from dts_tools.cli.views.console import print_table
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.stages import stage
 from dts_tools.lab.until import until
+from dts_tools.output.console import print_table
 from stage3_kafka.manager.manager import Manager
 from tests.stage3.backlog import TYPE, make_backlog
 
@@ -106,7 +107,7 @@ def newcomer() -> float:
             task = until(lambda: (store.get(one.task_id) or None) if _begun(store, one.task_id) else None, within=20)
             starting.join()
             assert task
-            return datetime.fromisoformat(task.started_at).timestamp() - seen[0]
+            return to_seconds(task.started_at) - seen[0]
 
 
 def _begun(store: TaskStore, task_id: str) -> bool:
@@ -158,6 +159,7 @@ def costs(*, rounds: int, updates: int, together: int, tasks: int) -> None:
         ("updates by a bare poll", f"{statistics.median(polled):,.0f}/s", ""),
         ("one beside the other", "", f"{statistics.median(a / b for a, b in zip(applied, polled, strict=True)):.1%}"),
         ("registered to first task begun", f"{statistics.median(first):.3f} s", f"worst {max(first):.3f} s"),
+        ("most memory of this process, the manager", f"{getrusage(RUSAGE_SELF).ru_maxrss / 1024:.0f} MiB", ""),
     ]
     if tasks:
         click.echo(f"{tasks:,} tasks without a fault", err=True)

@@ -20,12 +20,12 @@ from benchmarks.open_pages import MEASURED, shares
 from common.domain.schedules.schedule import Schedule
 from common.domain.task import Submission
 from common.process.settings import Settings
-from dts_tools.cli.views.console import print_table
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
 from dts_tools.lab.stages import stage
 from dts_tools.lab.until import until
+from dts_tools.output.console import print_table
 from stage5_ops.console.assets import FOLDER as ASSETS
 from stage5_ops.console.caching_service import FRESH
 from tests.servers import RedisProcess

@@ -17,8 +17,8 @@ from typing import Any
 import click
 
 from common.store.tasks import TaskStore
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.joined.servers import Site
 from tests.stage5.console.login import log_in
 

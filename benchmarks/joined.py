@@ -33,9 +33,9 @@ from common.domain.task import Submission
 from common.process.environment import without_settings
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
-from stage5_ops.server.children import die_with
-from stage5_ops.server.data_directory import DataDirectory
-from stage5_ops.server.shared_keys import SharedKeys
+from stage5_ops.base.children import die_with
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.hosting.server.shared_keys import SharedKeys
 from tests.certificates import create_certificate
 from tests.joined.servers import Site
 

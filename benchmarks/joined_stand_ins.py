@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 from common.domain.versions import FIELDS
 from dts_tools.lab.until import until
-from stage5_ops.gateway.protocol import LONGEST_WAIT, PREFIX, credential_hash
+from stage5_ops.base.agent_api.protocol import LONGEST_WAIT, PREFIX, credential_hash
 
 JOINING_AT_ONCE = 8
 

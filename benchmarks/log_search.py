@@ -1,4 +1,4 @@
-"""Measures searches in output and a job's year: `python -m benchmarks.log_search URL --rows 200000`.
+"""Measures quick searches and a job's year: `python -m benchmarks.log_search URL --rows 200000`.
 
 URL is that of a database for this benchmark alone. Rows are added until it has so many, so a second run with 2000000
 continues the first. Every log is longer than the part that is indexed, and each line has numbers that differ.
@@ -15,12 +15,13 @@ import click
 
 from common.domain.query import Query
 from common.domain.status import Status
-from stage5_ops.archive.sql.database import ArchiveDatabase
-from stage5_ops.archive.sql.lists.run_totals import totals_between
-from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask
-from stage5_ops.archive.sql.search.excerpts import HEAD, TAIL
-from stage5_ops.archive.sql.search.text_search import TextSearch
-from stage5_ops.log_search.search import SECONDS
+from stage5_ops.history.archive.sql.database import ArchiveDatabase
+from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask
+from stage5_ops.history.archive.sql.run_totals import totals_between
+from stage5_ops.history.archive.sql.search.excerpts import HEAD, TAIL
+from stage5_ops.history.archive.sql.search.search_text import SearchRequest, matching_line
+from stage5_ops.history.archive.sql.text_search import TextSearch
+from stage5_ops.history.log_search.search import SECONDS
 
 BEGIN, STEP_MS, DAY_MS = 1_767_225_600_000, 15_000, 86_400_000
 """A row every 15 seconds, so that 2 million are a year. Every fourth is a run of the job `minutely`."""
@@ -62,10 +63,11 @@ def _fill(database: ArchiveDatabase, rows: int) -> None:
 
 def _search(database: ArchiveDatabase, text: str, query: Query) -> str:
     """Search as one request does."""
-    search, found, cursor, deadline = TextSearch(database, text, query, None), 0, "", time.monotonic() + SECONDS
+    search = TextSearch(database, SearchRequest(text, query, quick=True))
+    found, cursor, deadline = 0, "", time.monotonic() + SECONDS
     while True:
-        hits, cursor = search.step(50 - found, cursor)
-        found += len(hits)
+        candidates, cursor = search.candidates(50 - found, cursor)
+        found = min(50, found + sum(bool(matching_line(text, one.logs[0].excerpt, 1)) for one in candidates))
         if found == 50 or not cursor or time.monotonic() > deadline:
             return f"{found} found{', not finished' if cursor and found < 50 else ''}"
 

@@ -12,7 +12,7 @@ from functools import partial
 import click
 
 from common.process.logs import JsonFormatter, TextFormatter, log_by_outcome
-from dts_tools.cli.views.console import print_table
+from dts_tools.output.console import print_table
 
 LINES, ROUNDS = 20_000, 7
 BATCH = 200

@@ -1,5 +1,7 @@
 """How fast an agent masks secrets in output, and what masking costs a task that prints little.
 
+All figures are by processor time.
+
 python -m benchmarks.masking [--megabytes 200] [--secrets 20]
 """
 
@@ -11,8 +13,8 @@ from base64 import b64encode
 
 import click
 
-from stage5_ops.secrets.agent.forms import printed_forms
-from stage5_ops.secrets.agent.output import MaskedOutput
+from stage5_ops.access.secrets.forms import printed_forms
+from stage5_ops.agents.secrets.output import MaskedOutput
 
 WRITE = 65_536
 """What an agent reads from a busy task at once."""
@@ -53,21 +55,21 @@ def make_log(chance: random.Random, leaked: list[str]) -> bytes:
 
 def megabytes_per_second(secrets: list[str], sample: bytes, megabytes: int) -> float:
     writes = [sample[at : at + WRITE] for at in range(0, SAMPLE, WRITE)] * max(1, megabytes * 10**6 // SAMPLE)
-    begun = time.perf_counter()
+    begun = time.process_time()
     output = MaskedOutput(Discard(), printed_forms(secrets))
     for data in writes:
         output.write(data)
     output.flush()
-    return len(writes) * WRITE / 1e6 / (time.perf_counter() - begun)
+    return len(writes) * WRITE / 1e6 / (time.process_time() - begun)
 
 
 def milliseconds_per_task(secrets: list[str], tasks: int = 50) -> float:
-    begun = time.perf_counter()
+    begun = time.process_time()
     for _ in range(tasks):
         output = MaskedOutput(Discard(), printed_forms(secrets))
         output.write(b"done\n")
         output.flush()
-    return 1000 * (time.perf_counter() - begun) / tasks
+    return 1000 * (time.process_time() - begun) / tasks
 
 
 def main() -> None:
@@ -83,6 +85,8 @@ def main() -> None:
     }
     for name, sample in samples.items():
         click.echo(f"{name:40}{megabytes_per_second(secrets, sample, options.megabytes):8.0f} MB/s")
+    wordy = megabytes_per_second([*secrets, "postgres-Xk3!pw27"], samples["text log"], options.megabytes)
+    click.echo(f"{'text log, a word of a secret in each line':42}{wordy:6.0f} MB/s")
     for some in (secrets[-1:], secrets):
         click.echo(f"{f'a task with one line, secrets: {len(some)}':40}{milliseconds_per_task(some):8.2f} ms")
 

@@ -16,11 +16,11 @@ from common.rpc.providers import provider_addresses
 from dts_tools.bench.machine import measuring_background_load
 from dts_tools.bench.system import Target
 from dts_tools.bench.throughput import drain
-from dts_tools.cli.views.console import print_table
 from dts_tools.demo.engine.metrics import METRICS
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import stage
-from stage5_ops.metrics.endpoint import FRESH
+from dts_tools.output.console import print_table
+from stage5_ops.system.metrics.endpoint import FRESH
 
 SCRAPES = 50
 AGAIN = 1.25 * FRESH

@@ -20,7 +20,8 @@ from common.domain.attempt import Attempt
 from common.domain.ids import IdGenerator
 from common.domain.task import Submission
 from common.process.service import ServiceHost
-from common.rpc.client import RpcClient, RpcConnection
+from common.rpc.client import RpcClient
+from common.rpc.connections import RpcConnection
 from common.rpc.server import RpcServer
 from common.service.store_service import StoreService
 from common.store.attempts import Assignment
@@ -28,9 +29,9 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
-from dts_tools.cli.views.console import print_table
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import SERVERS_ONLY
+from dts_tools.output.console import print_table
 from stage4_api.manager.service import RemoteService, methods
 
 SECRET, SERVICE = "costs", "costs"

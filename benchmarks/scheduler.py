@@ -26,10 +26,10 @@ from common.store.tasks import TaskStore
 from common.strategies.lookup import load_strategies
 from common.transports.redis.client import connect
 from dts_tools.bench.noop import TYPE
-from dts_tools.cli.views.console import print_table
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import SERVERS_ONLY, RoleCounts, stage
 from dts_tools.lab.until import until
+from dts_tools.output.console import print_table
 from stage2_zk.scheduler.assigner import Assigner
 from stage2_zk.scheduler.placement import Placement
 

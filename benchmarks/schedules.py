@@ -9,7 +9,6 @@ import tempfile
 import time
 from collections.abc import Sequence
 from contextlib import closing
-from datetime import datetime
 from pathlib import Path
 from threading import Event
 from typing import Any
@@ -23,6 +22,7 @@ from common.domain.schedules.decision import initial_decision
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import jitter_delay, parse_time
 from common.domain.term import Term
+from common.domain.timestamps import to_seconds
 from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
@@ -104,7 +104,7 @@ def lateness(schedules: int) -> list[float]:
 def _late(run: str, started: str) -> float:
     name, _, time_ = run.rpartition(".")
     nominal = parse_time(f"{time_[:4]}-{time_[4:6]}-{time_[6:11]}:{time_[11:13]}:{time_[13:]}")
-    return datetime.fromisoformat(started).timestamp() - nominal - jitter_delay(name, 1, nominal, nominal + 1)
+    return to_seconds(started) - nominal - jitter_delay(name, 1, nominal, nominal + 1)
 
 
 def _server_time(redis: Redis) -> float:

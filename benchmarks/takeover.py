@@ -13,11 +13,11 @@ import click
 
 from common.contracts import Info
 from common.domain.term import Term
-from dts_tools.cli.views.console import print_table
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.until import until
+from dts_tools.output.console import print_table
 from tests.registries.member_processes import MemberProcess, StartMember, member_processes
 from tests.registries.observers import GROUP, OFFICE
 from tests.registries.registry_server import SOON, RegistryServer, of_zookeeper, registry_server
@@ -30,7 +30,7 @@ class TakeoverObserver:
     """Watches one member and stands as a candidate. Records when the member disappeared, and when it led itself."""
 
     def __init__(self, backend: RegistryServer) -> None:
-        self.registry = backend.handle()
+        self.registry = backend.handle(float(backend.settings["DTS_SESSION"]))
         self.there = False
         self.gone = self.led = 0.0
         self.registry.watch(GROUP, self._changed)

@@ -9,10 +9,11 @@ from typing import Any
 
 from common.clock import Clock
 from common.domain.ids import IdGenerator
-from stage5_ops.archive.objects.output import pack_output
-from stage5_ops.archive.objects.store import ObjectStore
-from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask, ArchivedWorkflow, AuditRecord
-from stage5_ops.archive.sql.search.excerpts import excerpt_of
+from common.domain.timestamps import from_ms
+from stage5_ops.history.archive.objects.output import pack_output
+from stage5_ops.history.archive.objects.store import ObjectStore
+from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask, ArchivedWorkflow, AuditRecord
+from stage5_ops.history.archive.sql.search.excerpts import excerpt_of
 
 YEAR_MS = 365 * 86_400_000
 BOOT = "01MAS93CE2KQ90SBWBNZSCZCHE"
@@ -116,7 +117,7 @@ class Year:
         spec = json.dumps(kind.definition()["workflow"])
         fields = {"workflowId": run_id, "digest": "0" * 24, "spec": spec, "each": "", "tasks": " ".join(kind.steps)}
         batch.workflows.append(
-            ArchivedWorkflow(run_id, created, fields | job | {"createdAt": _stamp(created), "createdBy": by})
+            ArchivedWorkflow(run_id, created, fields | job | {"createdAt": from_ms(created), "createdBy": by})
         )
         ready, needs = created, dict[str, str]()
         for step in kind.steps:
@@ -136,7 +137,7 @@ class Year:
         agent = "old-worker" if age > 0.8 and rng.random() < 0.1 else f"worker-{int(rng.random() * 20):02}"
         error = (RARE if rng.random() < 0.001 else rng.choice(_ERRORS[kind.chinese])) if failed else ""
         output, tail = self._log(kind.lines, kind.chinese, error, int(rng.random() * VARIANTS))
-        status, times = "FAILED" if failed else "SUCCESS", (_stamp(created), _stamp(started), _stamp(ended))
+        status, times = "FAILED" if failed else "SUCCESS", (from_ms(created), from_ms(started), from_ms(ended))
         fields = {
             **_USUAL, **own, "status": status, "digest": f"{rng.getrandbits(96):024x}", "agent": agent,
             "createdAt": times[0], "startedAt": times[1], "updatedAt": times[2], "finishedAt": times[2],
@@ -178,7 +179,3 @@ def _history(times: tuple[str, str, str], agent: str, status: str) -> list[str]:
         f'{{"at":"{times[1]}","verb":"start","from":"SCHEDULED","to":"RUNNING",{where}}}',
         f'{{"at":"{times[2]}","verb":"report","from":"RUNNING","to":"{status}","attempt":1,"by":"{agent}"{why}}}',
     ]
-
-
-def _stamp(ms: int) -> str:
-    return f"{datetime.fromtimestamp(ms // 1000, UTC).isoformat()[:19]}.{ms % 1000:03}Z"

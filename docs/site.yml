@@ -11,7 +11,11 @@ validation:
   invalid_links: true
   invalid_link_anchors: true
 
+extra_css: [site.css]
+
 theme:
+  # A copy of docs/theme.
+  custom_dir: theme
   # No fonts from another host.
   font: false
   features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight]
@@ -31,7 +35,9 @@ markdown_extensions:
       permalink: true
       # The anchors of GitHub and `dts docs`, also for Chinese headings.
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
-  - pymdownx.highlight
+  - pymdownx.highlight:
+      line_spans: line
+      linenums_style: pymdownx-inline
   - pymdownx.superfences:
       custom_fences:
         - {name: mermaid, class: mermaid, format: !!python/name:pymdownx.superfences.fence_code_format }

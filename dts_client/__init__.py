@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from dts_client.jobs import Run
     from dts_client.query import Query
     from dts_client.search import Match
-    from dts_client.status import Answer, Status, Submitted
+    from dts_client.status import Answer, RunWarning, Status, Submitted
     from dts_client.task import Result, Task
 
 __all__ = [
@@ -42,6 +42,7 @@ __all__ = [
     "Rejected",
     "Result",
     "Run",
+    "RunWarning",
     "Status",
     "Submitted",
     "Task",
@@ -64,6 +65,7 @@ _MODULES = {
     "Rejected": "errors",
     "Result": "task",
     "Run": "jobs",
+    "RunWarning": "status",
     "Status": "status",
     "Submitted": "status",
     "Task": "task",

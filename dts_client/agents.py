@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from math import ceil
 
-from dts_client.http import Document, Http, Misdirected, Refused
-from dts_client.resources import item_path
+from dts_client.http import Document, Http, Refused
+from dts_client.resources import if_found, item_path
 from dts_client.times import Duration, seconds
 
 TOKENS = "/api/v1/join-tokens"
@@ -23,9 +23,11 @@ class Agents:
     ) -> Document:
         """Create a token for `dts agent join`, and return it with its secret as `token`. Never sent twice.
 
-        Agents that join with it get `labels`. `reuse` is the name of a revoked agent that the new one takes.
+        Agents that join with it get `labels`. `reuse` is the name of a revoked agent that the new one takes,
+        with that agent's labels if `labels` is None.
         """
-        body = {"labels": dict(labels or {}), "seconds": ceil(seconds(expires)), "uses": uses, "reuse": reuse or None}
+        given = {} if labels is None else {"labels": dict(labels)}
+        body = {**given, "seconds": ceil(seconds(expires)), "uses": uses, "reuse": reuse or None}
         return self._http.ask("POST", TOKENS, body, again=False)
 
     def join_tokens(self) -> list[Document]:
@@ -53,15 +55,7 @@ class Agents:
         return lost_agent(self._http, agent, declare=not dry_run)
 
     def _revoke(self, method: str, path: str) -> bool:
-        try:
-            self._http.ask(method, path)
-        except Refused as error:
-            if error.status != 404 or isinstance(error, Misdirected):
-                raise
-            # Raises if the 404 was for the route, because the API is older.
-            self.joined_agents()
-            return False
-        return True
+        return if_found(lambda: self._http.ask(method, path), self.joined_agents) is not None
 
 
 def lost_agent(http: Http, agent: str, *, declare: bool) -> Document | None:

@@ -1,14 +1,14 @@
 """Api: the requests of the REST API as methods."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 from urllib.parse import quote
 
-from dts_client.errors import InvalidTask, Unanswered, Unavailable
+from dts_client.errors import InvalidTask, Unanswered, Unavailable, Unready
 from dts_client.http import Document, Http, Misdirected, Refused, encoded
 from dts_client.query import Query
-from dts_client.search import Match
+from dts_client.search import Match, unreadable_message
 from dts_client.status import Answer, Submitted
 from dts_client.times import Duration, seconds
 
@@ -32,6 +32,20 @@ _REFUSED = {
 }
 
 
+class _HasTaskId(Protocol):
+    @property
+    def task_id(self) -> str: ...
+
+
+class _HasRunId(Protocol):
+    @property
+    def run_id(self) -> str: ...
+
+
+TaskOrId = str | _HasTaskId | _HasRunId
+"""The id of a task, or what `submit`, `submit_all` or `run_job` returned."""
+
+
 class Api(Generic[T]):
     """The requests for tasks and agents. `read` converts the JSON document of a task. Thread-safe; calls block.
 
@@ -43,7 +57,7 @@ class Api(Generic[T]):
         self._http = http
         self._read = read
 
-    def get(self, task_id: str, wait: Duration = 0.0) -> T | None:
+    def get(self, task_id: TaskOrId, wait: Duration = 0.0) -> T | None:
         """Return the task, or None if it does not exist. Waits up to `wait` seconds (at most 60) for its end."""
         wait = seconds(wait)
         headers = {"Prefer": f"wait={int(min(wait, 60))}"} if wait >= 1 else {}
@@ -53,7 +67,7 @@ class Api(Generic[T]):
             _only_unknown(refused)
             return None
 
-    def history(self, task_id: str) -> list[Document]:
+    def history(self, task_id: TaskOrId) -> list[Document]:
         """Return all changes of the task, oldest first; empty if it does not exist."""
         try:
             return list(self._http.ask("GET", f"{path_of(task_id)}/history")["history"])
@@ -61,7 +75,7 @@ class Api(Generic[T]):
             _only_unknown(refused)
             return []
 
-    def explain(self, task_id: str) -> Document | None:
+    def explain(self, task_id: TaskOrId) -> Document | None:
         """Return why the task is with its agent, or why it waits; None if it does not exist."""
         try:
             return self._http.ask("GET", f"{path_of(task_id)}/explain")
@@ -69,11 +83,11 @@ class Api(Generic[T]):
             _only_unknown(refused)
             return None
 
-    def cancel(self, task_ids: Sequence[str], by: str = "") -> list[Answer]:
+    def cancel(self, task_ids: TaskOrId | Sequence[TaskOrId], by: str = "") -> list[Answer]:
         """Cancel tasks: OK, REQUESTED if its agent will stop it, TERMINAL or NOT_FOUND for each."""
         return [_CANCELLED[result["status"]] for result in self._each("cancel", task_ids, again=True)]
 
-    def retry(self, task_ids: Sequence[str], by: str = "") -> list[Answer]:
+    def retry(self, task_ids: TaskOrId | Sequence[TaskOrId], by: str = "") -> list[Answer]:
         """Run FAILED or CANCELLED tasks again. This request is never repeated.
 
         Returns OK, STALE_STATE if it has not ended, TERMINAL if it succeeded, or NOT_FOUND for each.
@@ -83,22 +97,26 @@ class Api(Generic[T]):
             for result in self._each("retry", task_ids, again=False)
         ]
 
-    def grep(self, text: str, query: Query | None = None) -> Iterator[Match[T]]:
+    def grep(self, text: str, query: Query | None = None, *, quick: bool = False) -> Iterator[Match[T]]:
         """Yield the tasks that match `query` and have this text in their output, newest first, each with the line.
 
-        The text is not a pattern, and its case is ignored. The first 512 bytes and the last 2 KiB of each attempt's
-        output are searched. Raises InvalidTask if the text is empty, too long or has several lines.
+        The text is not a pattern, and its case is ignored. With `quick`, only the first 512 bytes and the last 2 KiB
+        of archived logs are searched. Raises InvalidTask if the text is empty, too long or has several lines. If a log
+        is missing or damaged, it raises Unready after the last match.
         """
-        cursor, seen = "", set[str]()
+        cursor, seen, unreadable = "", set[str](), set[str]()
         while True:
-            page = search_page(self._http, text, query or Query(), 100, cursor)
+            page = search_page(self._http, text, query or Query(), 100, cursor, quick=quick)
+            unreadable.update(page.get("unreadable", ()))
             for one in page["matches"]:
                 # A task that was running can be on a later page again, once it has ended.
                 if one["task"]["taskId"] not in seen:
                     seen.add(one["task"]["taskId"])
                     yield Match(self._read(one["task"]), one["attempt"], one["line"], one["start"], one["end"])
             if not (cursor := page["nextCursor"]):
-                return
+                break
+        if missed := sorted(unreadable - seen):
+            raise Unready(unreadable_message(missed))
 
     def agents(self) -> list[Document]:
         """Return all agents that ever ran here, sorted by id."""
@@ -172,15 +190,17 @@ class Api(Generic[T]):
             return Answer.NOT_FOUND
         return Answer.OK
 
-    def _each(self, how: str, task_ids: Sequence[str], *, again: bool) -> Iterator[Mapping[str, Any]]:
+    def _each(self, how: str, task_ids: TaskOrId | Sequence[TaskOrId], *, again: bool) -> Iterator[Mapping[str, Any]]:
         # A text is one id, not a sequence of letters.
-        for part in _parts([task_ids] if isinstance(task_ids, str) else task_ids, BATCH):
+        tasks = task_ids if isinstance(task_ids, Iterable) and not isinstance(task_ids, str) else [task_ids]
+        for part in _parts([id_of(task) for task in tasks], BATCH):
             yield from self._http.ask("POST", f"/api/v1/tasks:{how}", {"taskIds": list(part)}, again=again)["results"]
 
 
-def search_page(http: Http, text: str, query: Query, limit: int, cursor: str) -> Document:
+def search_page(http: Http, text: str, query: Query, limit: int, cursor: str, *, quick: bool = False) -> Document:
     """Return one page of a search in output, as the API sends it. Internal."""
-    return _listed(http, "/api/v1/tasks:search", [("grep", text), *_parameters(query, limit, cursor)])
+    wanted = [("grep", text), ("quick", "true")] if quick else [("grep", text)]
+    return _listed(http, "/api/v1/tasks:search", [*wanted, *_parameters(query, limit, cursor)])
 
 
 def _listed(http: Http, path: str, parameters: list[tuple[str, str]]) -> Document:
@@ -210,9 +230,17 @@ def _parameters(query: Query, limit: int, cursor: str) -> list[tuple[str, str]]:
     return [(name, value) for name, value in parameters if value]
 
 
-def path_of(task_id: str) -> str:
+def id_of(task: TaskOrId) -> str:
+    """Return the id of a task that is given as an object or by its id. Internal."""
+    found = getattr(task, "task_id", getattr(task, "run_id", task))
+    if not isinstance(found, str):
+        raise TypeError(f"expected a task or its id, not {type(task).__name__}")
+    return found
+
+
+def path_of(task_id: TaskOrId) -> str:
     """Return the path of a task."""
-    return f"/api/v1/tasks/{quote(task_id, safe='')}"
+    return f"/api/v1/tasks/{quote(id_of(task_id), safe='')}"
 
 
 def _instant(seconds: float | None) -> str:

@@ -1,4 +1,4 @@
-"""Jobs and schedules from files, by the REST API. docs/jobs.md explains it."""
+"""Jobs and schedules from files, by the REST API. docs/apply.md explains it."""
 
 import os
 from collections.abc import Sequence

@@ -33,7 +33,7 @@ def files_document(paths: Sequence[str | os.PathLike[str]], source: str | None) 
         raise Rejected("standard input belongs to no repository; name its source with --source NAME")
     try:
         places = {path: _place(path) for path in given if source is None}
-        files = _read_all(given, {path: inside for path, (_, inside) in places.items()})
+        files = _read_all(given, {path: inside[0] for path, (_, inside) in places.items()})
     except OSError as error:
         # Skipping it would prune its objects.
         raise Rejected(f"{error.filename} can't be read: {error.strerror}. Nothing was changed") from None
@@ -42,7 +42,11 @@ def files_document(paths: Sequence[str | os.PathLike[str]], source: str | None) 
     names = sorted({name for name, _ in places.values()})
     if len(names) > 1:
         raise Rejected(f"the paths belong to {' and '.join(names)}; apply each by itself, or give --source NAME")
-    return {"source": names[0], "paths": sorted({path for _, path in places.values()}), "files": files}
+    return {
+        "source": names[0],
+        "paths": sorted({path for _, inside in places.values() for path in inside}),
+        "files": files,
+    }
 
 
 def _read_all(paths: Sequence[str], in_source: Mapping[str, str]) -> list[Document]:
@@ -89,14 +93,28 @@ def _read(file: Path) -> Document:
     return {"name": name, "base64": base64.b64encode(data).decode()}
 
 
-def _place(given: str) -> tuple[str, str]:
-    """Return the default source of a file or folder, and its path in that source."""
+def _place(given: str) -> tuple[str, list[str]]:
+    """Return the default source of a file or folder, and its paths in that source.
+
+    The first path keeps links, so it stays the same when `current` points to the next release. The last has none.
+    """
     path = Path(given)
     path = path.resolve() if path.is_dir() else path.parent.resolve() / path.name
+    typed = _with_links(given) or path
     for root in (path, *path.parents):
         if root.is_dir() and (root / ".git").exists():
-            return _text(_repository(root)), _below("", path.relative_to(root))
-    return socket.gethostname(), _below("", path.relative_to(path.anchor))
+            inside = [typed.relative_to(one) for one in (typed, *typed.parents) if one.resolve() == root][:1]
+            return _text(_repository(root)), [_below("", one) for one in (*inside, path.relative_to(root))]
+    return socket.gethostname(), [_below("", one.relative_to(one.anchor)) for one in (typed, path)]
+
+
+def _with_links(given: str) -> Path | None:
+    """Return the absolute path with its links, also those of the shell's `cd`; None if `..` leads out of a link."""
+    for folder in (os.environ.get("PWD", ""), ""):
+        path = Path(os.path.normpath(Path(folder, given).absolute()))
+        if os.path.realpath(path) == os.path.realpath(given):
+            return path
+    return None
 
 
 def _repository(root: Path, hops: int = 10) -> str:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from dts_client.api import path_of
+from dts_client.api import TaskOrId, path_of
 from dts_client.http import Document, Http
 from dts_client.resources import read_all
 
@@ -23,19 +23,19 @@ class Approvals:
         """Yield the requests that wait, oldest first. The caller can decide on those whose `refusal` is None."""
         return read_all(self._http, PATH, PAGE)
 
-    def approval(self, run_id: str) -> Document:
+    def approval(self, run_id: TaskOrId) -> Document:
         """Return the request of a run: its job, parameters and `tasks`, who started it, and its `state`."""
         return self._http.ask("GET", f"{path_of(run_id)}/approval")
 
-    def approve(self, run_id: str, comment: str = "", *, asked_at: str = "") -> Document:
+    def approve(self, run_id: TaskOrId, comment: str = "", *, asked_at: str = "") -> Document:
         """Approve a run, and return its request. With `asked_at`, a request of another time is refused."""
         return self._decide("approve", run_id, comment, asked_at)
 
-    def reject(self, run_id: str, comment: str = "", *, asked_at: str = "") -> Document:
+    def reject(self, run_id: TaskOrId, comment: str = "", *, asked_at: str = "") -> Document:
         """Like `approve`, but the run is CANCELLED."""
         return self._decide("reject", run_id, comment, asked_at)
 
-    def _decide(self, verb: str, run_id: str, comment: str, asked_at: str) -> Document:
+    def _decide(self, verb: str, run_id: TaskOrId, comment: str, asked_at: str) -> Document:
         # Without `asked_at`, a second request could decide on the workflow's next approval.
         body = {"comment": comment, "askedAt": asked_at}
         return self._http.ask("POST", f"{path_of(run_id)}/{verb}", body, again=bool(asked_at))

@@ -4,12 +4,13 @@ import hashlib
 import os
 import threading
 import uuid
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 from urllib.parse import quote
 
+from dts_client.api import TaskOrId, id_of
 from dts_client.errors import Rejected, Unready
 from dts_client.http import Document, Http
 
@@ -25,26 +26,26 @@ class Artifacts:
 
     _http: Http
 
-    def artifacts(self, task_id: str, attempt: int = 0) -> Document:
+    def artifacts(self, task_id: TaskOrId, attempt: int = 0) -> Document:
         """Return the list of an attempt's files as in the API: `state`, `files`, `skipped` and so on.
 
         Files arrive after the task's result. Until then, `state` is "uploading".
         """
-        return ArtifactApi(self._http).files(task_id, attempt)
+        return ArtifactApi(self._http).files(id_of(task_id), attempt)
 
-    def read_artifact(self, task_id: str, path: str, attempt: int = 0) -> Iterator[bytes]:
+    def read_artifact(self, task_id: TaskOrId, path: str, attempt: int = 0) -> Iterator[bytes]:
         """Yield the content of one file in pieces. Raises Refused with STILL_UPLOADING if it has not arrived yet."""
-        return ArtifactApi(self._http).read(task_id, path, attempt)
+        return ArtifactApi(self._http).read(id_of(task_id), path, attempt)
 
     def download_artifacts(
-        self, task_id: str, directory: str | os.PathLike[str], *, attempt: int = 0, overwrite: bool = False
+        self, task_id: TaskOrId, directory: str | os.PathLike[str], *, attempt: int = 0, overwrite: bool = False
     ) -> list[Path]:
         """Wait until the files are uploaded, and save them in the directory. Returns their paths.
 
         Raises FileExistsError before it writes anything if a file with other content is there, unless `overwrite` is
         set. Raises Rejected if the agent has stopped uploading them, after it has saved those that have arrived.
         """
-        source = ArtifactApi(self._http)
+        source, task_id = ArtifactApi(self._http), id_of(task_id)
         listed = source.files(task_id, attempt)
         while listed["state"] == "uploading":
             self._http.clock.wait(threading.Event(), 0.2)
@@ -83,24 +84,52 @@ def save_files(
 
     A file that is there already with the same content is not downloaded, so a second call continues the first.
     """
-    files = {_target(directory, one["path"]): one for one in listed["files"] if one["state"] == "complete"}
+    return save_lists(source, {"": listed}, directory, overwrite=overwrite, progress=progress)
+
+
+def save_lists(
+    source: ArtifactSource,
+    lists: Mapping[str, Document],
+    directory: Path,
+    *,
+    overwrite: bool,
+    progress: Progress | None,
+) -> list[Path]:
+    """Internal. Like `save_files`, for several tasks. The key of each list is put before its paths, like "build/"."""
+    files = {
+        _target(directory, prefix + file["path"]): file | {"taskId": listed["taskId"], "attempt": listed["attempt"]}
+        for prefix, listed in lists.items()
+        for file in listed["files"]
+        if file["state"] == "complete"
+    }
     wanted = {target: one for target, one in files.items() if not _has(target, one)}
     if taken := [target for target in wanted if os.path.lexists(target) and (not overwrite or _is_folder(target))]:
         more = f" (and {len(taken) - 1} more)" if len(taken) > 1 else ""
         raise FileExistsError(f"{taken[0]}{more} exists already, with other content; nothing was written")
     done, total = 0, sum(one["size"] for one in wanted.values())
 
-    def counted(path: str) -> Iterator[bytes]:
+    def counted(file: Document) -> Iterator[bytes]:
         nonlocal done
-        for data in source.read(listed["taskId"], path, listed["attempt"]):
+        for data in source.read(file["taskId"], file["path"], file["attempt"]):
             done += len(data)
             if progress:
-                progress(path, done, total)
+                progress(file["path"], done, total)
             yield data
 
     for target, one in wanted.items():
-        _save(counted(one["path"]), target, one["sha256"], overwrite=overwrite)
+        _save(counted(one), target, one["sha256"], overwrite=overwrite)
+    for target, file in files.items():
+        if file.get("executable"):
+            _make_executable(target)
     return list(files)
+
+
+def _make_executable(path: Path) -> None:
+    """Whoever may read the file may run it, so the umask holds."""
+    mode = path.stat().st_mode & 0o777
+    # Some file systems, like FAT, have no modes.
+    with suppress(PermissionError):
+        path.chmod(mode | (mode & 0o444) >> 2)
 
 
 def _path(task_id: str) -> str:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any, Protocol, Self, TypeVar
 
 from dts_client.agents import Agents
-from dts_client.api import Api, path_of
+from dts_client.api import Api, TaskOrId, id_of, path_of
 from dts_client.apply import Apply
 from dts_client.approvals import Approvals
 from dts_client.artifacts import Artifacts
@@ -24,6 +24,7 @@ from dts_client.late_runs import LateRuns
 from dts_client.login import Login, with_saved_login
 from dts_client.names import call_of
 from dts_client.notifications import Notifications
+from dts_client.problems import Problems
 from dts_client.query import Query
 from dts_client.schedules import Schedules
 from dts_client.secrets import Secrets
@@ -99,14 +100,16 @@ class Tasks(Api[T]):
         except Unavailable as error:
             raise Unanswered(f"task {submitted.task_id} was stored, but can't be read now: {error}") from error
 
-    def task(self, task_id: str) -> T:
+    def task(self, task_id: TaskOrId) -> T:
         """Return the task. Raises Rejected if it does not exist."""
         found = self.get(task_id)
         if found is None:
-            raise Rejected(f"there is no task {task_id}")
+            raise Rejected(f"there is no task {id_of(task_id)}")
         return found
 
-    def wait(self, task_id: str, timeout: Duration | None = None, progress: Callable[[T], object] | None = None) -> T:
+    def wait(
+        self, task_id: TaskOrId, timeout: Duration | None = None, progress: Callable[[T], object] | None = None
+    ) -> T:
         """Wait until the task has ended, or for `timeout` seconds, and return it.
 
         `progress` is called with the task after each check. If the API is away, this waits up to PATIENCE seconds.
@@ -115,7 +118,7 @@ class Tasks(Api[T]):
         while True:
             asked = self._http.clock.monotonic()
             left = float("inf") if end is None else max(0.0, end - asked)
-            task = self._looked(task_id, min(left, 2.0 if progress else LOOK))
+            task = self._looked(id_of(task_id), min(left, 2.0 if progress else LOOK))
             if progress:
                 progress(task)
             if task.status.final or left <= 0:
@@ -136,19 +139,19 @@ class Tasks(Api[T]):
         name, all_args, all_kwargs = call_of(function, args, kwargs)
         return self.submit(name, name=name[:200], type="CALL", args=all_args, kwargs=all_kwargs)
 
-    def result_of(self, task_id: str, timeout: Duration | None = None) -> Any:
+    def result_of(self, task_id: TaskOrId, timeout: Duration | None = None) -> Any:
         """Wait for the end of a CALL task, and return what its function returned.
 
         Raises TaskFailed if the task did not succeed, and TimeoutError after `timeout` seconds.
         """
         task = self.wait(task_id, timeout)
         if not task.status.final:
-            raise TimeoutError(f"task {task_id} is still {task.status} after {seconds(timeout or 0):g} s")
+            raise TimeoutError(f"task {task.task_id} is still {task.status} after {seconds(timeout or 0):g} s")
         if task.status is not Status.SUCCESS:
-            raise TaskFailed(f"task {task_id} is {task.status}: {task.result.error if task.result else ''}")
+            raise TaskFailed(f"task {task.task_id} is {task.status}: {task.result.error if task.result else ''}")
         return task.result.returned if task.result else None
 
-    def follow(self, task_id: str) -> Iterator[str]:
+    def follow(self, task_id: TaskOrId) -> Iterator[str]:
         """Yield the task's output as it is printed, through all attempts, until the task has ended.
 
         Continues after a lost connection. Raises Rejected if the task does not exist.
@@ -171,11 +174,11 @@ class Tasks(Api[T]):
             # The connection broke or the API is stopping. Another API may continue.
             self._http.clock.wait(threading.Event(), 0.2)
 
-    def log(self, task_id: str, attempt: int = 0) -> str:
+    def log(self, task_id: TaskOrId, attempt: int = 0) -> str:
         """Return the whole stored output of the latest attempt, or of `attempt`."""
         number = attempt or self.task(task_id).attempt
         pieces, offset = [], 0
-        while number and (piece := self._log(task_id, number, offset, 1_000_000)) and piece["text"]:
+        while number and (piece := self._log(id_of(task_id), number, offset, 1_000_000)) and piece["text"]:
             pieces.append(piece["text"])
             offset = piece["nextOffset"]
         return "".join(pieces)
@@ -229,6 +232,7 @@ class Client(
     Workflows,
     Notifications,
     LateRuns,
+    Problems,
     Audit,
     Agents,
     Secrets,

@@ -4,11 +4,13 @@ DtsError
 ├── Rejected              the request had no effect; repeating it unchanged won't help
 │   ├── InvalidTask       the submitted task has missing or invalid fields
 │   ├── NotAllowed        the caller is unknown or lacks the permission
+│   │   └── SessionEnded  the caller's login has expired, or was ended
 │   ├── BadSetting        a setting is invalid
 │   └── Refused           the API refused the request for another reason (dts_client.http)
 ├── TaskFailed            the task has ended without success
 ├── CorruptTask           the stored data of a task is invalid; another program changed it
 └── Unavailable           a server can't be reached; the request had no effect
+    ├── NotConnected      no connection to the API could be made; the request was not sent
     ├── Unready           the server was reached but can't serve requests now; the request had no effect
     ├── Untrusted         the server's certificate was refused; the request was not sent
     └── Unanswered        the request was sent but not answered; it may have had an effect
@@ -35,6 +37,10 @@ class NotAllowed(Rejected):
     """The caller is unknown or lacks the permission. The text says what is missing."""
 
 
+class SessionEnded(NotAllowed):
+    """The caller's login has expired, or was ended. The text says how to log in again."""
+
+
 class BadSetting(Rejected):
     """A setting is invalid. The text has its name."""
 
@@ -49,6 +55,10 @@ class CorruptTask(DtsError):
 
 class Unavailable(DtsError):
     """A server can't be reached. The request had no effect; try again later."""
+
+
+class NotConnected(Unavailable):
+    """No connection to the API could be made, so the request was not sent."""
 
 
 class Unready(Unavailable):

@@ -13,14 +13,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 import urllib3
-from urllib3.exceptions import (
-    ConnectTimeoutError,
-    HTTPError,
-    LocationParseError,
-    NameResolutionError,
-    NewConnectionError,
-    ProxyError,
-)
+from urllib3.exceptions import HTTPError, LocationParseError
 
 from dts_client.clock import Clock
 from dts_client.environment import advice_in_task
@@ -31,12 +24,14 @@ from dts_client.errors import (
     InvalidTask,
     NotAllowed,
     Rejected,
+    SessionEnded,
     Unanswered,
     Unavailable,
     Unready,
     Untrusted,
 )
-from dts_client.tls import handshake_error, trusting
+from dts_client.pool import Pool, brief
+from dts_client.tls import trusting
 from dts_client.tracing import trace_headers
 
 CONNECT_WITHIN, ANSWER_WITHIN = 3.0, 75.0
@@ -46,7 +41,6 @@ REST = 0.2
 """Seconds before the second try. They are doubled before each further one."""
 LONGEST_REST = 5.0
 """A request is not repeated if the API asks to wait longer than this, in seconds."""
-NOT_SENT = (NewConnectionError, ConnectTimeoutError, NameResolutionError, ProxyError)
 
 Document = dict[str, Any]
 
@@ -93,7 +87,7 @@ class Http:
         self.clock = clock
         timeout = urllib3.Timeout(connect=CONNECT_WITHIN, read=ANSWER_WITHIN)
         context = trusting(os.fspath(ca)) if ca else None
-        self._pool = urllib3.PoolManager(maxsize=16, block=False, retries=False, timeout=timeout, ssl_context=context)
+        self._pools = {base: Pool(_without_login(base), context, timeout) for base in self._bases}
         self._first = 0
         self.urls = urls
 
@@ -138,12 +132,8 @@ class Http:
 
     def close(self) -> None:
         """Close all connections."""
-        pools = self._pool.pools
-        for key in pools.keys():  # noqa: SIM118  it can't be iterated
-            # `clear` closes them only when nothing refers to them any more, such as the traceback of an error.
-            if pool := pools.get(key):
-                pool.close()
-        self._pool.clear()
+        for pool in self._pools.values():
+            pool.close()
 
     def _with_retries(self, send: Callable[[str], Any], *, again: bool) -> Any:
         unanswered: Unanswered | None = None
@@ -173,10 +163,7 @@ class Http:
         if request.body is not None:
             data = request.body if isinstance(request.body, bytes) else encoded(request.body)
             sent |= {"Content-Type": "application/json"}
-        with _http_errors(base):
-            answer = self._pool.request(
-                request.method, f"{base}{request.path}", body=data, headers=sent, redirect=False
-            )
+        answer = self._pools[base].request(request.method, f"{base}{request.path}", body=data, headers=sent)
         try:
             return _read(answer.status, answer.data, answer.headers, base)
         except NotAllowed as error:
@@ -186,10 +173,9 @@ class Http:
 
     def _opened(self, base: str, path: str, headers: Mapping[str, str]) -> urllib3.BaseHTTPResponse:
         sent = self._headers | {"Accept": "text/event-stream"} | dict(headers)
-        with _http_errors(base):
-            answer = self._pool.request("GET", f"{base}{path}", headers=sent, redirect=False, preload_content=False)
+        answer = self._pools[base].request("GET", f"{base}{path}", headers=sent, preload_content=False)
         if answer.status != 200:
-            with _http_errors(base):
+            with self._pools[base].errors():
                 data = answer.read()
             answer.close()
             _read(answer.status, data, answer.headers, base)
@@ -225,18 +211,6 @@ def _without_login(url: str) -> str:
     return re.sub(r"(://|^)\S*@", r"\1", url)
 
 
-@contextmanager
-def _http_errors(base: str) -> Iterator[None]:
-    base = _without_login(base)
-    try:
-        yield
-    except NOT_SENT as error:
-        raise Unavailable(f"can't reach the API at {base}: {_brief(error)}") from error
-    except (HTTPError, OSError) as error:
-        lost = Unanswered(f"the API at {base} has not answered: {_brief(error)}")
-        raise handshake_error(error, base) or lost from error
-
-
 def _read(status: int, data: bytes, headers: Mapping[str, str], base: str) -> Document:
     """Return the answer's document. Check the status first, because a proxy may have answered with HTML."""
     base = _without_login(base)
@@ -267,7 +241,8 @@ def _refusal(status: int, problem: Document) -> DtsError:
     if code == "INVALID_TASK":
         return InvalidTask(text)
     if status in (401, 403):
-        return NotAllowed(text)
+        # The API has one code for all tokens that it does not accept.
+        return SessionEnded(text) if text.startswith("the session has ended") else NotAllowed(text)
     if status >= 500:
         return Unanswered(f"the API failed: {text}")
     return Refused(problem, status)
@@ -325,9 +300,4 @@ def _lines(answer: urllib3.BaseHTTPResponse) -> Iterator[bytes]:
             *whole, left = (left + piece).split(b"\n")
             yield from whole
     except (HTTPError, OSError) as error:
-        raise Unanswered(f"the stream broke: {_brief(error)}") from error
-
-
-def _brief(error: Exception) -> str:
-    """Remove Python objects from the library's message."""
-    return re.split(r">: |^HTTPS?Connection\(.*?\): ", str(error))[-1] or type(error).__name__
+        raise Unanswered(f"the stream broke: {brief(error)}") from error

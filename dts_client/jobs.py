@@ -12,7 +12,7 @@ from dts_client.errors import DtsError, Unanswered, Unavailable
 from dts_client.fields import job_document, params_document
 from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.resources import item_path, read_all, read_item
-from dts_client.status import Status
+from dts_client.status import RunWarning, Status, warnings_of
 from dts_client.times import Duration, seconds
 from dts_client.workflows import LOOK_EVERY, prefer_wait, rest_until
 from dts_client.workflows import PATH as WORKFLOWS
@@ -47,6 +47,8 @@ class Run:
     """From `job_runs`: its tasks were deleted for their age. Only its id, status and times are left."""
     late: bool = False
     """From `job_runs`: it had not ended within its `lateAfter`."""
+    warnings: tuple[RunWarning, ...] = ()
+    """What it has lost, like a machine that was left out."""
 
 
 class Jobs:
@@ -171,6 +173,7 @@ def _run(state: Document, job: Document) -> Run:
         finished_at=state["finishedAt"] or "",
         deleted=bool(state.get("deleted")),
         late=bool(state.get("late")),
+        warnings=warnings_of(state),
     )
 
 

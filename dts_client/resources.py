@@ -1,9 +1,9 @@
 """The requests that are the same for all resources, like schedules and workflows. Internal."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from urllib.parse import quote
 
-from dts_client.http import Document, Http, Refused
+from dts_client.http import Document, Http, Misdirected, Refused
 
 QueryString = Sequence[tuple[str, str]]
 
@@ -21,6 +21,17 @@ def read_item(http: Http, collection: str, item_id: str, query: QueryString = ()
         if refused.code != "NOT_FOUND":
             raise
         return None
+
+
+def if_found(ask: Callable[[], Document], check_route: Callable[[], object]) -> Document | None:
+    """Return the answer of `ask`, or None if that is 404. `check_route` raises if an older API lacks the route."""
+    try:
+        return ask()
+    except Refused as error:
+        if error.status != 404 or isinstance(error, Misdirected):
+            raise
+    check_route()
+    return None
 
 
 def read_page(

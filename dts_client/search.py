@@ -1,5 +1,6 @@
 """Match: what a search in the output of tasks finds."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
@@ -16,3 +17,12 @@ class Match(Generic[T]):
     """Without colours. A long line is shortened around the match, with … at the cuts."""
     start: int
     end: int
+
+
+def unreadable_message(task_ids: Sequence[str]) -> str:
+    """Return the message for a search that could not read the logs of these tasks. Internal."""
+    more = f" and {len(task_ids) - 5} more" if task_ids[5:] else ""
+    return (
+        f"The search is incomplete. These tasks have a missing or damaged log: {', '.join(task_ids[:5])}{more}. "
+        "Check the server's DTS_ARCHIVE_FILES, or restore a backup."
+    )

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from urllib3.util import parse_url
 
 from dts_client.errors import BadSetting, Rejected
-from dts_client.http import Document, Http, Misdirected, Refused
-from dts_client.resources import item_path
+from dts_client.http import Document, Http
+from dts_client.resources import if_found, item_path
 from dts_client.tls import is_loopback
 
 PATH, KEY_PATH = "/api/v1/secrets", "/api/v1/secret-key"
@@ -59,14 +59,8 @@ class Secrets:
 
         If there are any, it raises Refused with the code SECRET_IN_USE, unless `force` is true.
         """
-        try:
-            return self._http.ask("DELETE", item_path(PATH, name), query=[("force", "true")] * force, again=False)
-        except Refused as error:
-            if error.status != 404 or isinstance(error, Misdirected):
-                raise
-        # Raises if the 404 was for the route, because the API is older.
-        self.secrets()
-        return None
+        path, query = item_path(PATH, name), [("force", "true")] * force
+        return if_found(lambda: self._http.ask("DELETE", path, query=query, again=False), self.secrets)
 
     def rotate_secret_key(self) -> Document:
         """Encrypt all secrets with a new key, or go on with a rotation that was interrupted. Blocks for seconds.

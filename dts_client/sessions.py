@@ -1,7 +1,7 @@
 """Who the caller is, and the sessions of people who have logged in, by the REST API. docs/login.md explains them."""
 
-from dts_client.http import Document, Http, Misdirected, Refused
-from dts_client.resources import item_path
+from dts_client.http import Document, Http
+from dts_client.resources import if_found, item_path
 
 PATH = "/api/v1/sessions"
 
@@ -36,12 +36,4 @@ class Sessions:
         return list(self._http.ask("DELETE", PATH, query=[("person", person)], again=False)["ended"])
 
     def _end(self, path: str) -> bool:
-        try:
-            self._http.ask("DELETE", path, again=False)
-        except Refused as error:
-            if error.status != 404 or isinstance(error, Misdirected):
-                raise
-            # Raises if the 404 was for the route, because the API is older.
-            self.me()
-            return False
-        return True
+        return if_found(lambda: self._http.ask("DELETE", path, again=False), self.me) is not None

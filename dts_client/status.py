@@ -1,7 +1,9 @@
 """The statuses of tasks, and the answers to requests."""
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Any
 
 
 class Status(StrEnum):
@@ -57,3 +59,23 @@ class Submitted:
 
     task_id: str
     answer: Answer
+
+
+@dataclass(frozen=True, slots=True)
+class RunWarning:
+    """Something that a run has lost, although it may have succeeded."""
+
+    kind: str
+    """`agent-left-out`, `artifact-dropped` or `restarted`. Agents and later versions can add others."""
+    message: str
+
+
+def warnings_of(document: Mapping[str, Any]) -> tuple[RunWarning, ...]:
+    """Read the `warnings` of a JSON object. Internal."""
+    found = document.get("warnings")
+    return tuple(RunWarning(one["kind"], one["message"]) for one in found) if found else ()
+
+
+def warning_documents(warnings: Iterable[RunWarning]) -> list[dict[str, str]]:
+    """Return warnings as JSON objects. Internal."""
+    return [{"kind": warning.kind, "message": warning.message} for warning in warnings]

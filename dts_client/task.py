@@ -9,7 +9,7 @@ from typing import Any
 
 from dts_client.errors import Unanswered
 from dts_client.fields import task_document
-from dts_client.status import Status
+from dts_client.status import RunWarning, Status, warnings_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +91,10 @@ class Task:
     late_at: str = ""
     """With `late_after`: when it is late unless it has ended."""
     late: bool = False
+    trusted: bool = False
+    """Whether an admin submitted it, or wrote what it runs."""
+    warnings: tuple[RunWarning, ...] = ()
+    """What it has lost, if it succeeded with warnings."""
 
 
 _TEXTS = (
@@ -127,6 +131,8 @@ def task_of(document: Mapping[str, Any]) -> Task:
             fields.pop("waiting", "") or "",
         )
         job, state["late"] = fields.pop("job", None), bool(fields.pop("late", False))
+        state["warnings"] = warnings_of({"warnings": fields.pop("warnings", None)})
+        state["trusted"] = bool(fields.pop("trusted", False))
         state["job"] = job and JobRun(
             job["jobId"], job["revision"], job["params"], job["startedBy"], job.get("approval")
         )

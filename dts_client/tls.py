@@ -39,9 +39,19 @@ def certificates_in(ca: str, setting: str = "DTS_API_CA") -> str:
     return found
 
 
-def trusting(ca: str) -> ssl.SSLContext:
-    """Return a context that trusts only these certificates: see `certificates_in`. Raises BadSetting."""
-    context = ssl.create_default_context(cadata=certificates_in(ca))
+def default_context(purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH, cadata: str | None = None) -> ssl.SSLContext:
+    """Like `ssl.create_default_context`, but Python 3.13 accepts the certificates that older versions and curl do."""
+    context = ssl.create_default_context(purpose, cadata=cadata)
+    # This flag demands extensions that `openssl req -x509` omits. Signatures, names and dates are still checked.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
+
+
+def trusting(ca: str = "") -> ssl.SSLContext:
+    """Return a context that trusts only `ca` (see `certificates_in`), or this machine's CAs. Raises BadSetting."""
+    if not ca:
+        return default_context()
+    context = default_context(cadata=certificates_in(ca))
     # They need not be root certificates. Python 3.13 sets this itself.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     return context

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
-from dts_client.http import Document, Http, Misdirected, Refused
-from dts_client.resources import item_path
+from dts_client.http import Document, Http
+from dts_client.resources import if_found, item_path
 
 PATH = "/api/v1/tokens"
 
@@ -33,12 +33,4 @@ class Tokens:
 
     def revoke_token(self, name: str) -> bool:
         """Revoke a token, and return whether it existed. Never sent twice."""
-        try:
-            self._http.ask("DELETE", item_path(PATH, name), again=False)
-        except Refused as error:
-            if error.status != 404 or isinstance(error, Misdirected):
-                raise
-            # Raises if the 404 was for the route, because the API is older.
-            self.tokens()
-            return False
-        return True
+        return if_found(lambda: self._http.ask("DELETE", item_path(PATH, name), again=False), self.tokens) is not None

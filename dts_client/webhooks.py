@@ -13,6 +13,9 @@ from dts_client.secrets import check_confidential
 
 PATH = "/api/v1/hooks"
 GITHUB, GITLAB, STANDARD = "github", "gitlab", "standard"
+BITBUCKET, GITEE, TOKEN = "bitbucket", "gitee", "token"
+STRICT = "handling=strict"
+"""With this in the header Prefer, an invalid value is an error also for GitLab's token. Internal."""
 SHORTEST_KEY = 16
 """Bytes of a secret of Standard Webhooks."""
 
@@ -32,14 +35,15 @@ class Webhooks:
     def send_hook(
         self, job_id: str, secret: str, body: Document | bytes | None = None, *, sender: str = GITHUB, event: str = ""
     ) -> Document:
-        """Send a delivery as "github", "gitlab" or "standard" would, and return its `outcome` and `reason`.
+        """Send a delivery as `sender` would, and return its `outcome` and `reason`.
 
-        `secret` is the value; no token is needed. Without `body` it is a ping, which starts nothing. `event` is
-        GitHub's header, by default push; the others name the event in the body. Raises NotAllowed if the secret is
-        wrong or there is no such hook.
+        `sender` is "github", "gitlab", "bitbucket", "gitee", "standard", or "token" for a bearer token. `secret` is
+        the value; no token of the API is needed. Without `body` it is a ping, which starts nothing. `event` is the
+        header of GitHub or Bitbucket, by default a push; the others name the event in the body. Raises NotAllowed if
+        the secret is wrong or there is no such hook.
         """
-        if event and sender != GITHUB:
-            raise Rejected("event: only GitHub has a header for it; write `object_kind` or `type` into the body")
+        if event and sender not in (GITHUB, BITBUCKET):
+            raise Rejected("event: only GitHub and Bitbucket have a header for it; write `type` into the body")
         delivery_id = str(uuid.uuid4())
         if body is None:
             body, event = {"type": "ping", "id": delivery_id}, event or "ping"
@@ -50,11 +54,19 @@ class Webhooks:
         elif sender == GITLAB:
             check_confidential(self._http)
             headers = {"X-Gitlab-Token": _header("secret", secret), "X-Gitlab-Event-UUID": delivery_id}
+            headers["Prefer"] = STRICT
+        elif sender == BITBUCKET:
+            headers = {"X-Hub-Signature": github_signature(secret, data), "X-Request-UUID": delivery_id}
+            headers["X-Event-Key"] = _header("event", event or "repo:push")
+        elif sender in (GITEE, TOKEN):
+            check_confidential(self._http)
+            token = _header("secret", secret)
+            headers = {"X-Gitee-Token": token} if sender == GITEE else {"Authorization": f"Bearer {token}"}
         elif sender == STANDARD:
             headers = {"webhook-id": delivery_id, "webhook-timestamp": str(int(time.time()))}
             headers["webhook-signature"] = standard_signature(secret, delivery_id, headers["webhook-timestamp"], data)
         else:
-            raise Rejected(f"sender: takes {GITHUB}, {GITLAB} or {STANDARD}")
+            raise Rejected(f"sender: takes {GITHUB}, {GITLAB}, {BITBUCKET}, {GITEE}, {TOKEN} or {STANDARD}")
         return self._http.ask("POST", item_path(PATH, job_id), data, headers=headers)
 
 

@@ -9,6 +9,7 @@ events, so the same seed always gives the same run.
 | `command`, `worker_pool`, `worker` | the command, the processes that it starts, and what each of them does |
 | `plan`, `load`, `clients` | what a seed determines: sizes, faults, and what clients submit and cancel |
 | `run`, `verdict`, `shrinking` | one run, its check, and the search for a shorter run with the same violation |
+| `guards/`, `sequence_diagram` | `--without`: runs without one safety check; diagrams of messages |
 | `cluster`, `roles`, `api_server` | the simulated processes, and how faults are injected |
 | `loop`, `threads` | the virtual clock, and replacements for `threading` and `time` |
 | `network`, `rpc`, `redis/` | connections, calls between processes, and Redis servers |

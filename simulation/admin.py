@@ -4,10 +4,10 @@ from typing import Any
 
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from stage5_ops.enrollment.identities import Identities
-from stage5_ops.enrollment.operations import Enrollment
-from stage5_ops.gateway.protocol import credential_hash
-from stage5_ops.unreachable.operations import LostAgents
+from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.operations import Enrollment
+from stage5_ops.agents.unreachable.operations import LostAgents
+from stage5_ops.base.agent_api.protocol import credential_hash
 
 
 class Admin:

@@ -18,13 +18,13 @@ from simulation.joined import SimulatedConnection
 from simulation.loop import EventLoop, SimulatedProcess
 from simulation.machine import Machine, SimulatedCommand, SimulatedFence
 from simulation.network import Network
-from simulation.plan import SERVERS, Fault, Plan
+from simulation.plan import Fault, Plan
 from simulation.redis.client import DirectRedisClient, SimulatedRedis
 from simulation.redis.server import SimulatedRedisServer
 from simulation.roles import compose
 from simulation.rpc import RpcRouter
 from simulation.threads import Event, now
-from stage5_ops.joined_agent.boot import compose as compose_joined
+from stage5_ops.agents.joined.boot import compose as compose_joined
 
 SETTINGS = Settings.load(
     {},
@@ -50,7 +50,7 @@ class TraceEvent(NamedTuple):
     fate: str = ""
     """What went wrong with the message, such as "lost"."""
     about: object = ""
-    """The content of the message."""
+    """The content of the message, or the Fault that begins."""
 
 
 OnEvent = Callable[[TraceEvent], None]
@@ -173,7 +173,7 @@ class Cluster:
         self.journal: list[JournalLine] = []
         self.known: set[tuple[str, int]] = set()
         """Attempts (task id, number) whose result was on the agent's disk when the agent died."""
-        self.servers = {name: SimulatedRedisServer(name) for name in SERVERS[plan.stage]}
+        self.servers = {name: SimulatedRedisServer(name) for name in plan.servers}
         self.members = {name: SimulatedMember(self, name, role) for name, role in plan.sizes.members(plan.stage)}
         self.clients = SimulatedProcess("clients")
         self.keys = Keys()
@@ -195,10 +195,10 @@ class Cluster:
         """Return the running commands of tasks on all machines."""
         return (one for member in self.members.values() for one in member.machine.commands if one.alive)
 
-    def trace(self, name: str, what: str) -> None:
+    def trace(self, name: str, what: str, about: object = "") -> None:
         """Add an event of a member to the trace."""
         if self._on_event:
-            self._on_event(TraceEvent(self.loop.now, name, "", what))
+            self._on_event(TraceEvent(self.loop.now, name, "", what, about=about))
 
     def note_start(self, command: SimulatedCommand) -> None:
         """Record it if another command of its task runs. The journal can't show that if the other one is killed."""
@@ -223,7 +223,7 @@ class Cluster:
         if fault.point:
             self.armed[fault.point] = fault
             return
-        self.trace(fault.target or "network", f"{fault.kind} {fault.other}".strip())
+        self.trace(fault.target or "network", f"{fault.kind} {fault.other}".strip(), fault)
         heal = getattr(self, f"_{fault.kind}")(fault)
         self.loop.at(self.loop.now + fault.lasts, heal)
 
@@ -300,9 +300,13 @@ class Cluster:
 
     def _leap(self, fault: Fault) -> Callable[[], None]:
         """Set the clocks of the store and of the journal ahead, often by days."""
-        self.servers["redis"].skew += fault.seconds
-        now.ahead += fault.seconds
+        self.servers["redis"].skew += fault.by or fault.seconds
+        now.ahead += fault.by or fault.seconds
         return lambda: None
+
+    def _ahead(self, fault: Fault) -> Callable[[], object]:
+        self._leap(fault)
+        return lambda: self._leap(replace(fault, by=-fault.by))
 
     def _lose(self, _: Fault) -> Callable[[], None]:
         return self._disturb(lost=0.1)

@@ -19,13 +19,13 @@ from prometheus_client import CollectorRegistry
 from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.orphans import kill_marked
 from common.executors.lookup import load_executors
+from common.messaging.factory import create_bus
 from common.process.failpoints import failpoint
 from common.process.plugins import plugin_packages
 from common.process.service import Service
 from common.registries.factory import create_registry
 from common.rpc import server as rpc_server
 from common.rpc.protocol import connection, dial
-from common.transports.factory import create_bus
 from simulation.disk import FakeFcntl, FakeOs
 from simulation.machine import Machine, SimulatedExecutor, WakingCancelToken
 from simulation.rpc import FakeRpcConnection, FakeRpcListener, FakeSocket, RpcRouter
@@ -36,13 +36,14 @@ from stage1_mvp.agent.running_tasks import CancelToken
 from stage1_mvp.agent.safety.fence import KillResult
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 from stage3_kafka.agent.heartbeat import LoadMeter, ResourceUsage
-from stage5_ops.artifacts.agent.wiring import support_artifacts
-from stage5_ops.dependencies.wiring import support_dependencies
-from stage5_ops.metrics.endpoint import process_metrics
-from stage5_ops.secrets.agent.files import remove_abandoned_files
-from stage5_ops.unreachable.agent.boots import KEPT, BootRecords
-from stage5_ops.unreachable.agent.machine import machine_identity, seconds_suspended
-from stage5_ops.users.task_users import task_users
+from stage5_ops.agents.artifacts.wiring import support_artifacts
+from stage5_ops.agents.dependencies.wiring import support_dependencies
+from stage5_ops.agents.sandbox.wiring import support_sandbox
+from stage5_ops.agents.secrets.files import remove_abandoned_files
+from stage5_ops.agents.unreachable.agent.boots import KEPT, BootRecords
+from stage5_ops.agents.unreachable.agent.machine import machine_identity, seconds_suspended
+from stage5_ops.agents.users.task_users import task_users
+from stage5_ops.system.metrics.endpoint import process_metrics
 
 
 def machine() -> Machine:
@@ -96,7 +97,8 @@ class _Enclosures:
 
 
 class _Load:
-    def __init__(self, _: int) -> None: ...
+    def __init__(self, *_: object) -> None: ...
+    def disk(self) -> None: ...
     def measure(self, **_: bool) -> ResourceUsage:
         return ResourceUsage(0.0, 0.0, 0.0)
 
@@ -168,6 +170,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         remove_abandoned_files: lambda: None,
         support_artifacts: lambda *_: _NoService(),
         support_dependencies: lambda *_: _NoService(),
+        support_sandbox: lambda *_: None,
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
         kill_marked: lambda mark, spare=0: machine().kill_marked(mark, spare),

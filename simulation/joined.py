@@ -7,20 +7,21 @@ from typing import Any
 
 from common.clock import Clock
 from common.domain.errors import Unanswered, Unavailable
+from common.service.tasks import TaskService
 from simulation.rpc import LATE, RpcRouter
 from simulation.threads import Event, FakeThreading, now, process
-from stage5_ops.gateway.api.polls import LongPolls
-from stage5_ops.gateway.endpoints import Endpoints
-from stage5_ops.gateway.operations import Gateway
-from stage5_ops.gateway.parsing import parse
-from stage5_ops.gateway.protocol import ERRORS, POLL, Refused, credential_hash
-from stage5_ops.joined_agent.http import Response
+from stage5_ops.agents.gateway.api.polls import LongPolls
+from stage5_ops.agents.gateway.endpoints import Endpoints
+from stage5_ops.agents.gateway.operations import Gateway
+from stage5_ops.agents.joined.http import Response
+from stage5_ops.base.agent_api.parsing import parse
+from stage5_ops.base.agent_api.protocol import ERRORS, POLL, Refused, credential_hash
 
 
 class SimulatedGateway:
     """Answers agents in place of the WSGI middleware. `polls` must run beside it."""
 
-    def __init__(self, service: object, lease: float, clock: Clock) -> None:
+    def __init__(self, service: TaskService, lease: float, clock: Clock) -> None:
         self._endpoints = Endpoints(service, lease)
         self.polls = LongPolls(Gateway.on(service).agent_wakeups, clock, most=100)
 

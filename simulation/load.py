@@ -14,6 +14,7 @@ from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
 from dts_client.status import Submitted
 from dts_tools.doctor.history.records import ClientCall
+from simulation.plan import TaskKind
 from simulation.threads import WALL, now
 
 CLIENTS = 4
@@ -38,6 +39,8 @@ that run until their timeout.
 WAIT_TIMEOUT = 8.0
 LATE_AFTER, LATE_EVERY = (0.1, 0.6, 3.0), 5
 """In stage 5, one task in five has one of these values as its `lateAfter`."""
+MAX_LOST_EVERY = 7
+"""In stage 5, one task in seven has `maxLost: 1`."""
 RETRY_WITHIN = 2.0
 """Seconds after its submission within which a client retries the failed tasks of a workflow."""
 NEEDS = {"a": "", "b": "", "c": "a", "d": "a b", "e": "c d"}
@@ -57,8 +60,10 @@ class TaskClient(Protocol):
 class Load:
     """Submits `count` tasks from several clients. `calls` is their log, `busy` how many have not finished."""
 
-    def __init__(self, client: TaskClient, count: int, random: Random, *, waiting: bool = False) -> None:
-        self._client, self._random, self._waiting = client, random, waiting
+    def __init__(
+        self, client: TaskClient, count: int, random: Random, *, waiting: bool = False, kinds: Sequence[TaskKind] = ()
+    ) -> None:
+        self._client, self._random, self._waiting, self._kinds = client, random, waiting, kinds
         self._workflows = round(count * IN_WORKFLOWS / len(NEEDS))
         self._left, self._number = count - self._workflows * len(NEEDS), 0
         self.over, self._failures = random.choice(PACES), random.choice((2, 8))
@@ -74,7 +79,7 @@ class Load:
             self._left -= batch
             # Equal tasks end together, and agents report them together.
             seconds = random.choice(SECONDS)
-            bodies = [self._body(seconds) for _ in range(batch)]
+            bodies = [self._next_kind() if self._kinds else self._body(seconds) for _ in range(batch)]
             self._submit(bodies)
             now.loop.sleep(random.random() * 2 * self.over / 4)
         self.busy -= 1
@@ -131,6 +136,18 @@ class Load:
         except DtsError:
             return False
 
+    def _next_kind(self) -> tuple[Submission, bool]:
+        kind = self._kinds[self._number % len(self._kinds)]
+        self._number += 1
+        fields: dict[str, Any] = {"request_id": f"r-{self._number}", "content": f"run {kind.seconds} 1 {kind.failures}"}
+        if kind.failures:
+            fields |= {"retries": 50, "backoff": "fixed", "retry_delay": 0.05}
+        if kind.limit:
+            fields["limits"] = {"shared": kind.limit}
+        if kind.waits:
+            fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
+        return Submission.of(**fields), kind.cancelled
+
     def _body(self, seconds: float) -> tuple[Submission, bool]:
         random, chance = self._random, self._random.random()
         self._number += 1
@@ -154,6 +171,7 @@ class Load:
         if self._waiting and random.random() < WAITING:
             fields |= {"on_agent_lost": "wait", "timeout": WAIT_TIMEOUT}
             seconds = self._waiting_seconds(seconds) if code == "0" and not cancelled else seconds
+        fields["max_lost"] = 1 if self._waiting and self._number % MAX_LOST_EVERY == 0 else None
         return Submission.of(content=f"run {seconds} {code}", late_after=self._late_after(), **fields), cancelled
 
     def _late_after(self) -> float | None:

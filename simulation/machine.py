@@ -5,6 +5,8 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
+from greenlet import GreenletExit
+
 from common.contracts import Output
 from common.domain.result import Reason, Result, TerminationProof, failure, stopped_result, success
 from common.domain.task import Task
@@ -44,12 +46,14 @@ class SimulatedCommand:
             what, self.task.task_id, self.task.attempt, self.pid, at, WALL + at + now.ahead, self.machine.name
         )
         self.machine.journal.append(line)
+        self.machine.on_change(self, what)
 
     def kill(self) -> None:
         """Kill it. It does not write its end to the journal."""
         if self.alive:
             self.alive, self.code = False, -9
             self.machine.killed.append(self.task)
+            self.machine.on_change(self, "killed")
             self.over.set()
 
     def _end(self) -> None:
@@ -70,6 +74,8 @@ class Machine:
         """For each command that ended by itself: the time, the task id and the attempt."""
         self.killed: list[Task] = []
         self.on_start: Callable[[SimulatedCommand], None] = lambda _: None
+        self.on_change: Callable[[SimulatedCommand, str], None] = lambda *_: None
+        """Called with "start", "end" or "killed"."""
         self.boots: dict[str, str] = {}
         """The records of boots: for each, the proof of its end, or ''."""
         self._pid = 100
@@ -112,6 +118,9 @@ class SimulatedExecutor:
         self._machine = machine
 
     def run(self, task: Task, cancelled: Any, output: Output) -> Result:
+        if process().dead:
+            # The runner catches the exception that kills its thread, and takes the next task.
+            raise GreenletExit
         seconds, code, *tries = str(task.spec.content).split()[1:]
         succeeds = bool(tries) and task.attempt > int(tries[0])
         command = SimulatedCommand(self._machine, task, float(seconds), 0 if succeeds else int(code))

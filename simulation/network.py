@@ -72,7 +72,6 @@ class NetworkConnection:
     def __init__(self, network: Network, process: SimulatedProcess, server: NetworkServer) -> None:
         self._network, self._process, self._server = network, process, server
         self._ends = (process.name, server.name)
-        self._about: object = ""
         self._connected = True
         """Whether the process believes that it is connected."""
 
@@ -86,7 +85,7 @@ class NetworkConnection:
             if chance >= faults.reordered:
                 push("LPUSH", key, message)
             if chance < faults.reordered + faults.repeated:
-                self._trace("LPUSH", "overtaken" if chance < faults.reordered else "repeated")
+                self._trace("LPUSH", "overtaken" if chance < faults.reordered else "repeated", message)
                 loop.at(loop.now + loop.random.random() * OVERTAKEN, partial(push, "LPUSH", key, message))
         return len(messages)
 
@@ -143,48 +142,47 @@ class NetworkConnection:
         return answer
 
     def _once(self, what: str, act: Callable[[], Any], within: float, about: object) -> Any:
-        self._about = about
         network, loop = self._network, self._network.loop
         chance = loop.random.random
         loop.sleep(chance() * NEAR)
         server = self._server
         if server.down or server.frozen or self._ends in network.cut:
-            self._unreachable(what, act, within)
+            self._unreachable(what, act, within, about)
         faults = network.faults
         if faults.lost or faults.late or faults.slow:
-            self._meet(what, act, within, chance())
+            self._meet(what, act, within, chance(), about)
         return self._answered(what, act, about)
 
-    def _unreachable(self, what: str, act: Callable[[], Any], within: float) -> None:
+    def _unreachable(self, what: str, act: Callable[[], Any], within: float, about: object) -> None:
         """Raise the error for a server that is down, frozen or disconnected."""
         server, connected = self._server, self._connected
         self._connected = False
-        self._trace(what, "not answered")
+        self._trace(what, "not answered", about)
         if server.down:
             if connected:
                 raise ConnectionLost("Connection closed by server.")
             raise ConnectionLost(f"Error 111 connecting to {server.name}:6379. Connection refused.")
         if server.frozen and self._ends not in self._network.cut:
             # The server reads this request when it continues.
-            server.late.append(act)
+            server.late.append(lambda: self._arrive(what, act, about))
         self._network.loop.sleep(within)
         if connected or server.frozen:
             raise NoAnswer("Timeout reading from socket")
         raise NoAnswer("Timeout connecting to server")
 
-    def _meet(self, what: str, act: Callable[[], Any], within: float, chance: float) -> None:
+    def _meet(self, what: str, act: Callable[[], Any], within: float, chance: float, about: object) -> None:
         """Apply the current faults to this request. `chance`, from 0 to 1, selects one of them or none."""
         faults, loop = self._network.faults, self._network.loop
         if chance < faults.lost:
             if loop.random.random() < 0.5:
                 act()
-                self._trace(what, "answer lost")
+                self._trace(what, "answer lost", about)
             else:
-                self._trace(what, "lost")
+                self._trace(what, "lost", about)
             self._fail(within)
         elif chance < faults.lost + faults.late:
-            loop.at(loop.now + within + loop.random.random() * LATEST, lambda: self._arrive(what, act))
-            self._trace(what, "late")
+            loop.at(loop.now + within + loop.random.random() * LATEST, lambda: self._arrive(what, act, about))
+            self._trace(what, "late", about)
             self._fail(within)
         elif chance < faults.lost + faults.late + faults.slow:
             loop.sleep(loop.random.random() * min(1.0, within))
@@ -197,12 +195,12 @@ class NetworkConnection:
         loop.sleep(within)
         raise NoAnswer("Timeout reading from socket")
 
-    def _arrive(self, what: str, act: Callable[[], Any]) -> None:
+    def _arrive(self, what: str, act: Callable[[], Any], about: object) -> None:
         if not self._server.down:
             with suppress(ResponseError):
                 act()
-            self._trace(what, "arrives late")
+            self._trace(what, "arrives late", about)
 
-    def _trace(self, what: str, fate: str) -> None:
+    def _trace(self, what: str, fate: str, about: object) -> None:
         if self._network.on_message:
-            self._network.on_message(*self._ends, what, fate, self._about)
+            self._network.on_message(*self._ends, what, fate, about)

@@ -20,6 +20,8 @@ OUTAGES = ("outage", "outage", "cut", "cut", "freeze", "power", "lost", "revoke"
 """Kinds of the long faults that stage 5 has in addition."""
 OUTAGE_SECONDS = (2.0, 3.0, 5.0, 10.0, 20.0, 40.0)
 """About how long they last. A lease lasts 2 s, and the store gives up a `wait` attempt after about 35 s."""
+GOES_ON_WITHIN = 60.0
+"""How many seconds after the correction of a clock the schedule must run again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +51,7 @@ class Fault:
     lose, delay, slow, repeat, reorder: messages of all processes. jump: the wall clock of a process.
     leap: the clock of a server. outage: all processes and servers except the agents. power: an agent's machine is off.
     lost: the same, and an admin says so. revoke: a joined agent, which joins again afterwards.
+    ahead: the store's clock jumps `by` seconds, and is corrected at the end.
     """
     target: str = ""
     seconds: float = 0.0
@@ -58,6 +61,7 @@ class Fault:
     """A crash point (see `failpoint`). The fault affects the first process that reaches it after `at`, which is
     killed or frozen, or loses an answer.
     """
+    by: float = 0.0
 
     @property
     def lasts(self) -> float:
@@ -68,7 +72,22 @@ class Fault:
         if self.point:
             return f"{self.at:.2f} s: {self.kind} at {self.point}, for {self.seconds:.2f} s"
         where = f" {self.target}" + (f" – {self.other}" if self.other else "") if self.target else ""
+        where += f" by {self.by:.0f} s" if self.by else ""
         return f"{self.at:.2f} s: {self.kind}{where}, for {self.seconds:.2f} s"
+
+
+@dataclass(frozen=True, slots=True)
+class TaskKind:
+    """A task whose attempts run for so many seconds. Internal."""
+
+    seconds: float
+    failures: int = 0
+    """How many attempts fail before one succeeds."""
+    limit: int = 0
+    """How many such tasks may run at once; 0 means any number."""
+    waits: bool = False
+    """Whether it has `onAgentLost: wait`."""
+    cancelled: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +102,8 @@ class Plan:
     """The times of the schedule that a client creates."""
     slots: int = 8
     """The slots of each agent. With few of them, tasks wait at agents, and are taken back."""
+    kinds: Sequence[TaskKind] = ()
+    """If there are any, clients submit these in turn, instead of random tasks."""
 
     @classmethod
     def over_years(cls, seed: int, leaps: int = 60) -> "Plan":
@@ -91,6 +112,23 @@ class Plan:
         faults = [Fault(3.0 + 4 * n, "leap", "redis", random.uniform(3600, 21 * 86_400)) for n in range(leaps)]
         times = {"cron": "30 2 * * *", "timezone": "Europe/Berlin", "catchUp": random.choice(("last", "all"))}
         return cls(seed, 2, ClusterSize(agents=1, tasks=0), faults, times)
+
+    @classmethod
+    def with_wrong_clock(cls, seed: int, stage: int = 4) -> "Plan":
+        """Return a plan in which the store's clock jumps ahead, is corrected, and then takes a small step back.
+
+        Some processes are killed just before the correction, so their leases and locks have times of the wrong clock.
+        """
+        random, sizes = Random(f"clock {seed}"), ClusterSize(agents=2, tasks=40)
+        by = random.choice((600, 7200, 3 * 86_400, 10 * 86_400))
+        # While tasks run, or when the schedule has some runs.
+        at = random.uniform(1, 3) if seed % 2 else random.uniform(12, 22)
+        wrong = Fault(at, "ahead", "redis", random.uniform(15, 25), by=by)
+        over = wrong.at + wrong.seconds
+        kills = [Fault(over - 0.2, "kill", name, 1.0) for name, _ in sizes.members(stage) if random.random() < 0.6]
+        step = Fault(over + random.uniform(3, 20), "leap", "redis", -random.uniform(0.5, 12))
+        times = {"every": "10s", "catchUp": random.choice(("last", "none"))}
+        return cls(seed, stage, sizes, [wrong, *kills, step], times)
 
     @classmethod
     def of(cls, seed: int, stage: int = 4, sizes: ClusterSize = ClusterSize()) -> "Plan":
@@ -113,9 +151,24 @@ class Plan:
         return self.stage == 5 and _role(name) == "agent" and name != DIRECT
 
     @property
+    def has_wrong_clock(self) -> bool:
+        return any(fault.kind == "ahead" for fault in self.faults)
+
+    @property
+    def servers(self) -> Sequence[str]:
+        """With a wrong clock, the store is also the registry and the bus, as in `dts server`."""
+        return ("redis",) if self.has_wrong_clock else SERVERS[self.stage]
+
+    @property
+    def names(self) -> list[str]:
+        """The names of all senders and receivers of messages."""
+        return ["clients", *(name for name, _ in self.sizes.members(self.stage)), *self.servers]
+
+    @property
     def healed(self) -> float:
-        """The time at which the last fault ends."""
-        return max((fault.at + fault.lasts for fault in self.faults), default=0.0)
+        """The time at which the last fault ends. A corrected clock counts until schedules must have gone on."""
+        ends = (fault.at + fault.lasts + (GOES_ON_WITHIN if fault.kind == "ahead" else 0) for fault in self.faults)
+        return max(ends, default=0.0)
 
 
 def _fault(random: Random, members: Sequence[str], servers: Sequence[str]) -> Fault:

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from importlib import import_module
 from typing import Any
 
-from common.process.resources import Resources
 from common.process.running import Lifecycle
 from common.process.settings import Settings
+from common.startup.resources import Resources
 from simulation.api_server import SimulatedApiServer
 from simulation.joined import SimulatedGateway
 from simulation.rpc import RpcRouter

@@ -23,7 +23,11 @@ from simulation.roles import PACKAGES
 from simulation.threads import now
 from simulation.verdict import SimulationResult, all_checked_for_lateness, all_tasks_ended, check_run
 
-LATE = ("common.registries.redis_lease", "common.transports.redis.bus", "stage4_api.api.process")
+LATE = (
+    *("common.registries.redis_lease", "common.messaging.redis.bus", "stage4_api.api.process"),
+    *("stage5_ops.system.metrics.manager", "stage5_ops.system.problems.scan"),
+    "stage5_ops.system.problems.outside.watchdog",
+)
 """Modules that roles import late. They must be imported before their objects are replaced."""
 PATIENCE = 90.0
 """How long after the last fault all tasks must have ended, in seconds."""
@@ -62,9 +66,22 @@ def simulation() -> Iterator[None]:
             gc.enable()
 
 
+def free_memory() -> None:
+    """Free what remains of earlier runs. Internal."""
+    # Each role that starts freezes all objects, also those of earlier runs.
+    gc.unfreeze()
+    gc.collect()
+    gc.freeze()
+
+
 def run_plan(plan: Plan, on_event: OnEvent | None = None) -> SimulationResult:
     """Simulate a plan, and check the result. Call it in a `with simulation()` block."""
-    cluster = Cluster(plan, on_event)
+    return run_cluster(Cluster(plan, on_event))
+
+
+def run_cluster(cluster: Cluster) -> SimulationResult:
+    """Like `run_plan`, for a caller that looks into the new cluster. Internal."""
+    plan = cluster.plan
     now.exchange, now.reach = cluster.exchange, cluster.reach
     loop = cluster.loop
     for member in cluster.members.values():
@@ -118,7 +135,7 @@ def _load(cluster: Cluster) -> Load:
     else:
         redis = RedisClientFactory(cluster, process)()
         client = StoreClient(TaskStore(redis, cluster.keys), IdGenerator(SystemClock()))  # type: ignore[arg-type]
-    load = Load(client, plan.sizes.tasks, Random(f"load {plan.seed}"), waiting=plan.stage == 5)
+    load = Load(client, plan.sizes.tasks, Random(f"load {plan.seed}"), waiting=plan.stage == 5, kinds=plan.kinds)
     for _ in range(CLIENTS):
         loop.start(process, load.run)
     loop.start(process, load.run_workflows)

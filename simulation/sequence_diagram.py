@@ -1,8 +1,12 @@
 """Draws a run as text, with a column for each process and server and a line for each message."""
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Sequence
+from typing import TYPE_CHECKING
 
-from simulation.cluster import TraceEvent
+from dts_tools.output.lanes import Lanes
+
+if TYPE_CHECKING:
+    from simulation.cluster import TraceEvent
 
 WIDTH = 8
 """The minimum width of a column, in characters."""
@@ -27,42 +31,28 @@ SHOWN = frozenset(
     }
 )
 """Messages that change tasks. Others are only shown if something went wrong with them."""
+ARRIVED = ("", "arrives late", "repeated", "overtaken")
 
 
 class SequenceDiagram:
     """Draws each event with which it is called. With `tasks`, it only shows messages that contain one of these ids."""
 
     def __init__(self, names: Sequence[str], draw: Callable[[str], None], tasks: Collection[str] = ()) -> None:
-        self._names, self._draw, self._tasks = list(names), draw, tasks
-        self._width = max(WIDTH, *(len(name) + 1 for name in names))
+        self._lanes, self._draw, self._tasks = Lanes(names, WIDTH), draw, tasks
 
     def head(self) -> None:
         """Draw the names of the columns."""
-        self._draw(" " * 9 + "".join(name.center(self._width) for name in self._names).rstrip())
+        self._draw(" " * 9 + self._lanes.head.rstrip())
 
-    def __call__(self, event: TraceEvent) -> None:
+    def __call__(self, event: "TraceEvent") -> None:
         """Draw one event."""
         at, source, target, what, fate, about = event
         if target and not (fate or what in SHOWN):
             return
         if target and self._tasks and not any(task in repr(about) for task in self._tasks):
             return
-        marks = dict(self._marks(source, target, fate))
-        row = "".join(marks.get(place, " ") for place in range(self._width * len(self._names)))
-        self._draw(f"{at:8.3f} {row}  {what}{f' ({fate})' if fate else ''}".rstrip())
+        self._draw(f"{self.row(at, source, target, fate)}  {what}{f' ({fate})' if fate else ''}".rstrip())
 
-    def _middle(self, name: str) -> int:
-        return self._names.index(name) * self._width + self._width // 2 if name in self._names else -1
-
-    def _marks(self, source: str, target: str, fate: str) -> Iterator[tuple[int, str]]:
-        for name in self._names:
-            yield self._middle(name), "│"
-        start, end = self._middle(source), self._middle(target)
-        if end < 0:
-            yield start, "✱"
-            return
-        step = 1 if end > start else -1
-        for place in range(start + step, end, step):
-            yield place, "╌" if fate else "─"
-        yield end - step, "✗" if fate else ("▶" if step > 0 else "◀")
-        yield start, "●"
+    def row(self, at: float, source: str, target: str, fate: str, busy: Collection[str] = ()) -> str:
+        """Return the time and the arrow of an event. The columns in `busy` get a thick line. Internal."""
+        return f"{at:8.3f} " + self._lanes.row(source, target, dashed=bool(fate), arrives=fate in ARRIVED, busy=busy)

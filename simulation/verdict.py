@@ -16,6 +16,7 @@ from dts_tools.doctor.history.schedule_times import read_schedules
 from simulation.cluster import SETTINGS, Cluster
 from simulation.redis.client import DirectRedisClient
 from simulation.threads import WALL
+from simulation.wrong_clock import check_wrong_clock
 
 CANCEL_WITHIN = 30.0
 WAIT_BOUND = 30.0
@@ -37,7 +38,12 @@ class SimulationResult:
     @property
     def kinds(self) -> frozenset[str]:
         """The names of the broken invariants, such as I7."""
-        return frozenset(text.partition(" ")[0].rstrip(":") for text in self.violations)
+        return frozenset(map(kind_of, self.violations))
+
+
+def kind_of(violation: str) -> str:
+    """Return the name of the invariant that a violation breaks. Internal."""
+    return violation.partition(" ")[0].rstrip(":")
 
 
 def all_tasks_ended(cluster: Cluster) -> bool:
@@ -77,6 +83,9 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
         checker.look_at_schedule(plan)
     outcomes = checker.finish(_leftover_commands(cluster) if all_tasks_ended(cluster) else None)
     found = [str(violation) for outcome in outcomes for violation in outcome.violations]
+    if cluster.plan.has_wrong_clock:
+        # These compare times of the store's clock from both sides of the jump, so they don't apply.
+        found = [*(text for text in found if not text.startswith(("I12", "I13", "I14"))), *check_wrong_clock(cluster)]
     if cluster.plan.stage == 1:
         found += _forgotten(cluster, redis)
     if cluster.plan.stage == 5:
@@ -95,7 +104,7 @@ def _forgotten(cluster: Cluster, redis: DirectRedisClient) -> Iterator[str]:
     for task_id, attempt in sorted(cluster.known):
         for raw in redis.lrange(cluster.keys.history(task_id), 0, -1):
             if '"verb":"requeue"' in raw and f'"attempt":{attempt},' in raw:
-                yield f"spool {task_id}: it ran again, although the result of attempt {attempt} was on disk\n    {raw}"
+                yield f"spool {task_id}: it ran again, although attempt {attempt} had already ended\n    {raw}"
 
 
 def _not_outlasted(cluster: Cluster) -> Iterator[str]:

@@ -3,15 +3,15 @@
 `simulation.worker_pool` starts it.
 """
 
-import gc
 import json
+import signal
 import sys
 from collections.abc import Sequence
 from dataclasses import asdict
 from typing import Any
 
-from simulation.plan import SERVERS, ClusterSize, Plan
-from simulation.run import run_plan, simulation
+from simulation.plan import ClusterSize, Plan
+from simulation.run import free_memory, run_plan, simulation
 from simulation.sequence_diagram import SequenceDiagram
 from simulation.shrinking import shrink_plan
 from simulation.verdict import SimulationResult
@@ -25,14 +25,18 @@ def record(verdict: SimulationResult) -> dict[str, Any]:
     return asdict(verdict)
 
 
-def main(seeds: Sequence[int], stage: int, sizes: ClusterSize, *, years: bool, shrink: bool) -> None:
-    """Simulate seeds: tasks over seconds or, with `years`, a schedule over years.
+def main(
+    seeds: Sequence[int], stage: int, sizes: ClusterSize, *, years: bool, shrink: bool, clocks: bool = False
+) -> None:
+    """Simulate seeds: tasks over seconds; with `years`, a schedule over years; with `clocks`, a wrong clock.
 
     With `shrink`, it searches for a shorter run with the same violation.
     """
     with simulation():
         for number, seed in enumerate(seeds, 1):
             plan = Plan.over_years(seed) if years else Plan.of(seed, stage, sizes)
+            if clocks:
+                plan = Plan.with_wrong_clock(seed, stage)
             verdict = run_plan(plan)
             payload = record(verdict)
             if verdict.violations and shrink:
@@ -46,18 +50,14 @@ def main(seeds: Sequence[int], stage: int, sizes: ClusterSize, *, years: bool, s
             sys.stdout.write(f"{json.dumps(payload)}\n")
             sys.stdout.flush()
             if number % COLLECT_EVERY == 0:
-                # Each role that starts freezes what there is, also what remains of earlier runs.
-                gc.unfreeze()
-                gc.collect()
-                gc.freeze()
+                free_memory()
 
 
 def trace(seed: int, stage: int, sizes: ClusterSize, tasks: Sequence[str]) -> bool:
     """Simulate one seed, and print its messages. Returns whether there was a violation."""
     plan = Plan.of(seed, stage, sizes)
-    names = ["clients", *(name for name, _ in plan.sizes.members(stage)), *SERVERS[stage]]
     with simulation():
-        picture = SequenceDiagram(names, _write, tasks)
+        picture = SequenceDiagram(plan.names, _write, tasks)
         picture.head()
         verdict = run_plan(plan, picture)
     _write("")
@@ -72,6 +72,8 @@ def _write(text: str) -> None:
 
 
 if __name__ == "__main__":
+    # End without a traceback if the reader has ended, such as `less`.
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     known = json.loads(sys.argv[1])
     if "trace" in known:
         sys.exit(trace(known["trace"], known["stage"], ClusterSize(tasks=known["load"]), known["tasks"]))
@@ -81,5 +83,6 @@ if __name__ == "__main__":
         known["stage"],
         ClusterSize(**known["sizes"]),
         years=known.get("years", False),
+        clocks=known.get("clocks", False),
         shrink=known.get("shrink", True),
     )

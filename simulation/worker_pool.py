@@ -32,6 +32,8 @@ class SimulationRequest:
     """Simulate a schedule over years, instead of tasks over seconds."""
     processes: int = 0
     """The number of processes; 0 means one for each processor core."""
+    clocks: bool = False
+    """Simulate a clock that jumps ahead and is corrected."""
 
 
 def run_seeds(order: SimulationRequest) -> Iterator[Outcome]:
@@ -78,6 +80,7 @@ def _processes(order: SimulationRequest, count: int, read: Callable[["subprocess
                 stage=order.stage,
                 sizes=asdict(order.sizes),
                 years=order.years,
+                clocks=order.clocks,
             ),
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

@@ -12,10 +12,10 @@ from collections.abc import Callable
 
 from redis import Redis
 
-from common.process.options import stage
-from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.settings import Settings
+from common.startup.options import stage
+from common.startup.resources import Resources
 from common.store.limits import check_retention
 from common.store.wakeup import WakeupSignal
 from stage1_mvp.agent.command import agent

@@ -10,9 +10,9 @@ from redis import Redis
 from common.clock import Clock
 from common.contracts import Executor, Inbox
 from common.domain.attempt import Attempt
-from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.settings import Settings
+from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 from stage1_mvp.agent.command import OPTIONS
 from stage1_mvp.agent.inbox import TaskInbox

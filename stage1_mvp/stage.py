@@ -1,11 +1,10 @@
 """Stage 1 as `dts up 1` runs it: one Redis, one agent."""
 
-import sys
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from common.domain.errors import BadSetting
-from dts_tools.lab.stages import REDIS, MemberSpec, RoleCounts, StageSpec
+from dts_tools.lab.stages import REDIS, MemberSpec, RoleCounts, StageSpec, role_members
 from stage1_mvp.agent.safety.fence_link import FenceLink
 
 if TYPE_CHECKING:
@@ -28,8 +27,7 @@ def _members(sizes: RoleCounts) -> Sequence[MemberSpec]:
             f"stage 1 has one agent, not {sizes.agents}: without a scheduler, nobody would notice a lost agent. "
             "Stage 2 has several"
         )
-    agent = "agent-1"
-    return REDIS, MemberSpec(agent, "agent", (sys.executable, "-m", "stage1_mvp", "agent", "--id", agent))
+    return REDIS, *role_members("stage1_mvp", "agent", 1)
 
 
 def _scenario() -> "Scenario":

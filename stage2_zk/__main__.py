@@ -14,13 +14,13 @@ from redis import Redis
 
 from common.domain.messages import Dispatch
 from common.domain.term import Term
-from common.process.member import RegisteredProcess
-from common.process.options import ZOOKEEPER, process, stage
-from common.process.resources import Resources
+from common.messaging.redis.list import RedisDispatches, RedisListQueue
 from common.process.running import Signals
 from common.process.service import Service
 from common.process.settings import Settings
-from common.transports.redis.list import RedisDispatches, RedisListQueue
+from common.startup.member import RegisteredProcess
+from common.startup.options import ZOOKEEPER, process, stage
+from common.startup.resources import Resources
 from stage1_mvp.agent.command import ASSIGNED, agent
 from stage1_mvp.agent.control import CancelListener
 from stage1_mvp.agent.process import AgentProcess

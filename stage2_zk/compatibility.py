@@ -14,11 +14,11 @@ from common.domain.attempt import Attempt
 from common.domain.messages import Dispatch
 from common.domain.status import Answer
 from common.domain.term import Term
-from common.process.member import RegisteredProcess
-from common.process.resources import Resources
 from common.process.service import Service
 from common.process.settings import Settings
 from common.service.compatibility import StartGate
+from common.startup.member import RegisteredProcess
+from common.startup.resources import Resources
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.strategies.lookup import check_strategy, load_strategies

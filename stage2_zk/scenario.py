@@ -31,7 +31,8 @@ HOMES = tuple(f"home-{number}" for number in range(1, 4))
 BEATS = (
     Beat(
         "tree",
-        Claim("agents", registered("agent", 3), shows="agents-are-known"),
+        # The leader's watch may report the last agent later than we see it, and the next beat needs all three.
+        Claim("agents", registered("agent", 3), shows="agents-are-known", lasts=A_WHILE),
         Claim("schedulers", registered("scheduler", 2), shows="agents-are-known"),
         Claim("leader", has_leader(), shows="one-leader"),
         look=(SCHEDULERS, AGENTS),

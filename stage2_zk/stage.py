@@ -1,11 +1,11 @@
 """Stage 2 as `dts up 2` runs it: Redis, agents, schedulers, and with the profile `real` ZooKeeper."""
 
-import sys
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from common.domain.errors import BadSetting
-from dts_tools.lab.stages import CABLE, REDIS, MemberSpec, RoleCounts, StageSpec, zookeepers
+from dts_tools.lab.stages import CABLE, REDIS, MemberSpec, RoleCounts, StageSpec, role_members, zookeepers
 from stage1_mvp.agent.safety.fence_link import FenceLink
 
 if TYPE_CHECKING:
@@ -21,24 +21,17 @@ AGENTS, SCHEDULERS = 3, 2
 def _members(sizes: RoleCounts) -> Sequence[MemberSpec]:
     if sizes.managers is not None:
         raise BadSetting("stage 2 has no task-manager; stage 3 adds it")
-    schedulers = [f"scheduler-{number + 1}" for number in range(sizes.schedulers or SCHEDULERS)]
-    agents = [f"agent-{number + 1}" for number in range(sizes.agents or AGENTS)]
+    agents = role_members("stage2_zk", "agent", sizes.agents or AGENTS)
     # The last of several can be cut off from the servers.
-    far = agents[-1] if agents[1:] else ""
+    if far := len(agents) > 1:
+        agents[-1] = replace(agents[-1], through=CABLE.name)
     return [
         REDIS,
         *zookeepers(sizes),
         *([CABLE] if far else []),
-        *(MemberSpec(name, "scheduler", tuple(_command("scheduler", name))) for name in schedulers),
-        *(
-            MemberSpec(name, "agent", tuple(_command("agent", name)), through=CABLE.name if name == far else "")
-            for name in agents
-        ),
+        *role_members("stage2_zk", "scheduler", sizes.schedulers or SCHEDULERS),
+        *agents,
     ]
-
-
-def _command(role: str, name: str) -> list[str]:
-    return [sys.executable, "-m", "stage2_zk", role, "--id", name]
 
 
 def _scenario() -> "Scenario":

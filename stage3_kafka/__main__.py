@@ -13,12 +13,12 @@ from collections.abc import Callable, Sequence
 from redis import Redis
 
 from common.domain.term import Term
-from common.process.member import RegisteredProcess
-from common.process.options import KAFKA, SERVERS, ZOOKEEPER, process, stage
-from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.service import Service
 from common.process.settings import Settings
+from common.startup.member import RegisteredProcess
+from common.startup.options import KAFKA, SERVERS, ZOOKEEPER, process, stage
+from common.startup.resources import Resources
 from stage1_mvp.agent.command import ASSIGNED, agent
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.fence_link import FenceLink
@@ -26,7 +26,8 @@ from stage2_zk.agent.inbox import AssignedAttempts
 from stage2_zk.scheduler.leader import Leader, scheduler_process
 from stage3_kafka.agent.process import bus_agent
 from stage3_kafka.agent.store_check import StoreCheck
-from stage3_kafka.manager.manager import LogWriter, Manager
+from stage3_kafka.manager.log_writer import LogWriter
+from stage3_kafka.manager.manager import Manager
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 from stage3_kafka.scheduler.scans.work_stealing import WorkStealing
 from stage3_kafka.scheduler.services import bus_services

@@ -32,7 +32,8 @@ UNHEARD = tuple(f"unheard-{number}" for number in range(1, 21))
 BEATS = (
     Beat(
         "bus",
-        Claim("agents", registered("agent", 3), within=60),
+        # The leader's watch may report the last agent later than we see it, and the next beat needs all three.
+        Claim("agents", registered("agent", 3), within=60, lasts=A_WHILE),
         Claim("beats", heartbeats_from(3), shows="agents-are-heard"),
         Claim("leader", has_leader()),
         look=(BUS, AGENTS),

@@ -1,10 +1,9 @@
 """Stage 3 as `dts up 3` runs it: Redis, agents, schedulers, task-managers; with `real` also ZooKeeper and Kafka."""
 
-import sys
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from dts_tools.lab.stages import KAFKA, REDIS, MemberSpec, RoleCounts, StageSpec, zookeepers
+from dts_tools.lab.stages import KAFKA, REDIS, MemberSpec, RoleCounts, StageSpec, role_members, zookeepers
 from stage1_mvp.agent.safety.fence_link import FenceLink
 
 if TYPE_CHECKING:
@@ -22,15 +21,10 @@ def _members(sizes: RoleCounts) -> Sequence[MemberSpec]:
         REDIS,
         *zookeepers(sizes),
         KAFKA,
-        *_roles("manager", sizes.managers or MANAGERS),
-        *_roles("scheduler", sizes.schedulers or SCHEDULERS),
-        *_roles("agent", sizes.agents or AGENTS),
+        *role_members("stage3_kafka", "manager", sizes.managers or MANAGERS),
+        *role_members("stage3_kafka", "scheduler", sizes.schedulers or SCHEDULERS),
+        *role_members("stage3_kafka", "agent", sizes.agents or AGENTS),
     ]
-
-
-def _roles(role: str, count: int) -> list[MemberSpec]:
-    names = [f"{role}-{number + 1}" for number in range(count)]
-    return [MemberSpec(name, role, (sys.executable, "-m", "stage3_kafka", role, "--id", name)) for name in names]
 
 
 def _scenario() -> "Scenario":

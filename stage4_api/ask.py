@@ -7,7 +7,7 @@ import click
 
 from common.domain.errors import DtsError
 from common.process.settings import Settings
-from common.rpc.client import RpcConnection
+from common.rpc.connections import RpcConnection
 from common.rpc.protocol import decode_request
 from common.rpc.providers import TASK_MANAGER
 

@@ -1,6 +1,9 @@
-"""Names of version 0.2.0 that dts itself no longer uses."""
+"""Names of earlier versions that dts itself no longer uses."""
 
 from common.service.store_service import all_operations
 
 CALLS = {name: operation.call for name, operation in all_operations().items()}
 """Method of TaskService -> how to send it."""
+READS = frozenset(name for name, call in CALLS.items() if not call.changes)
+CLUSTER = ("leader", "schedulers", "managers", "apis", "traffic", "letters", "health")
+MEMBER = ("boot", "host", "pid", "url")

@@ -2,9 +2,9 @@
 
 from common.domain.errors import Unavailable
 from common.domain.phrases import phrase
-from common.process.resources import Resources
 from common.rpc.client import RpcClient
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
+from common.startup.resources import Resources
 
 MARGIN = 2.0
 """Seconds that a dead task-manager may stay registered beyond its session."""

@@ -1,1 +1,5 @@
-"""Stage 5: tools for operators. Every process exports metrics, and a web console shows the whole system."""
+"""Stage 5: tools for operators. README.md shows its groups, and which may import which."""
+
+import dts_start
+
+dts_start.load_common()  # keeps the old names of modules importable

@@ -10,21 +10,21 @@ import dts_start.first  # noqa: F401  # first, so that no file in the current fo
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import cast
 
 from redis import Redis
 
 from common.domain.term import Term
 from common.domain.versions import STAGE_5_FEATURES
-from common.process.member import RegisteredProcess
-from common.process.options import KAFKA, RPC, SERVERS, ZOOKEEPER, process, stage
-from common.process.resources import Resources
+from common.messaging.dead_letters import open_dead_letters
+from common.messaging.kafka.access import kafka_access
 from common.process.running import Signals
 from common.process.service import Service
 from common.process.settings import Settings
-from common.service.schedules import Document
 from common.service.store_service import StoreService
-from common.transports.dead_letters import open_dead_letters
-from common.transports.kafka.access import kafka_access
+from common.startup.member import RegisteredProcess
+from common.startup.options import KAFKA, RPC, SERVERS, ZOOKEEPER, process, stage
+from common.startup.resources import Resources
 from stage1_mvp.agent.command import ASSIGNED, agent
 from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.fence_link import FenceLink
@@ -32,34 +32,37 @@ from stage2_zk.agent.inbox import AssignedAttempts
 from stage2_zk.scheduler.leader import Leader, scheduler_process
 from stage2_zk.scheduler.scans.rebalance import RebalanceScan
 from stage3_kafka.agent.process import bus_agent
-from stage3_kafka.manager.manager import LogWriter, Manager
+from stage3_kafka.manager.log_writer import LogWriter
+from stage3_kafka.manager.manager import Manager
 from stage3_kafka.scheduler.services import bus_services
 from stage4_api.ask import ask
 from stage4_api.gate_check import GateCheck
 from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import ManagerClient, RemoteService, methods
 from stage4_api.manager.services import MetricsRecorder, plugin_services, rpc_services
-from stage5_ops.archive.handle import archive_of
-from stage5_ops.archive.parts import parts_of
-from stage5_ops.archive.reading.store import manager_store
-from stage5_ops.archive.services import announce_features
-from stage5_ops.artifacts.agent.server import ManagerServer
-from stage5_ops.artifacts.agent.wiring import support_artifacts
-from stage5_ops.dependencies.wiring import support_dependencies
-from stage5_ops.gateway.scheduling.duties import JoinedScheduling
-from stage5_ops.gateway.scheduling.roster import Roster
-from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
-from stage5_ops.metrics.archive import ArchiveMonitor
-from stage5_ops.metrics.endpoint import process_metrics
-from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
-from stage5_ops.metrics.scheduler import LeaderMetrics
-from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
-from stage5_ops.secrets.agent.wiring import support_secrets
-from stage5_ops.secrets.gate import SecretGate
-from stage5_ops.secrets.keyring import Keyring
-from stage5_ops.secrets.placement import SecretLabels
-from stage5_ops.unreachable.agent.wiring import support_wait
-from stage5_ops.users.task_users import task_users
+from stage5_ops.access.secrets.gate import SecretGate
+from stage5_ops.access.secrets.keyring import Keyring
+from stage5_ops.access.secrets.placement import SecretLabels
+from stage5_ops.agents.artifacts.server import ManagerServer
+from stage5_ops.agents.artifacts.wiring import support_artifacts
+from stage5_ops.agents.dependencies.wiring import support_dependencies
+from stage5_ops.agents.gateway.scheduling.duties import JoinedScheduling
+from stage5_ops.agents.gateway.scheduling.roster import Roster
+from stage5_ops.agents.sandbox.wiring import support_sandbox
+from stage5_ops.agents.secrets.wiring import support_secrets
+from stage5_ops.agents.unreachable.agent.wiring import support_wait
+from stage5_ops.agents.users.task_users import task_users
+from stage5_ops.base.overview import FullCluster
+from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.history.archive.parts import parts_of
+from stage5_ops.history.archive.reading.store import manager_store
+from stage5_ops.history.archive.services import announce_features
+from stage5_ops.system.metrics.agent import AgentMetrics, MeteredReport
+from stage5_ops.system.metrics.archive import ArchiveMonitor
+from stage5_ops.system.metrics.endpoint import process_metrics
+from stage5_ops.system.metrics.joined import JoinedEndMetrics, export_joined_load
+from stage5_ops.system.metrics.scheduler import LeaderMetrics
+from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
 
 
 def compose_agent(
@@ -75,6 +78,7 @@ def compose_agent(
     uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
     support_secrets(agent_process, users)
     janitor = support_dependencies(agent_process, users)
+    support_sandbox(agent_process, users)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
     gate = RemoteService(managers)
     wait = support_wait(agent_process, assigned, gate.start, gate.confirm)
@@ -94,6 +98,10 @@ def compose_agent(
 
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
     """Create one boot of a scheduler. For `client` see above."""
+    if settings.ping_url:
+        # Imported here, because other processes and schedulers need no client for webhooks.
+        from stage5_ops.system.problems.outside.ping import Ping
+
     resources = Resources(settings, client, settings.scheduler)
     metrics, first = process_metrics(resources, "scheduler")
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
@@ -113,17 +121,21 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
             *bus_services(leader, joined.orders, term, live, pulse),
             rebalance,
             seen.of_term(term, live.agents),
+            *([Ping(settings.ping_url, leader.store, resources.registry, term)] if settings.ping_url else []),
         ]
 
     return scheduler_process(resources, duties, *first).announcing(STAGE_5_FEATURES)
 
 
-def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
-    """Create one boot of a task-manager. For `client` see above."""
+def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdog: bool = True) -> RegisteredProcess:
+    """Create one boot of a task-manager. For `client` see above. `dts server` has a `watchdog` of its own."""
     # Imported here, because the other processes need no calendars, late runs or webhooks.
-    from stage5_ops.late_runs.overview import with_late_runs
-    from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
-    from stage5_ops.webhooks.metrics import HookMetrics
+    from stage5_ops.automation.late_runs.overview import with_late_runs
+    from stage5_ops.automation.webhooks.metrics import HookMetrics
+    from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
+    from stage5_ops.system.problems.finding.finder import ProblemFinder
+    from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
+    from stage5_ops.system.problems.scan import ProblemScan
 
     resources, name = Resources(settings, client, settings.manager), settings.manager
     metrics, first = process_metrics(resources, "manager")
@@ -134,19 +146,23 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
     cluster = ClusterState(Sources(resources.registry, resources.bus, letters, settings, joined), resources.clock)
     keyring = Keyring(store, settings.secret_keys, name)
     store.secret_gate = SecretGate(store, keyring)
-    state: Callable[[], Document] = with_late_runs(cluster.latest, store, resources.used_features)
+    state = with_late_runs(cluster.latest, store, resources.used_features)
+    vitals = cast(Callable[[], FullCluster], cluster.vitals)
     if archive := archive_of(store):
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
-        first, state = [*first, monitor], monitor.added_to(state)
-    service = StoreService(store, resources.ids, state, name, letters)
+        first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
+    problems = ProblemScan(store, ProblemFinder(store, settings, vitals).find, settings, resources.clock, name)
+    service = StoreService(store, resources.ids, problems.added_to(state), name, letters)
     services = [
         *first,
         MetricsRecorder(store),
         keyring,
+        *([StoreWatchdog(store, settings, resources.clock)] if watchdog and settings.notify_url else []),
         SystemCollector(metrics, store, resources.bus, resources.clock),
         LogWriter(resources.bus.logs(name), store, name),
         Manager(MeteredQueue(resources.bus.status(name), metrics), store, name, resources.clock, gated=True),
         *cluster.pollers,
+        problems,
         *plugin_services(resources, store),
         *rpc_services(resources, RpcMetrics(metrics).measured(methods(service))),
     ]
@@ -165,9 +181,9 @@ def compose_api(
     from stage4_api.api.app import create_app
     from stage4_api.api.process import ApiProcess, why_not_ready
     from stage4_api.api.server import ApiServer
-    from stage5_ops.console.blueprint import add_to as add_console
-    from stage5_ops.gateway.api.wiring import add_agent_api
-    from stage5_ops.metrics.api import RequestMetrics, routes
+    from stage5_ops.agents.gateway.api.wiring import add_agent_api
+    from stage5_ops.system.metrics.api import RequestMetrics, routes
+    from stage5_ops.system.pages.blueprint import add_to as add_console
 
     resources = Resources(settings, client, settings.api)
     metrics, first = process_metrics(resources, "api")

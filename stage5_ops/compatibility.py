@@ -1,14 +1,16 @@
-"""Classes of version 0.1.0 that have no successor with the same arguments. dts itself doesn't use them."""
+"""Classes and functions of earlier versions that have no successor with the same behaviour. dts doesn't use them."""
 
 import logging
 import threading
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from common.clock import Clock
 from common.domain.errors import DtsError
+from stage5_ops.console.alarms import Alarm, is_lost, is_stopping, late, outage
+from stage5_ops.console.caching_service import Stale
 
 log = logging.getLogger("dts.api")
 
@@ -18,6 +20,11 @@ EVERY, KEPT = 1.0, 300
 """Seconds between two samples, and how many are kept."""
 OVER = 5
 """How many samples a rate is calculated from."""
+MOST_UNREACHABLE = 3
+"""How many unreachable agents get a banner of their own. The others are reported as lost."""
+MOST_CALENDARS = 3
+ARCHIVE_LATE = 300.0
+"""After how many seconds a task that waits for the archive is reported, as by the alert ArchiveBacklog."""
 UNWATCHED = 600.0
 """Seconds without a call of `now` after which no more samples are taken."""
 ENDED = ("SUCCESS", "FAILED", "CANCELLED")
@@ -87,3 +94,73 @@ class Glance:
             failed = max(0, counts["FAILED"] - before["FAILED"]) / seconds
             self._samples.append(Sample(now, counts["PENDING"], counts["RUNNING"], rate, failed))
         self._before.append((now, dict(counts)))
+
+
+def alarms(seen: Mapping[str, Any], stale: Stale | None, now: float) -> Sequence[Alarm]:
+    """Return the alarms of version 0.5.0 for an overview; the most important first."""
+    if stale:
+        return [outage(stale.why)]
+    causes = [*_hold(seen), *_servers(seen), *_scheduling(seen), *_agents(seen, now)]
+    return [*causes, *late(seen.get("late")), *_archive(seen), *_calendars(seen)]
+
+
+def _hold(seen: Mapping[str, Any]) -> Iterator[Alarm]:
+    if hold := seen.get("hold"):
+        yield Alarm("restored" if hold["complete"] else "restore-incomplete", "")
+
+
+def _servers(seen: Mapping[str, Any]) -> Iterator[Alarm]:
+    away = {one["kind"]: one["why"] for one in seen["health"] if not one["ok"]}
+    for kind, why in away.items():
+        yield Alarm("no-server", "noleader", {"kind": kind, "why": why}, "/system")
+
+
+def _scheduling(seen: Mapping[str, Any]) -> Iterator[Alarm]:
+    # Without a registry, the schedulers are unknown.
+    if seen["schedulers"] is not None and not seen["leader"]:
+        yield Alarm("no-leader", "noleader", path="/system")
+    stuck = (seen["unplaceable"] or {}).get("count")
+    if stuck:
+        yield Alarm("unplaceable", "tasksunplaceable", {"n": stuck}, "/tasks?status=PENDING&order=oldest")
+
+
+def _agents(seen: Mapping[str, Any], now: float) -> Iterator[Alarm]:
+    agents = seen["agents"]
+    # Task-managers of earlier releases don't report them.
+    awaited = {one["agent"]: one for one in seen.get("unreachable", ())[:MOST_UNREACHABLE]}
+    for name, one in awaited.items():
+        times = {"placement.unreachableSince": one["since"], "lost.until": one["until"]}
+        yield Alarm(
+            "unreachable", "agentunreachable", {"agent": name, "n": one["tasks"]}, f"/agents/{name}/lost", times
+        )
+    lost = [one["agent"] for one in agents if is_lost(one, now) and one["agent"] not in awaited]
+    if agents and all(one["state"] == "gone" for one in agents):
+        yield Alarm("no-agents", "noagents", path="/agents")
+    elif lost:
+        yield Alarm("lost-agents", "agentsmissing", {"agents": _abbreviate(lost)}, "/agents")
+    if unready := [one["agent"] for one in agents if one["state"] == "unready" and not is_stopping(one)]:
+        yield Alarm("unready-agents", "agentsmissing", {"agents": _abbreviate(unready)}, "/agents")
+
+
+def _archive(seen: Mapping[str, Any]) -> Iterator[Alarm]:
+    if not (archive := seen.get("archive")):
+        return
+    waiting = {"n": archive["waiting"]}
+    # A full disk still answers, but writing to it fails.
+    if not all(part["ok"] for part in archive["parts"]) or (archive["why"] and archive["waiting"]):
+        yield Alarm("no-archive", "archiveunavailable", waiting, "/system")
+    elif archive["seconds"] > ARCHIVE_LATE:
+        yield Alarm("archive-late", "archivebacklog", waiting, "/system")
+    if archive["failed"]:
+        yield Alarm("archive-failed", "archivebacklog", {"n": archive["failed"]}, "/system")
+
+
+def _calendars(seen: Mapping[str, Any]) -> Iterator[Alarm]:
+    for one in seen.get("calendars", ())[:MOST_CALENDARS]:
+        name = "calendar-expired" if one["expired"] else "calendar-expires"
+        yield Alarm(name, "calendarexpires", {**one, "n": one["schedules"]}, f"/calendars/{one['name']}")
+
+
+def _abbreviate(names: Sequence[str]) -> str:
+    others = len(names) - 3
+    return ", ".join(names[:3]) + (f" + {others}" if others > 0 else "")

@@ -1,10 +1,9 @@
 """The processes of stage 5 for `dts up 5`."""
 
-import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from dts_tools.lab.stages import KAFKA, REDIS, MemberSpec, RoleCounts, StageSpec, zookeepers
+from dts_tools.lab.stages import KAFKA, REDIS, MemberSpec, RoleCounts, StageSpec, role_members, zookeepers
 from stage1_mvp.agent.safety.fence_link import FenceLink
 
 if TYPE_CHECKING:
@@ -22,16 +21,11 @@ def _members(sizes: RoleCounts) -> Sequence[MemberSpec]:
         REDIS,
         *zookeepers(sizes),
         KAFKA,
-        *_roles("manager", sizes.managers or MANAGERS),
-        *_roles("scheduler", sizes.schedulers or SCHEDULERS),
-        *_roles("agent", sizes.agents or AGENTS),
-        *_roles("api", sizes.apis or APIS),
+        *role_members("stage5_ops", "manager", sizes.managers or MANAGERS),
+        *role_members("stage5_ops", "scheduler", sizes.schedulers or SCHEDULERS),
+        *role_members("stage5_ops", "agent", sizes.agents or AGENTS),
+        *role_members("stage5_ops", "api", sizes.apis or APIS),
     ]
-
-
-def _roles(role: str, count: int) -> list[MemberSpec]:
-    names = [f"{role}-{number + 1}" for number in range(count)]
-    return [MemberSpec(name, role, (sys.executable, "-m", "stage5_ops", role, "--id", name)) for name in names]
 
 
 def _scenario() -> "Scenario":

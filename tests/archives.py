@@ -17,11 +17,13 @@ import pytest
 
 from common.process.settings import Settings
 from dts_tools.lab.cluster.cluster import Cluster
-from stage5_ops.archive.opening import Archive, open_archive
+from stage5_ops.history.archive.opening import Archive, open_archive
 
 __all__ = ["archive", "archive_settings", "local_archive", "local_archive_settings"]
 
 PAIRS = ["sqlite", pytest.param("postgres", marks=pytest.mark.long)]
+SQLITE_ONLY = pytest.mark.parametrize("archive_settings", ["sqlite"], indirect=True)
+"""For tests of logic that is the same with both pairs."""
 LIKE_PRODUCTION = "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'"
 """Most databases sort texts by a language's rules, and not by bytes as Redis does."""
 

@@ -8,10 +8,11 @@ import gc
 import logging
 import os
 import signal
+import sys
 import tempfile
 from collections import defaultdict
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -20,20 +21,25 @@ from redis import Redis
 
 from common.store.keys import Keys
 from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.cluster.fork_server import ForkServer
 from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
 from tests.archives import *  # noqa: F403  fixtures
+from tests.forks import load_more
+from tests.patience import LIMITS, PATIENCE
 from tests.reusable_stage import ReusableStage
 from tests.servers import USUAL, FakeRedisServer, RedisProcess, RedisServer, SharedDatabase
 from tests.shared_servers import RemoteSharedServers, SharedServers
+from tests.stage5.shared import *  # noqa: F403  fixtures
+from tests.timed import is_timed
 
 BinaryOf = Callable[[str], Path]
 OwnRedis = Callable[..., RedisProcess]
 OwnServers = Callable[..., Cluster]
 AddressOf = Callable[[str], str]
-ReusableStages = Callable[[str, str, Mapping[str, str]], ReusableStage]
+ReusableStages = Callable[[str, str, float], ReusableStage]
 SHARED = pytest.StashKey[SharedServers | RemoteSharedServers]()
 LOGIN = pytest.StashKey[Path]()
 
@@ -50,6 +56,7 @@ def pytest_configure(config: pytest.Config) -> None:
     # Its plugins are for libraries that no test uses, and loading them takes a second.
     os.environ["HYPOTHESIS_NO_PLUGINS"] = "1"
     _hide_the_users_login(config)
+    ForkServer.load = load_more  # type: ignore[assignment,method-assign]
     logging.root.manager.loggerDict = _Loggers(logging.root.manager.loggerDict)
     if worker := getattr(config, "workerinput", None):
         config.stash[SHARED] = RemoteSharedServers(worker["servers"])
@@ -75,6 +82,13 @@ def _hide_the_users_login(config: pytest.Config) -> None:
 @pytest.fixture(autouse=True)
 def _no_login_of_an_earlier_test(pytestconfig: pytest.Config) -> None:
     pytestconfig.stash[LOGIN].unlink(missing_ok=True)
+
+
+@pytest.fixture(autouse=True)
+def _slow_answers_are_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    for limit in LIMITS:
+        if limit.rpartition(".")[0] in sys.modules:
+            monkeypatch.setattr(limit, PATIENCE)
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -183,9 +197,16 @@ def zookeeper(server_address: AddressOf) -> Cluster:
     return Cluster.at(Path(server_address("zookeeper")))
 
 
-@pytest.fixture(scope="session")
-def kafka(server_address: AddressOf) -> Cluster:
-    """The shared Kafka. Each test uses its own topics, and must not disturb the server."""
+@pytest.fixture
+def kafka(server_address: AddressOf, monkeypatch: pytest.MonkeyPatch) -> Cluster:
+    """The shared Kafka. Each test uses its own topics, and must not disturb the server. Clients wait out a stall."""
+    client, within = "common.transports.kafka.client", 20
+    for module in (client, "common.messaging.kafka.queue", "common.messaging.kafka.dead_letters"):
+        monkeypatch.setattr(f"{module}.ANSWER_WITHIN", within)
+    monkeypatch.setattr(f"{client}.CONNECT_WITHIN", within)
+    monkeypatch.setattr(f"{client}.SAFE_WITHIN", within + 1)
+    for option in ("bootstrap_timeout_ms", "request_timeout_ms"):
+        monkeypatch.setitem(sys.modules[client]._COMMON, option, 1000 * within)
     return Cluster.at(Path(server_address("kafka")))
 
 
@@ -222,25 +243,18 @@ def started(only: Sequence[str], zookeepers: int = 1) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def reusable_stage(server_address: AddressOf, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ReusableStages]:
-    """Gives a stage whose servers stay for all tests of a file: `reusable_stage("3", "real", settings)`."""
+    """Gives a stage whose servers stay for all tests of a file: `reusable_stage("3", "real", lease)`."""
     with ExitStack() as cleanup:
 
-        def start(number: str, profile: str, settings: Mapping[str, str]) -> ReusableStage:
+        @functools.cache
+        def start(number: str, profile: str, lease: float) -> ReusableStage:
+            home = tmp_path_factory.mktemp(f"stage-{number}")
             try:
-                there = ReusableStage(
-                    server_address, tmp_path_factory.mktemp(f"stage-{number}"), number, profile, settings
-                )
+                return cleanup.enter_context(closing(ReusableStage(server_address, home, number, profile, lease)))
             except MissingServer as error:
                 skip_or_fail(error)
-            cleanup.callback(there.close)
-            return there
 
-        found: dict[tuple[str, str], ReusableStage] = {}
-        yield (
-            lambda number, profile, settings: (
-                found.get((number, profile)) or found.setdefault((number, profile), start(number, profile, settings))
-            )
-        )
+        yield start
 
 
 @pytest.fixture
@@ -250,21 +264,21 @@ def keys() -> Keys:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Run tests that share an ensemble, topics or a module fixture on one worker, and start with the longest."""
+    """Run tests that share an ensemble, topics or a module fixture on one worker: the longest first, `timed` last."""
     if not hasattr(config, "workerinput"):
         return
     units: defaultdict[str, list[pytest.Item]] = defaultdict(list)
     for item in items:
         unit = item.nodeid
         fixtures = item._fixtureinfo.name2fixturedefs
-        if shared := fixtures.keys() & {"ensemble", "plain_topics"}:
+        if shared := fixtures.keys() & {"ensemble", "plain_topics", "shared_site", "shared_browser"}:
             unit = min(shared)
         elif any(found[-1].scope == "module" for found in fixtures.values()):
-            unit = item.nodeid.partition("::")[0]
+            unit = item.nodeid.partition("::")[0] + "-timed" * is_timed(item)
         if unit != item.nodeid:
             item.add_marker(pytest.mark.xdist_group(unit))
         units[unit].append(item)
-    ordered = sorted(units.values(), key=lambda unit: -sum(map(_weight, unit)))
+    ordered = sorted(units.values(), key=lambda unit: (any(map(is_timed, unit)), -sum(map(_weight, unit))))
     items[:] = [item for unit in ordered for item in unit]
 
 
@@ -277,6 +291,12 @@ def pytest_collection() -> Generator[None, object, object]:
     finally:
         gc.freeze()
         gc.enable()
+
+
+def pytest_collection_finish() -> None:
+    """Hypothesis would parse all loaded modules for constants. That takes seconds, and changes its fixed examples."""
+    if providers := sys.modules.get("hypothesis.internal.conjecture.providers"):
+        vars(providers)["_get_local_constants"] = lambda: providers._local_constants
 
 
 def _weight(item: pytest.Item) -> float:

@@ -19,8 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
+from common.process.plugins import plugin_modules
 from dts_tools.cli.commands import COMMANDS
-from dts_tools.lab.cluster.fork_server import ROOM, ROOM_FOR_SETTINGS
+from dts_tools.lab.cluster.fork_server import ROOM, ROOM_FOR_SETTINGS, ForkServer
 
 ROOT = Path(__file__).parents[1]
 
@@ -53,6 +54,9 @@ class Fork:
             with suppress(ProcessLookupError):
                 os.kill(self.pid, number)
 
+    def terminate(self) -> None:
+        self.send_signal(signal.SIGTERM)
+
     def kill(self) -> None:
         self.send_signal(signal.SIGKILL)
 
@@ -72,10 +76,10 @@ class Program:
         cwd: Path,
         stdout: int,
         stderr: int,
-        *,
+        *stdin: int,
         own_session: bool = False,
     ) -> Fork:
-        """Start a process without input."""
+        """Start a process. Without `stdin`, it has no input."""
         order = {
             "main": self._main,
             "argv": [self._name, *map(str, args)],
@@ -85,7 +89,7 @@ class Program:
         }
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with theirs:
-            socket.send_fds(self._connected(), [marshal.dumps(order)], [theirs.fileno(), stdout, stderr])
+            socket.send_fds(self._connected(), [marshal.dumps(order)], [theirs.fileno(), stdout, stderr, *stdin])
         return Fork(ours)
 
     def install(self, folder: Path) -> int:
@@ -96,7 +100,9 @@ class Program:
         script.chmod(0o700)
         return orders
 
-    def run(self, args: Sequence[str], env: Mapping[str, str], timeout: float) -> "subprocess.CompletedProcess[str]":
+    def run(
+        self, args: Sequence[str], env: Mapping[str, str], timeout: float, *, cwd: Path | None = None, given: str = ""
+    ) -> "subprocess.CompletedProcess[str]":
         """Like `subprocess.run` with captured text. Output goes to pipes, so no process may keep them open."""
         if any(env.get(name) != os.environ.get(name) for name in env if name.startswith(("PYTHON", "LC_"))):
             raise ValueError("Python reads these variables only at its start: use subprocess")
@@ -104,10 +110,11 @@ class Program:
         readers = ThreadPoolExecutor(2)
         printed = readers.map(_read, reading, timeout=timeout)
         readers.shutdown(wait=False)
+        os.pwrite(stdin := os.memfd_create("stdin"), given.encode(), 0)
         try:
-            process = self.start(args, env, Path.cwd(), *writing)
+            process = self.start(args, env, cwd or Path.cwd(), *writing, stdin)
         finally:
-            for file in writing:
+            for file in (*writing, stdin):
                 os.close(file)
         try:
             return subprocess.CompletedProcess(args, process.wait(timeout), *printed)
@@ -141,7 +148,7 @@ def _read(file: int) -> str:
         return pipe.read()
 
 
-AGENT = Program("stage1_mvp", "stage1_mvp.__main__:main", "stage1_mvp.__main__")
+AGENT = Program("stage1_mvp", "tests.stage1.forked_agent:main", "tests.stage1.forked_agent")
 DTS = Program(
     "dts",
     "dts_start:command",
@@ -156,3 +163,18 @@ DTS = Program(
     *("common.store.tasks", "rich.console", "rich.table", "stage1_mvp.scenario"),
     *("common.service.store_service", "dts_tools.cli.views.task", "common.process.settings", "dts_client.client"),
 )
+
+
+_load = ForkServer.load
+
+
+def load_more(server: ForkServer, modules: Sequence[str], env: Mapping[str, str], log: Path) -> None:
+    """Replaces `ForkServer.load`, to load once what each task-manager and task-api would load at its start.
+
+    For one cluster that gains nothing, but the tests start many, and start their roles again.
+    """
+    if {"stage4_api.__main__", "stage5_ops.__main__"} & {*modules} and "PYTHONPATH" not in env:
+        parts = ("operations", "services", "routes", *["pages"] * ("stage5_ops.__main__" in modules))
+        plugins = (module.__name__ for part in parts for module in plugin_modules(part))
+        modules = [*modules, "stage4_api.api.process", *plugins]
+    _load(server, modules, env, log)

@@ -1,6 +1,6 @@
 """A stage whose servers stay for all tests of a file, while its roles start again for each of them."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -12,15 +12,16 @@ from dts_tools.lab.processes import KILL, end
 from dts_tools.lab.stages import RoleCounts, stage
 from tests.shared_stage import on_shared_servers
 
+SETTINGS = {"DTS_SESSION": "1.5", "DTS_GRACE": "0.3", "DTS_SLOTS": "3"}
+"""If a stall ends a session, only the leader changes."""
+
 
 class ReusableStage:
     """To start servers and load the code of the roles takes most of the time of a short test."""
 
-    def __init__(
-        self, place_of: Callable[[str], str], home: Path, number: str, profile: str, settings: Mapping[str, str]
-    ) -> None:
+    def __init__(self, place_of: Callable[[str], str], home: Path, number: str, profile: str, lease: float) -> None:
         self._plan = home.with_suffix(".plan")
-        settings = {**settings, "DTS_FAILPOINT": f"@{self._plan}"}
+        settings = {**SETTINGS, "DTS_LEASE": str(lease), "DTS_FAILPOINT": f"@{self._plan}"}
         if profile == "real":
             self._lasts = on_shared_servers(place_of, home, number, RoleCounts(agents=2), settings)
         else:

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 from fakeredis import FakeRedis, FakeServer
 from redis import Redis
 
-from common.transports.redis.client import CLIENT_OPTIONS, connect
+from common.transports.redis.client import ANSWER_WITHIN, CLIENT_OPTIONS, connect
 from dts_tools.lab.ports import LOOPBACK, free_ports, is_free
 from dts_tools.lab.servers.redis import redis_answers, redis_command
 from dts_tools.lab.until import until
@@ -57,6 +57,9 @@ class FakeRedisServer:
 class SharedDatabase:
     """One database of a shared server. Tests must not stop, freeze or configure it."""
 
+    answer_within = 30.0
+    """The time limit of its clients, in seconds. It answers late only if the machine stalls."""
+
     def __init__(self, kind: str, port: int, database: int = 0) -> None:
         self.kind, self.port, self.database = kind, port, database
         self._clients: list[Redis] = []
@@ -71,7 +74,7 @@ class SharedDatabase:
         return f"redis://{LOOPBACK}:{port}/{self.database}"
 
     def client(self, **options: Any) -> Redis:
-        client = connect(self.url, **options)
+        client = connect(self.url, **{"answer_within": self.answer_within} | options)
         self._clients.append(client)
         return client
 
@@ -80,12 +83,14 @@ class SharedDatabase:
             client.close()
         self._clients.clear()
         # A new connection for each test would take ten times as long.
-        self._cleaner = self._cleaner or connect(self.url)
+        self._cleaner = self._cleaner or connect(self.url, answer_within=self.answer_within)
         self._cleaner.flushdb()
 
 
 class RedisProcess(SharedDatabase):
     """A server process on a free port. It ends with this process."""
+
+    answer_within = ANSWER_WITHIN
 
     def __init__(self, kind: str, binary: Path, directory: Path, *options: str) -> None:
         super().__init__(kind, 0)

@@ -6,8 +6,8 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
 from common.store.keys import Keys
-from common.transports.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts, StageSpec, stage

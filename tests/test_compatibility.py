@@ -12,12 +12,12 @@ from common.clock import SystemClock
 from common.domain.messages import Dispatch
 from common.domain.status import Status
 from common.domain.task import Submission
+from common.messaging.redis.list import RedisDispatches, RedisListQueue
 from common.process.service import Service
 from common.process.settings import Settings
 from common.store.attempts import Assignment
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.transports.redis.list import RedisDispatches, RedisListQueue
 from dts_tools.lab.until import until
 from stage1_mvp.agent.reporter import StoreReport
 from stage1_mvp.agent.safety.fence_link import FenceLink

@@ -48,6 +48,8 @@ def test_a_package_with_the_old_name_of_a_module_has_its_classes(package: str, n
     assert getattr(import_module(package), name).__name__ == name
 
 
+@pytest.mark.long
+@pytest.mark.long
 def test_each_released_module_can_be_imported_from_its_old_package() -> None:
     """In a new process, in which no import has bound the old names yet."""
     lines = (Path(__file__).parent / "released.txt").read_text().splitlines()
@@ -55,3 +57,9 @@ def test_each_released_module_can_be_imported_from_its_old_package() -> None:
     program = "\n".join(f"from {package} import {last} as _" for package, _, last in modules if package)
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
+
+
+def test_a_moved_program_starts_by_its_old_name(tmp_path: Path) -> None:
+    command = [sys.executable, "-m", "stage5_ops.joined_agent", str(tmp_path), "0"]
+    done = subprocess.run(command, input="{}", capture_output=True, text=True, check=False)
+    assert "no agent has joined" in done.stderr

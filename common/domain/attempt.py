@@ -12,6 +12,7 @@ from common.domain.result import Reason, Result, TerminationProof, failure
 from common.domain.status import FINAL, STATUSES
 from common.domain.task import Task
 from common.domain.tracing import remember_trace, traces
+from dts_client.status import warning_documents, warnings_of
 
 _of_proof = attrgetter(*TerminationProof.__slots__)
 _CONTROLS = bytes(set(range(32)) - set(b"\t\n\r"))
@@ -136,6 +137,7 @@ def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
             returned_json=str(result.get("returned_json", "")),
             retryable=result.get("retryable") is not False,
             has_artifacts=result.get("has_artifacts") is True,
+            warnings=warnings_of(result),
         )
         log = LogChunk(task, _whole(record["offset"]), decode_log(record))
         return FinishedAttempt(task, read, log, float(record.get("seconds") or 0.0))
@@ -190,6 +192,8 @@ def _members(result: Result) -> dict[str, Any]:
         members["retryable"] = False
     if result.has_artifacts:
         members["has_artifacts"] = True
+    if result.warnings:
+        members["warnings"] = warning_documents(result.warnings)
     return members
 
 

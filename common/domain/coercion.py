@@ -19,6 +19,7 @@ from pydantic_core import to_json
 from common.domain.durations import DURATION, parse_duration
 from common.domain.fields import SIZE, parse_size
 from common.domain.names import DURATIONS, SIZES
+from common.domain.stage5.parameter_values import JSON_TYPES
 from common.domain.syntax.json_reader import load_json, parse_with_unique_keys
 from common.domain.syntax.values import UnquotedScalar, to_plain
 from common.domain.text import trimmed
@@ -79,6 +80,15 @@ def coerce(values: Any, model: type[BaseModel]) -> Any:
     return _converted(values, schema, "", schema.get("$defs", {}))
 
 
+def coerce_parameter(value: Any, parameter: Mapping[str, Any]) -> Any:
+    """Convert a value to the type of a job's parameter, which is given as it was written. Internal."""
+    if isinstance(plain := to_plain(value), bool) and not parameter.keys() & {"type", "choices"}:
+        # Its type may have been forgotten, and the text "false" is true for a Python function.
+        return plain
+    kind = trimmed(str(parameter.get("type"))).lower()
+    return _converted(value, {"type": JSON_TYPES.get(kind, "string")}, "", {})
+
+
 @cache
 def _schema_of(model: type[BaseModel]) -> Schema:
     return model.model_json_schema()
@@ -133,10 +143,11 @@ def _object(values: Mapping[Any, Any], schema: Schema, defined: Schema) -> dict[
             found[key] = "~"
         elif _is_null(value):
             found |= {key: None} if name in schema.get("required", ()) else {}
-        elif name == "args" and trimmed(str(values.get("type"))).upper() != "CALL":
-            found[key] = _converted(value, _TEXTS, name, defined)
+        elif name == "default":
+            found[key] = coerce_parameter(value, values)
         else:
-            found[key] = _converted(value, fields[name], name, defined)
+            texts = name == "args" and trimmed(str(values.get("type"))).upper() != "CALL"
+            found[key] = _converted(value, _TEXTS if texts else fields[name], name, defined)
     return found
 
 

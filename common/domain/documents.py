@@ -8,11 +8,11 @@ from pydantic import BaseModel, ConfigDict, ValidationError
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails, to_json
 
-from common.domain.approval import ONLY_JOBS
 from common.domain.coercion import coerce, first_valid, parse_json
 from common.domain.errors import BadText, Rejected
 from common.domain.names import WORKFLOW_FIELDS, error_message
 from common.domain.phrases import Phrase, in_sequence, phrase
+from common.domain.stage5.approval import ONLY_JOBS
 from common.domain.syntax.values import TOO_DEEP, BadSyntax, DuplicateKey, line_of
 from common.domain.text import json_document
 

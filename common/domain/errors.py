@@ -12,6 +12,7 @@
     │   ├── UnsafeServer       a server's configuration could lose data
     │   ├── DuplicateAgent    another live process uses this agent id
     │   ├── Outdated          this process lacks a feature that the system uses
+    │   ├── UnknownMethod     the called process lacks an operation, because it has another version
     │   ├── NotAllowed        the caller is unknown or lacks the permission
     │   │   └── NeedsAdmin    only an admin may change this object
     │   ├── QueueFull         too many tasks wait already
@@ -58,6 +59,7 @@ __all__ = [
     "TaskFailed",
     "Unanswered",
     "Unavailable",
+    "UnknownMethod",
     "Unready",
     "UnsafeServer",
 ]
@@ -65,6 +67,10 @@ __all__ = [
 
 class BadText(Rejected):
     """A text is in an encoding that dts can't read. The message says where, and how to convert it."""
+
+    def __init__(self, message: str = "", line: int | None = None) -> None:
+        super().__init__(message)
+        self.line = line
 
 
 class InvalidSchedule(Rejected):
@@ -101,6 +107,10 @@ class UnsafeServer(Rejected):
 
 class Outdated(Rejected):
     """A process lacks a feature that the system uses."""
+
+
+class UnknownMethod(Rejected):
+    """The process that was called by RPC lacks the operation, because it has another version."""
 
 
 class DuplicateAgent(Rejected):

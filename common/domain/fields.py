@@ -2,12 +2,13 @@
 
 import codecs
 import re
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Annotated
 
 from pydantic import AfterValidator, BeforeValidator, ByteSize, Field, TypeAdapter, WithJsonSchema
 
 from common.domain.phrases import phrase
+from common.domain.timestamps import from_datetime
 
 HIGHEST, USUAL = 9, 4
 """Priorities: 9 runs first, 0 last."""
@@ -27,7 +28,7 @@ def _in_utc(text: str) -> str:
         moment = datetime.fromisoformat(text.upper())
         if moment.tzinfo is None:
             raise ValueError("no zone")
-        return moment.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        return from_datetime(moment)
     except (ValueError, OverflowError):
         raise ValueError(
             phrase("field.time", "must be a time with its zone, like 2026-11-07T03:00:00Z or 2026-11-07T03:00+01:00")

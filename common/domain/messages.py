@@ -221,6 +221,8 @@ class Heartbeat:
     part: int = 1
     parts: int = 1
     """A heartbeat with very many attempts is sent in several messages with the same number."""
+    disk: tuple[int, int] | None = None
+    """The free and the total bytes of the disk of its work directory, if they are known."""
 
     @property
     def busy(self) -> float:
@@ -258,6 +260,7 @@ class Heartbeat:
             "waiting": _pairs(self.waiting),
             "held": _pairs(self.held),
             **({"part": self.part, "parts": self.parts} if self.parts > 1 else {}),
+            **({"disk": self.disk} if self.disk else {}),
         }
         return to_json(payload)
 
@@ -276,6 +279,9 @@ class Heartbeat:
         part, parts = message.get("part", 1), message.get("parts", 1)
         if not (type(part) is type(parts) is int and 1 <= part <= parts):
             raise BadMessage("the parts of a heartbeat are numbered from 1 on")
+        match message.get("disk"):
+            case [int(free), int(size)]:
+                values["disk"] = free, size
         return cls(
             **values,
             waiting=frozenset(map(_attempt, waiting)),

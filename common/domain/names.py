@@ -76,6 +76,21 @@ WORDS: Mapping[str, str] = {
     ),
 }
 """The error message for each pattern."""
+_BOUNDS = {
+    "less_than_equal": "must be at most {}",
+    "less_than": "must be less than {}",
+    "greater_than_equal": "must be at least {}",
+    "greater_than": "must be more than {}",
+}
+_LENGTHS = {
+    "string_too_long": "must have at most {} characters",
+    "string_too_short": "must have at least {} characters",
+    "too_long": "must have at most {} items",
+    "too_short": "must have at least {} items",
+}
+_BYTES = {"TiB": 2**40, "GiB": 2**30, "MiB": 2**20, "KiB": 2**10}
+_SECONDS = {"d": 86_400, "h": 3600}
+"""Only limits in seconds are multiples of these, so the names of their fields and settings need no list."""
 
 
 def _shown(name: str) -> str:
@@ -116,6 +131,8 @@ def error_message(detail: ErrorDetails) -> str:
     if detail["type"] == "string_pattern_mismatch":
         pattern = detail["ctx"]["pattern"]
         return WORDS.get(pattern) or Phrase(detail["msg"], "filter.pattern", pattern)
+    if limit := limit_message(detail):
+        return limit
     advice = _advice(detail)
     # pydantic's message for an object names the model's class.
     message = "Input should be an object" if detail["type"] == "model_type" else detail["msg"]
@@ -125,6 +142,24 @@ def error_message(detail: ErrorDetails) -> str:
     text = message.removeprefix("Value error, ") + (f": {advice}" if advice else "")
     # pydantic's errors have ids and values of their own.
     return Phrase(text, id_of(advice) or f"pydantic.{detail['type']}", *map(_plain, context.values()))
+
+
+def limit_message(detail: ErrorDetails) -> str:
+    """Return the message for a value that is too large, small, long or short; '' for other errors. Internal."""
+    kind, context = detail["type"], detail.get("ctx", {})
+    if kind not in _BOUNDS and kind not in _LENGTHS:
+        return ""
+    units = _SECONDS if SIZES.isdisjoint(detail["loc"]) else _BYTES
+    limit = next(value for name, value in context.items() if name not in ("field_type", "actual_length"))
+    shown = _with_unit(limit, units) if kind in _BOUNDS else _plain(limit)
+    text = "must not be empty" if context.get("min_length") == 1 else (_BOUNDS | _LENGTHS)[kind].format(shown)
+    return Phrase(text, f"pydantic.{kind}", shown)
+
+
+def _with_unit(limit: float, units: Mapping[str, int]) -> str:
+    """Return a limit like "2592000 (30d)"."""
+    unit = next((name for name, size in units.items() if limit > 0 and limit % size == 0), "")
+    return f"{_plain(limit)} ({_plain(limit / units[unit])}{unit})" if unit else _plain(limit)
 
 
 def _plain(value: object) -> str:

@@ -23,9 +23,10 @@ LONGEST = 2000
 MOST_RECEIVERS = MOST_HEADERS = 10
 HIDDEN = "***"
 """What answers show instead of the value of a header, and to viewers instead of the path of a URL."""
-Event = Literal["failed", "recovered", "missed", "succeeded", "late", "approval"]
+Event = Literal["failed", "recovered", "missed", "succeeded", "late", "approval", "warning", "problem", "resolved"]
 _USUAL_OF_0_4: list[Event] = ["failed", "recovered", "missed"]
 _SINCE_0_5: list[Event] = ["late", "approval"]
+SINCE_0_6: list[Event] = ["warning", "problem", "resolved"]
 NotifyValue = dict[str, Any] | list[dict[str, Any]]
 """The field as it is stored: one receiver, or a list of several."""
 
@@ -44,7 +45,7 @@ class Notify(BaseModel):
         max_length=LONGEST, description="a webhook, that of a chat, mailto:ops@example.com, or secret:NAME"
     )
     on: list[Event] = Field(
-        _USUAL_OF_0_4 + _SINCE_0_5, min_length=1, max_length=6, description="which events are reported"
+        _USUAL_OF_0_4 + _SINCE_0_5 + SINCE_0_6, min_length=1, max_length=9, description="which events are reported"
     )
     after: int = Field(1, ge=1, le=1000, description="report the failure only when it is the n-th in a row")
     headers: dict[str, str] = Field(
@@ -172,6 +173,10 @@ def check_notify(given: Any) -> NotifyValue:
     if len(found) == 1 and found[0].get("on") == _USUAL_OF_0_4:
         # Stored digests lack it, because it was the default. A lone receiver of `failed` also gets newer events.
         del found[0]["on"]
+    for receiver in found:
+        if receiver.get("on") == _USUAL_OF_0_4 + _SINCE_0_5:
+            # The default of 0.5.0, which its digests lack, too.
+            del receiver["on"]
     # A single receiver is never a list, so that 0.2.0 can read it.
     return found if len(found) > 1 else found[0]
 
@@ -223,10 +228,15 @@ def needs_0_3(notify: NotifyValue | None) -> bool:
     form, plus, _ = scheme.partition("+")
     # 0.2.0 recognises the name of a chat, and mailto, only in lower case.
     misread = form not in _CHATS_OF_0_2 if plus else scheme != MAIL and scheme.lower() == MAIL
-    new_event = any(event in ("succeeded", *_SINCE_0_5) for event in notify.get("on", ()))
+    new_event = any(event in ("succeeded", *_SINCE_0_5, *SINCE_0_6) for event in notify.get("on", ()))
     return misread or scheme.lower() == SECRET or "headers" in notify or new_event
 
 
 def needs_0_5(notify: NotifyValue | None) -> bool:
     """Return whether this checked field names an event that processes of dts 0.4.0 would refuse."""
     return any(event in _SINCE_0_5 for one in list_receivers(notify) for event in one.get("on", ()))
+
+
+def needs_0_6(notify: NotifyValue | None) -> bool:
+    """Return whether this checked field names an event that processes of dts 0.5.0 would refuse. Internal."""
+    return any(event in SINCE_0_6 for receiver in list_receivers(notify) for event in receiver.get("on", ()))

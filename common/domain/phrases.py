@@ -51,6 +51,13 @@ def values_of(text: str) -> tuple[Any, ...]:
     return text.values if isinstance(text, Phrase) else ()
 
 
+def find_phrase(text: str, *phrase_ids: str) -> Phrase | None:
+    """Return the first phrase with one of these ids: the message itself, or one among its values at any depth."""
+    if isinstance(text, Phrase) and text.id in phrase_ids:
+        return text
+    return next(filter(None, (find_phrase(one, *phrase_ids) for one in values_of(text))), None)
+
+
 def phrases_in(document: Any) -> list[Phrase]:
     """Return the different phrases in nested dicts and lists."""
     found: list[Phrase] = []

@@ -2,11 +2,13 @@
 
 import json
 import signal
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any
 
+from common.domain.stage5.run_warnings import LONGEST, MOST, Warnings
 from common.domain.status import Status
+from dts_client.status import RunWarning
 
 
 class Reason(StrEnum):
@@ -101,6 +103,8 @@ class Result:
     """False for a failure after the work was done. It is final, whatever the task's `retries`."""
     has_artifacts: bool = False
     """Internal. Whether an agent of stage 5 will upload files of this attempt."""
+    warnings: Warnings = ()
+    """Internal. What an agent reports with `warn`. Readers find it in `Task.warnings`."""
 
     @property
     def returned(self) -> Any:
@@ -115,11 +119,17 @@ class Result:
     def handed_back(self) -> bool:
         return self.reason in HANDED_BACK
 
+    def warn(self, kind: str, message: str) -> "Result":
+        """Internal. Return a copy with one more warning, which the run keeps if this is a success."""
+        warning = RunWarning(kind, message[:LONGEST].encode(errors="replace").decode())
+        return replace(self, warnings=(*self.warnings, warning)[:MOST])
+
     def with_output(self, output: str, output_bytes: int) -> "Result":
         """Return a copy with this output. Agents do this for each task, so it avoids the loop of `replace`."""
         return Result(
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,
             self.proof, self.background_ended, self.whole, self.returned_json, self.retryable, self.has_artifacts,
+            self.warnings,
         )  # fmt: skip
 
 

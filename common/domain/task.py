@@ -9,20 +9,18 @@ from pydantic import ValidationError, field_validator
 from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
-from common.domain.approval import ONLY_JOBS
 from common.domain.coercion import coerce, first_valid, parse_json
 from common.domain.errors import BadText, InvalidTask
-from common.domain.job_run import JobRun
-from common.domain.names import (
-    WORKFLOW_FIELDS,
-    RequestId,
-    TaskId,
-    error_message,
-)
+from common.domain.names import WORKFLOW_FIELDS, RequestId, TaskId, error_message
 from common.domain.notify import NotifyValue
 from common.domain.notify_headers import check_not_hidden
 from common.domain.result import Result
-from common.domain.secret_values import NO_SECRETS, SecretValues
+from common.domain.stage5.approval import ONLY_JOBS
+from common.domain.stage5.attempt_paths import NO_PATHS, AttemptPaths
+from common.domain.stage5.job_run import JobRun, MayBeRun
+from common.domain.stage5.run_warnings import Warnings
+from common.domain.stage5.secret_values import NO_SECRETS, SecretValues
+from common.domain.stage5.trust import UNTRUSTED, Trust
 from common.domain.status import Status
 from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT, UNPLACEABLE
@@ -51,7 +49,7 @@ MAX_NEEDS = 100
 """How many names a task may list in `needs`. One of them can stand for many tasks."""
 
 
-class Submission(TaskSpec):
+class Submission(TaskSpec, MayBeRun):
     """A request to run a task, from a client or from a message pushed into the queue.
 
     `task_id` is chosen by the client or, if None, by dts. With a `request_id`, repeating a request is safe (F-MGR-03).
@@ -152,8 +150,19 @@ class Task:
     """With `lateAfter`: when it is late unless it has ended. Otherwise empty."""
     late: bool = field(default=False, kw_only=True)
     """Whether it was marked as late."""
+    warnings: Warnings = field(default=(), kw_only=True)
+    """What it has lost, if it succeeded with warnings."""
     secret_values: SecretValues = field(default=NO_SECRETS, kw_only=True, repr=False, compare=False)
     """The values of its secrets, by their names. Only agents get this, with the permission to start."""
+    paths: AttemptPaths = field(default=NO_PATHS, kw_only=True, compare=False, repr=False)
+    """Internal. Only its agent sets them, for a task with `sandbox`."""
+    trust: Trust = field(default=UNTRUSTED, kw_only=True, compare=False)
+    """What the server has decided about it. Internal."""
+
+    @property
+    def trusted(self) -> bool:
+        """Whether an admin submitted it, or wrote what it runs."""
+        return self.trust.trusted
 
 
 def _checked(build: Callable[[], S]) -> S:

@@ -8,11 +8,10 @@ from itertools import chain
 from operator import itemgetter
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationInfo, field_validator, model_validator
-from pydantic.alias_generators import to_camel
+from pydantic import BaseModel, Field, ValidationInfo, field_validator, model_validator
 
+from common.domain.documents import DOCUMENT_CONFIG
 from common.domain.fields import HIGHEST, MAX_DELAY, USUAL, Directory, Encoding, Instant, Memory, text_encoding
-from common.domain.lateness import LateAfter
 from common.domain.names import (
     EnvName,
     LabelName,
@@ -28,6 +27,7 @@ from common.domain.names import (
 )
 from common.domain.notify import NotifyField
 from common.domain.phrases import phrase
+from common.domain.stage5.fields import LateAfter
 from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT
 from common.domain.text import INVISIBLE
 
@@ -40,7 +40,7 @@ MAX_TIMEOUT = 30 * 86_400.0
 _set = object.__setattr__
 _LATER = (
     *("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs"),
-    *("user", "secrets", "secret_files", "reuse", "dependencies", "late_after"),
+    *("user", "secrets", "secret_files", "reuse", "dependencies", "late_after", "sandbox", "max_lost"),
 )
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
@@ -93,18 +93,12 @@ class TaskSpec(BaseModel):
     Only stage 5 takes `user`, the account that runs the task, and `on_agent_lost="wait"`, with which the task keeps
     running while its agent is unreachable. So it is with `secrets` and `secret_files`, which map variables to the names
     of secrets: the variable gets the value, or the path of a private file with the value. And with `late_after`: a
-    task that has not ended so many seconds after it was due is reported as late.
+    task that has not ended so many seconds after it was due is reported as late. And with `sandbox`, which keeps
+    the task away from the other processes and files of its machine. And with `max_lost`, which replaces DTS_MAX_LOST,
+    and also counts attempts that their agent stopped: with 1, only a retry starts the command again.
     """
 
-    model_config = ConfigDict(
-        strict=True,
-        extra="forbid",
-        frozen=True,
-        alias_generator=to_camel,
-        validate_by_name=True,
-        validate_by_alias=True,
-        allow_inf_nan=False,
-    )
+    model_config = DOCUMENT_CONFIG
 
     name: Name = "task"
     type: TypeName = "SHELL"
@@ -142,6 +136,8 @@ class TaskSpec(BaseModel):
     reuse: bool = False
     dependencies: Literal["inline"] | None = None
     late_after: LateAfter | None = None
+    sandbox: bool = False
+    max_lost: int | None = Field(default=None, ge=1, le=1000)
 
     @property
     def secret_names(self) -> list[str]:

@@ -86,7 +86,8 @@ def decode_text(data: bytes, name: str = "the input") -> str:
         line = data.count("\n".encode(encoding), 0, error.start) + 1
         raise BadText(
             f"{name} is not {encoding.upper().removesuffix('-LE').removesuffix('-BE')} text: line {line} has other "
-            f"bytes. Save it as UTF-8, or convert it with `iconv -f ENCODING -t UTF-8`"
+            f"bytes. Save it as UTF-8, or convert it with `iconv -f ENCODING -t UTF-8`",
+            line,
         ) from None
 
 

@@ -36,6 +36,13 @@ class Caller:
     """The data of tracing vendors that came with `traceparent`."""
     exposed: bool = False
     """Whether others on the network could read the request, or its answer, somewhere on its way."""
+    admin: bool | None = None
+    """Whether it comes from an admin. None stands for this process itself."""
+
+    @property
+    def trusted(self) -> bool:
+        """Whether it counts as an admin in a process that can write to the store."""
+        return self.admin is not False
 
     def in_trace(self, traceparent: str, tracestate: str) -> "Caller":
         """Return this caller with the valid parts of a trace context. A tracestate needs a valid traceparent."""
@@ -100,3 +107,10 @@ def trace_of(task_id: str) -> str:
 def traces_of(attempts: Iterable[str]) -> list[str]:
     """Return the trace ids of attempts, each like `id/attempt`, without repetitions."""
     return list(dict.fromkeys(filter(None, (trace_of(one.partition("/")[0]) for one in attempts))))
+
+
+@contextmanager
+def acting_as(*, admin: bool) -> Iterator[None]:
+    """Do what is in the block for the same caller, with or without the rights of an admin."""
+    with called_by(replace(caller.get(), admin=admin)):
+        yield

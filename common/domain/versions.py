@@ -15,31 +15,43 @@ from operator import itemgetter
 
 from pydantic.alias_generators import to_camel
 
-from common.domain.notify import NotifyValue, needs_0_3, needs_0_5, secrets_of_receivers
+from common.domain.notify import NotifyValue, needs_0_3, needs_0_5, needs_0_6, secrets_of_receivers
+from common.domain.stage5.trust import WITHHELD
 from common.domain.task import TaskSpec
 
-WAIT, USER = "onAgentLost:wait", "user"
+WAIT, USER, MAX_LOST = "onAgentLost:wait", "user", "maxLost"
 SECRETS, SECRET_FILES = "secrets", "secretFiles"
-REUSE, DEPENDENCIES = "reuse", "dependencies"
+REUSE, DEPENDENCIES, SANDBOX = "reuse", "dependencies", "sandbox"
 STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     WAIT: lambda spec: spec.on_agent_lost == "wait",
     USER: lambda spec: spec.user,
     SECRETS: lambda spec: spec.secrets,
     SECRET_FILES: lambda spec: spec.secret_files,
     DEPENDENCIES: lambda spec: spec.dependencies,
+    SANDBOX: lambda spec: spec.sandbox,
+    MAX_LOST: lambda spec: spec.max_lost,
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
 LATE_AFTER, CALENDAR = "lateAfter", "calendar"
-SERVER_FIELDS = {LATE_AFTER: "late_after", CALENDAR: "calendar"}
+SERVER_FIELDS = {
+    LATE_AFTER: "late_after",
+    CALENDAR: "calendar",
+    "onDayOff": "on_day_off",
+    "anyInput": "any_input",
+    "startByNext": "start_by_next",
+}
 """The fields of tasks, workflows, schedules and jobs that only stage 5 has, but that agents need not know."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
-APPROVAL, HOOK = "approval", "hook"
+APPROVAL, HOOK, ALLOW_EMPTY = "approval", "hook", "allowEmpty"
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
-    {*STAGE_5_FIELDS, *SERVER_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS, ARCHIVE, APPROVAL, HOOK}
+    {*STAGE_5_FIELDS, *SERVER_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS, ARCHIVE, APPROVAL, HOOK, ALLOW_EMPTY}
 )
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
-FIELDS = tuple(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS})
+FIELDS = (
+    *(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS}),
+    WITHHELD,
+)
 """The fields of a task that all agents of this version understand."""
 _SINCE_0_2 = ("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify")
 _ADDED = (*_SINCE_0_2, REUSE)
@@ -49,10 +61,11 @@ STORED_BY_AGENT = frozenset({"limits", "notify"})
 _added = itemgetter(*_ADDED)
 _NOT_EVERYWHERE = frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS))
 
-NOTIFY_0_3, NOTIFY_0_5 = "notify-0.3", "notify-0.5"
+NOTIFY_0_3, NOTIFY_0_5, NOTIFY_0_6 = "notify-0.3", "notify-0.5", "notify-0.6"
 FEATURES = {
     NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0",
     NOTIFY_0_5: "notify: the events `late` and `approval`",
+    NOTIFY_0_6: "notify: the events `warning`, `problem` and `resolved`",
     REUSE: "the field `reuse`",
 }
 """The features that an older scheduler or task-manager would break, and how to name them to users."""
@@ -74,6 +87,7 @@ def features_used(
     if newer := [value for value in notify if value and needs_0_3(value)]:
         features += [NOTIFY_SECRET, NOTIFY_0_3] if any(map(secrets_of_receivers, newer)) else [NOTIFY_0_3]
         features += [NOTIFY_0_5] if any(map(needs_0_5, newer)) else []
+        features += [NOTIFY_0_6] if any(map(needs_0_6, newer)) else []
     return features
 
 
@@ -96,6 +110,9 @@ def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
         known = set(lease["fields"].split(","))
     else:
         known = set(map(to_camel, _SINCE_0_2)) if version_of(lease) == "0.2.0" else set()
+    if WAIT in known or "joined" in lease:
+        # All agents of stage 5 use the start gate and leave their results to a task-manager, which is all it needs.
+        known.add(MAX_LOST)
     return _NOT_EVERYWHERE - known
 
 

@@ -15,10 +15,11 @@ from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
 from common.executors.outcomes import explained, read_outcome
 from common.executors.spawn import Command
-from common.executors.warm.interpreter import ForkedProcess, InterpreterGone
+from common.executors.warm.interpreter import PROGRAM, ForkedProcess, InterpreterGone
 from common.executors.warm.interpreters import InterpreterManager
 from common.executors.warm.loading import SAFE
 from common.executors.warm.requests import interpreter_spec, needs_new_python, private_file, request_for
+from common.executors.warm.scripts import OPTIONS
 
 if TYPE_CHECKING:
     from common.executors.reuse.runner import WorkerRunner
@@ -32,6 +33,7 @@ class CallExecutor:
     Modules come from the agent's working directory, its PYTHONPATH, and the packages installed for DTS_PYTHON or, if
     that is unset, for the agent's Python. Each call imports the function's module itself, unless it is in DTS_PRELOAD.
     `open` loads those modules, and `close` ends the warm interpreter. A task with `reuse` runs in a worker (reuse/).
+    In a sandbox, each call starts a new Python instead.
     """
 
     def __init__(self, context: ExecutorContext) -> None:
@@ -49,7 +51,8 @@ class CallExecutor:
 
     def open(self) -> None:
         """Load the modules that DTS_PRELOAD names, in the background."""
-        self._interpreters.open()
+        if not self._context.sandbox:
+            self._interpreters.open()
 
     def close(self) -> None:
         self._interpreters.close()
@@ -63,8 +66,13 @@ class CallExecutor:
                 Reason.SPAWN_ERROR,
                 "the content of a CALL task names a function as module:function, like shop.billing:charge",
             )
+        if self._context.sandbox:
+            return self._run_in_new_python(task, function, cancelled, output)
         if task.spec.reuse:
             return (self._workers or self._load_workers()).run(task, cancelled, output)
+        return self._run_in_fork(task, function, cancelled, output)
+
+    def _run_in_fork(self, task: Task, function: str, cancelled: Cancellation, output: Output) -> Result:
         try:
             # Not while the process starts, because others can't start meanwhile.
             interpreter = self._interpreters.current()
@@ -88,6 +96,31 @@ class CallExecutor:
         if isinstance(late := outcome.get("late"), list):
             self._interpreters.learn(module for module in SAFE if module in late)
         return explained(result, outcome)
+
+    def _run_in_new_python(self, task: Task, function: str, cancelled: Cancellation, output: Output) -> Result:
+        user, program, directory = self._context.user, Path(PROGRAM), self._recipe.directory
+        searched = [
+            str(Path(path).absolute()) for path in self._context.environ.get("PYTHONPATH", "").split(":") if path
+        ]
+        try:
+            folder = user.readable(program.parent) if user else program.parent
+            call = private_file()
+        except OSError as error:
+            return machine_failure(error)
+
+        def adapt(command: Command) -> Command:
+            call.write(self._request(task, command))
+            call.flush()
+            return replace(
+                command,
+                argv=[self._recipe.python, *OPTIONS, str(folder / program.name), "once", directory, str(call.fileno())],
+                env={**command.env, "PYTHONPATH": ":".join(filter(None, [command.env.get("PYTHONPATH"), *searched]))},
+                descriptors=(call.fileno(),),
+                paths=replace(command.paths.reading(str(folder)), modules=tuple(filter(None, [directory, *searched]))),
+            )
+
+        with call:
+            return explained(self._commands.run(task, [function], cancelled, output, adapt=adapt), _outcome_in(call))
 
     def _load_workers(self) -> "WorkerRunner":
         from common.executors.reuse.runner import WorkerRunner  # Most agents never need it.

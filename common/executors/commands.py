@@ -3,7 +3,7 @@
 import contextlib
 import os
 import pwd
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from types import MappingProxyType
@@ -31,7 +31,7 @@ DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 def inherited_environment(context: ExecutorContext) -> dict[str, str]:
     """Return the variables that all tasks inherit from the agent."""
-    names = {*INHERITED, *context.passthrough}
+    names = {*INHERITED, *context.passthrough} - ({"HOME"} if context.sandbox else set())
     taken = {name: value for name, value in context.environ.items() if name in names or name.startswith("LC_")}
     user = _user()
     # The same as in cron, and unbuffered output for Python programs.
@@ -96,8 +96,12 @@ class CommandRunner:
         files: Mapping[str, str | bytes] = NO_FILES,
         *,
         start: Start | None = None,
+        adapt: Callable[[Command], Command] | None = None,
     ) -> Result:
-        """Run `argv` for this attempt to its end. `files` (name to content) are scripts for its directory."""
+        """Run `argv` for this attempt to its end. `files` (name to content) are scripts for its directory.
+
+        `adapt` returns the command to run instead of the prepared one.
+        """
         if refused := self.check_cwd(task):
             return refused
         needs = None
@@ -113,12 +117,16 @@ class CommandRunner:
             _make_executable(directory, files)
             command = self.command(task, argv, directory)
             if needs:
-                command = replace(command, env={**command.env, NEEDS: self.short(needs)})
+                path = self.short(needs)
+                command = replace(command, env={**command.env, NEEDS: path}, paths=command.paths.writing(path))
+            if adapt:
+                command = adapt(command)
             refused = self.give(directory, needs)
             result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
             return with_warning(result, warnings)
         finally:
-            if result and result.proof and result.proof.certain:
+            # A task may have sent its open directory to another sandbox.
+            if result and result.proof and result.proof.certain and not self._context.sandbox:
                 self._directories.give_back(directory, files)
             else:
                 remove_directory(directory)
@@ -159,6 +167,8 @@ class CommandRunner:
             if refused := self.give(file.parent):
                 return refused
             argv = [*interpreter, self.short(file), *task.spec.args]
+            if self._context.sandbox:
+                task = replace(task, paths=task.paths.writing(str(Path(self.short(file)).parent)))
             return self.run(task, argv, cancelled, output, start=start)
         finally:
             remove_directory(file.parent)
@@ -208,6 +218,8 @@ class CommandRunner:
             limits=TaskLimits(memory, processes) if memory or processes else NO_LIMITS,
             user=self._context.user,
             own_cwd=bool(task.spec.cwd),
+            sandbox=self._context.sandbox,
+            paths=task.paths.writing(directory) if self._context.sandbox else task.paths,
         )
 
 

@@ -12,6 +12,7 @@ from common.domain.task import Task
 from common.executors.containment.enclosure import Enclosures
 from common.executors.containment.process_trees import ProcessTrees
 from common.executors.needs import granted_results
+from common.executors.spawn import Sandbox
 from common.executors.user import TaskUser
 
 
@@ -67,3 +68,5 @@ class ExecutorContext:
     """Internal. The user of all its tasks, if that is not the agent's."""
     reuse: ReuseLimits = field(default_factory=ReuseLimits)
     """Internal."""
+    sandbox: Sandbox | None = None
+    """Internal. Runs all its commands, if they must not run outside."""

@@ -26,7 +26,7 @@ _TYPE = re.compile(r"[A-Z][A-Z0-9_]{0,63}")
 
 
 class TaskUsers(Protocol):
-    """Decides for one boot of an agent who runs each task. Internal; stage5_ops/users implements it."""
+    """Decides for one boot of an agent who runs each task. Internal; stage5_ops/agents/users implements it."""
 
     @property
     def names(self) -> Sequence[str]:

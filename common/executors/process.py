@@ -12,14 +12,10 @@ from functools import cache
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, TerminationProof, exit_result, stopped_result
 from common.domain.status import Status
-from common.executors.containment.enclosure import (
-    Enclosure,
-    Enclosures,
-    LaunchedProgram,
-    LimitNotEnforceable,
-)
+from common.executors.containment.enclosure import Enclosure, Enclosures, LimitNotEnforceable
 from common.executors.containment.terminator import Terminator
 from common.executors.failures import limit_failure, spawn_failure
+from common.executors.launch.program import LaunchedProgram
 from common.executors.spawn import Child, Command, Process, Start, StartedProcess, exit_fd_of, spawn, start_in
 
 log = logging.getLogger("dts.executors")
@@ -38,7 +34,7 @@ def run_process(
 ) -> Result:
     """Run a command until it, all its processes and its output have ended.
 
-    Blocks, and returns a Result for any failure. Without `start`, the command's program is started.
+    Blocks, and returns a Result for any failure. Without `start`, or in a sandbox, the command's program is started.
 
     After a timeout or a cancellation, all its processes get TERM, and KILL after `grace`, or at once if the agent is
     fenced. Background processes that still print are killed after `linger`, others at once. The result has the proof
@@ -47,6 +43,8 @@ def run_process(
     """
     if cancelled.is_set():
         return stopped_result(Reason(cancelled.reason), None, command.timeout)
+    if command.sandbox:
+        return command.sandbox.run(command, cancelled, output, enclosures)
     try:
         cancelled_fd = cancelled.fileno()
         enclosure = enclosures.enclose(command.mark, command.limits)
@@ -179,7 +177,7 @@ class _Run:
     def _stop(self, reason: Reason) -> None:
         if self.stopped_for is None:
             self.stopped_for = reason
-            self.proving.terminate()
+            self.proving.terminate(spare_main=self.command.only_waits)
             self._next(self.command.grace, self._kill)
 
     def _kill(self) -> None:

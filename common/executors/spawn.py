@@ -7,11 +7,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple, Protocol
 
-from common.executors.containment.enclosure import (
-    NO_LIMITS,
-    Enclosure,
-    TaskLimits,
-)
+from common.contracts import Cancellation, Output
+from common.domain.result import Result
+from common.domain.stage5.attempt_paths import NO_PATHS, AttemptPaths
+from common.executors.containment.enclosure import NO_LIMITS, Enclosure, Enclosures, TaskLimits
 from common.executors.user import TaskUser
 
 
@@ -33,6 +32,25 @@ class Command:
     """Who runs it, if not the agent's user."""
     own_cwd: bool = False
     """Whether the task chose `cwd`."""
+    sandbox: "Sandbox | None" = None
+    paths: AttemptPaths = NO_PATHS
+    """What the sandbox shows beside the system."""
+    descriptors: tuple[int, ...] = ()
+    """Open files that it inherits from `spawn`."""
+    only_waits: bool = False
+    """Whether the main process only waits for the others. Then it gets no TERM, which would cut their grace short."""
+
+
+class NoSandbox(Exception):
+    """Internal. The machine can't make sandboxes. The message says why, and what to do."""
+
+
+class Sandbox(Protocol):
+    """Keeps commands away from the rest of the machine. stage5_ops/agents/sandbox implements it."""
+
+    def run(self, command: Command, cancelled: Cancellation, output: Output, enclosures: Enclosures) -> Result:
+        """Do what `run_process` does, in a new sandbox."""
+        ...
 
 
 class Process(Protocol):
@@ -120,6 +138,7 @@ def spawn(command: Command, output: int) -> Process:
             stderr=subprocess.STDOUT,
             start_new_session=True,
             close_fds=True,
+            pass_fds=command.descriptors,
             cwd=command.cwd,
             env=command.env,
         )

@@ -18,7 +18,7 @@ from common.moved.names import RENAMED
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
-    from types import ModuleType
+    from types import CodeType, ModuleType
     from typing import Any, TypeVar
 
     T = TypeVar("T", bound=type)
@@ -42,6 +42,17 @@ class _Loader:
         # The import system has just written the old name into it.
         module.__spec__ = self._spec
 
+    def get_code(self, _old_name: str) -> CodeType | None:
+        """For `python -m`."""
+        spec = _spec_of(self._name)
+        return spec.loader.get_code(self._name)  # type: ignore[no-any-return,union-attr]
+
+
+def _spec_of(name: str) -> ModuleSpec | None:
+    from importlib.util import find_spec
+
+    return find_spec(name)
+
 
 class _RenamedLoader(SourceFileLoader):
     """Loads a module in which classes or functions are also found by their old names."""
@@ -56,8 +67,9 @@ class _Finder:
 
     @staticmethod
     def find_spec(name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:  # noqa: ARG004
-        if new := new_name(name):
-            return ModuleSpec(name, _Loader(new))  # type: ignore[arg-type]
+        if (new := new_name(name)) and (found := _spec_of(new)):
+            is_package = found.submodule_search_locations is not None
+            return ModuleSpec(name, _Loader(new), origin=found.origin, is_package=is_package)  # type: ignore[arg-type]
         spec = PathFinder.find_spec(name, path) if name in RENAMED else None
         if spec and spec.origin:
             spec.loader = _RenamedLoader(name, spec.origin)
@@ -74,8 +86,9 @@ class _SubmoduleFinder:
     def find_spec(name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:  # noqa: ARG004
         package, _, last = name.rpartition(".")
         if package.startswith(("common.", "dts_tools.", "stage")):
+            ending = f".{last}"
             for old, new in MOVED.items():
-                if old.endswith(f".{last}") and new_name(old.rpartition(".")[0]) == package:
+                if old.endswith(ending) and new_name(old.rpartition(".")[0]) == package:
                     return ModuleSpec(name, _Loader(new))  # type: ignore[arg-type]
         return None
 
@@ -107,7 +120,8 @@ def new_name(module: str) -> str:
         return MOVED[module]
     package, _, last = module.rpartition(".")
     moved = package and new_name(package)
-    return f"{moved}.{last}" if moved else ""
+    # It may have moved again from its place in the new package.
+    return MOVED.get(f"{moved}.{last}", f"{moved}.{last}") if moved else ""
 
 
 def keep_old_names() -> None:

@@ -2,12 +2,12 @@
 
 MEMBERS = {
     "common.store.keys:Keys": {
-        "stage5_ops.notifications.keys:NotificationKeys": (
+        "stage5_ops.automation.notifications.keys:NotificationKeys": (
             "notification notification_prefix notifications notifications_due"
         ),
     },
     "common.store.tasks:TaskStore": {
-        "stage5_ops.notifications.store:NotificationStore": (
+        "stage5_ops.automation.notifications.store:NotificationStore": (
             "counted deliver delivered notable notice notification notifications"
         ),
     },

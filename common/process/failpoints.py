@@ -36,6 +36,8 @@ POINTS = {
     "updates-stored": "a task-manager has stored them",
     "updates-acknowledged": "a task-manager has acknowledged them",
     "run-marked-late": "a task-manager has marked a run as late, and its notification is not created yet",
+    "problem-messages-planned": "a task-manager has decided on messages about problems, and stored nothing",
+    "problem-messages-stored": "these messages are stored with the list of problems, and not sent",
     "notification-sent": "a receiver has answered a notification, and that is not stored",
     "apply-step-done": "a task-manager has made one of the changes of `dts apply`",
     "hook-claimed": "a task-manager has reserved the id of the run for a webhook's delivery",

@@ -22,7 +22,7 @@ from pathlib import Path
 
 from common.clock import Clock
 from common.domain.errors import BadSetting
-from common.domain.job_patterns import checked_patterns
+from common.domain.stage5.job_patterns import checked_patterns
 from common.domain.text import decode_by_bom, trimmed
 
 log = logging.getLogger("dts.tokens")
@@ -159,6 +159,10 @@ class Tokens:
     def named(self, name: str) -> Token | None:
         """Return the token with this name, even an expired one."""
         return next((token for token in self._current() if token.name == name), None)
+
+    def roles(self) -> set[Role]:
+        """Return the roles of the tokens that have not expired."""
+        return {token.role for token in self._current() if not token.expired(self._clock.time())}
 
     def _current(self) -> Sequence[Token]:
         with self._lock:

@@ -4,6 +4,7 @@ import json
 
 from common.contracts import Info
 from common.domain.errors import BadSetting
+from common.domain.formatting import json_object
 
 MOST = 65_536
 """The largest info in bytes. It is limited because every watcher reads that of all members."""
@@ -22,8 +23,4 @@ def encode(member: str, info: Info) -> bytes:
 
 def decode(text: bytes | str) -> Info:
     """Decode the info in `text`. Returns an empty one if it is invalid."""
-    try:
-        info = json.loads(text)
-    except (ValueError, RecursionError):
-        return {}
-    return info if isinstance(info, dict) else {}
+    return json_object(text)

@@ -33,6 +33,16 @@ def is_loopback(address: str) -> bool:
 
 
 @lru_cache(256)
+def is_local_peer(address: str) -> bool:
+    """Return whether a client with this address came by the loopback interface, or by a Unix socket, which has none."""
+    try:
+        ip_address(address)
+    except ValueError:
+        return True
+    return is_loopback(address)
+
+
+@lru_cache(256)
 def is_on_this_machine(address: str) -> bool:
     """Return whether "host:port" has an IP address of this machine. Sends nothing, and looks up no name."""
     host = address.rpartition(":")[0].strip("[]")

@@ -59,11 +59,15 @@ REMOTE_ERRORS: tuple[type[DtsError], ...] = (
 )
 """Errors that can be sent; the first matching class is used. Others become Unanswered: the call may have run."""
 _BY_NAME = {kind.__name__: kind for kind in REMOTE_ERRORS}
+UNKNOWN_METHOD = "unknown method"
+"""How the text of an UnknownMethod begins. It is sent as Rejected, because released versions know no other name."""
 
 REQUEST = "request"
 """The argument with the id of the request that caused the call."""
 ADDRESS = "address"
 """The argument with the address where that request came from."""
+ADMIN = "callerIsAdmin"
+"""The argument that says that this request came from an admin."""
 TRACE = "traceparent"
 """The argument with the trace to which it belongs."""
 TRACE_STATE = "tracestate"
@@ -315,7 +319,7 @@ def encode_request(arguments: dict[str, Any]) -> bytes:
     """Encode the arguments of a call, with the current request id, its address and its trace."""
     who = caller.get()
     about = {REQUEST: request.get(), ADDRESS: who.address, TRACE: who.traceparent, TRACE_STATE: who.tracestate}
-    return to_json({**arguments, **{name: value for name, value in about.items() if value}})
+    return to_json({**arguments, **{name: value for name, value in {**about, ADMIN: who.admin}.items() if value}})
 
 
 def decode_request(body: bytes) -> dict[str, Any]:
@@ -369,5 +373,7 @@ def decode_response(body: bytes, who: str) -> Any:
         text = str(read.get("text", ""))
         if read["error"] == ProviderStopping.__name__:
             raise ProviderStopping(f"{who} is stopping")
+        if text.startswith(UNKNOWN_METHOD):
+            raise errors.UnknownMethod(text)
         raise _BY_NAME.get(read["error"], Unanswered)(text)
     raise InvalidResponse(f"{who} sent an invalid answer: neither a value nor an error")

@@ -11,16 +11,18 @@ from typing import Any
 from rpyc.utils.server import ThreadedServer
 
 from common.clock import Clock
-from common.domain.errors import BadSetting, DtsError
+from common.domain.errors import BadSetting, DtsError, UnknownMethod
 from common.domain.tracing import Caller
 from common.process.logs import request_context
 from common.process.service import Service
 from common.rpc.privacy import EXPOSED, is_private
 from common.rpc.protocol import (
     ADDRESS,
+    ADMIN,
     REQUEST,
     TRACE,
     TRACE_STATE,
+    UNKNOWN_METHOD,
     WITHIN,
     CallHandler,
     HandshakeFailed,
@@ -135,9 +137,10 @@ class RpcServer(Service):
     def _called(self, method: str, body: bytes, *, exposed: bool) -> bytes:
         call = self._methods.get(method)
         if call is None:
-            raise BadSetting(f"unknown method {method!r}; the caller has another version of dts")
+            raise UnknownMethod(f"{UNKNOWN_METHOD} {method!r}; the caller has another version of dts")
         arguments = decode_request(body)
-        who = Caller(str(arguments.pop(ADDRESS, "")), exposed=bool(arguments.pop(EXPOSED, False)) or exposed).in_trace(
+        exposed, admin = bool(arguments.pop(EXPOSED, False)) or exposed, arguments.pop(ADMIN, False) is True
+        who = Caller(str(arguments.pop(ADDRESS, "")), exposed=exposed, admin=admin).in_trace(
             str(arguments.pop(TRACE, "")), str(arguments.pop(TRACE_STATE, ""))
         )
         with request_context(str(arguments.pop(REQUEST, "")), who):

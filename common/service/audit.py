@@ -4,7 +4,6 @@ import logging
 import threading
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from typing import Any
 
 from redis.exceptions import RedisError
@@ -13,6 +12,7 @@ from common.clock import Clock
 from common.domain.audit import AuditEntry
 from common.domain.errors import DtsError
 from common.domain.status import Answer
+from common.domain.timestamps import from_seconds
 from common.domain.tracing import caller
 from common.process.logs import request
 from common.store.tasks import TaskStore
@@ -65,7 +65,7 @@ class AuditRecorder:
 
     def later(self, entries: Sequence[AuditEntry]) -> None:
         """Write entries with the next ones, because the store can't be reached now."""
-        at = datetime.fromtimestamp(self._clock.time(), UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        at = from_seconds(self._clock.time())
         timed = [entry if entry.at else replace(entry, at=at) for entry in entries]
         with self._lock:
             self._late = [*self._late, *timed]

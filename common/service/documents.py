@@ -11,27 +11,29 @@ from typing import TYPE_CHECKING, Any
 from pydantic.alias_generators import to_camel
 
 from common.clock import Clock
-from common.domain.approval import approval_decision, expired_text
 from common.domain.errors import Unanswered
-from common.domain.job_run import JobRun
+from common.domain.formatting import json_object
 from common.domain.notify_headers import hide_headers
+from common.domain.overview import Agent
 from common.domain.phrases import phrase, values_of, with_phrases
 from common.domain.result import Reason, Result
+from common.domain.stage5.approval import approval_decision, expired_text
+from common.domain.stage5.job_run import JobRun, MayBeRun
+from common.domain.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
-from common.domain.versions import DEPENDENCIES, STORED_BY_AGENT, fields_lacking, fields_used, version_of
+from common.domain.versions import DEPENDENCIES, SANDBOX, STORED_BY_AGENT, fields_lacking, fields_used, version_of
+from dts_client.status import warning_documents, warnings_of
 
 if TYPE_CHECKING:
     from common.store.reading import TaskReader
 
 NO_DECISION = phrase("undecided", "no scheduler has decided on it yet")
 CLAIMED_BY_AGENT = phrase("claimed", "its agent took it from the queue itself: stage 1 has no scheduler")
-_SEEN = {"seenAt": "at", "seenOn": "host", "stopped": "stopped"}
 _REASONS = frozenset(map(str, Reason))
 _SPEC = {to_camel(name): name for name in TaskSpec.model_fields}
 _USUAL = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}
-Agents = Sequence[Mapping[str, Any]]
-"""The result of common.service.documents.agent_documents."""
+Agents = Sequence[Agent]
 BUILT_IN = frozenset({"SHELL", "PYTHON"})
 """The types that all agents run."""
 FRESH = 2.0
@@ -74,6 +76,8 @@ def task_document(task: Task) -> dict[str, Any]:
         "unreachableSince": task.unreachable_since or None,
         "lateAt": task.late_at or None,
         "late": task.late,
+        "warnings": warning_documents(task.warnings),
+        "trusted": task.trust.trusted,
     }
 
 
@@ -114,7 +118,9 @@ def task_from_document(document: Mapping[str, Any]) -> Task:
             unreachable_since=document.get("unreachableSince") or "",
             late_at=document.get("lateAt") or "",
             late=bool(document.get("late")),
+            warnings=warnings_of(document),
             job=JobRun.of(document["job"]) if document.get("job") else None,
+            trust=TRUSTED if document.get("trusted") else UNTRUSTED,
         )
     except (KeyError, ValueError, TypeError) as error:
         raise Unanswered(f"the answer is not a task: {error!r}") from error
@@ -122,7 +128,7 @@ def task_from_document(document: Mapping[str, Any]) -> Task:
 
 def latest_decision(task: Task, history: Sequence[Mapping[str, Any]], waiting: str) -> dict[str, Any]:
     """Return the latest decision on the task. `waiting` is the text from TaskReader.waiting."""
-    stored: dict[str, Any] = with_phrases(_parsed(waiting), values_of(waiting))
+    stored: dict[str, Any] = with_phrases(json_object(waiting), values_of(waiting))
     if task.job and task.job.approval and (held := approval_decision(task.task_id, task.job.approval, task.status)):
         return held
     if task.status is Status.PENDING:
@@ -139,7 +145,7 @@ def latest_decision(task: Task, history: Sequence[Mapping[str, Any]], waiting: s
         times = {"unreachableSince": task.unreachable_since, "until": task.wait_until}
         return {"because": because, "chosen": task.agent, **times}
     if task.result and task.result.reason is Reason.EXPIRED:
-        because = expired_text(task.result.error, task.expires_at)
+        because = expired_text(task.result.error, task.expires_at, task.job.approval if task.job else None)
         if "because" in stored:
             because = phrase("expired-after", "{}; before that, {}", because, stored["because"])
         return stored | {"because": because}
@@ -151,15 +157,8 @@ def latest_decision(task: Task, history: Sequence[Mapping[str, Any]], waiting: s
     return known | (dict(why) if isinstance(why, Mapping) else {"because": CLAIMED_BY_AGENT})
 
 
-def agent_documents(store: "TaskReader") -> list[dict[str, Any]]:
-    """Return all agents that ever had a lease, sorted by id.
-
-    Their `state` is live, drained, quarantined, unready or gone; `unready` says why one can't start tasks. `lacks` are
-    the fields of a task that it is too old for; also `dependencies` if it has no uv.
-    They run tasks with these `types` and `labels`. If an agent does not report them, they are empty, or null.
-    Tasks may name their `users`. `joined` says whether a live agent has joined, or is a direct one.
-    `seenAt` and `seenOn` say when it last renewed its lease, and on which host; `stopped`, if it then ended itself.
-    """
+def agent_documents(store: "TaskReader") -> list[Agent]:
+    """Return all agents that ever had a lease, sorted by id."""
     names = store.agents()
     leases, shut, led, seen = store.leases(names), store.shut(), store.led(), store.seen_agents()
     return [
@@ -169,15 +168,21 @@ def agent_documents(store: "TaskReader") -> list[dict[str, Any]]:
             "unready": leases[name].get("unready"),
             "holds": held,
             "slots": int(leases[name]["slots"]) if leases[name].get("slots", "").isdecimal() else None,
-            **{field: leases[name].get(field) for field in ("host", "pid", "boot", "startedAt")},
+            "host": leases[name].get("host"),
+            "pid": leases[name].get("pid"),
+            "boot": leases[name].get("boot"),
+            "startedAt": leases[name].get("startedAt"),
             "version": version_of(leases[name]),
             "lacks": sorted(fields_lacking(leases[name])) if leases[name] else [],
-            **{as_: seen.get(name, {}).get(field) for as_, field in _SEEN.items()},
+            "seenAt": seen.get(name, {}).get("at"),
+            "seenOn": seen.get(name, {}).get("host"),
+            "stopped": seen.get(name, {}).get("stopped"),
             "types": [one for one in leases[name].get("types", "").split(",") if one],
             "users": [one for one in leases[name].get("users", "").split(",") if one],
             "joined": "joined" in leases[name],
+            "untrusted": leases[name].get("untrusted", RUN) if leases[name] else None,
             # Without a scheduler, labels have no effect.
-            "labels": _parsed(leases[name]["labels"]) if led and "labels" in leases[name] else None,
+            "labels": json_object(leases[name]["labels"]) if led and "labels" in leases[name] else None,
         }
         for name, held in zip(names, store.held(names), strict=True)
     ]
@@ -205,14 +210,6 @@ def _result(document: Mapping[str, Any], status: Status) -> Result | None:
     )
 
 
-def _parsed(text: str) -> dict[str, Any]:
-    try:
-        found = json.loads(text) if text else {}
-    except ValueError:
-        return {}
-    return found if isinstance(found, dict) else {}
-
-
 class PlacementCheck:
     """Warns about tasks that no live agent can run, because of their type, labels, fields or user. Thread-safe."""
 
@@ -224,7 +221,7 @@ class PlacementCheck:
 
     def warning(self, task: TaskSpec) -> str:
         """Like `placement_warning`. Reads the agents only if necessary, and raises the errors of `agents`."""
-        if task.type in BUILT_IN and not task.labels and not fields_used(task):
+        if task.type in BUILT_IN and not task.labels and not fields_used(task) and _is_trusted(task):
             return ""
         with self._lock:
             if self._clock.monotonic() - self._asked_at >= FRESH:
@@ -243,12 +240,27 @@ def placement_warning(task: TaskSpec, agents: Agents) -> str:
     if of_type and not labelled:
         labels = ", ".join(f"{name}={value}" for name, value in sorted(task.labels.items()))
         return phrase("warning.labels", "can't be placed: no agent has the labels {}", labels)
+    willing = [one for one in labelled if one.get("untrusted") != REFUSE or _is_trusted(task)]
+    if labelled and not willing:
+        english = "can't be placed: the agents refuse untrusted tasks; an admin can submit this one, or store its job"
+        return phrase("warning.untrusted", english)
+    return _lacking_warning(task, willing)
+
+
+def _is_trusted(task: TaskSpec) -> bool:
+    return ((task.trust if isinstance(task, MayBeRun) else None) or callers_trust()).trusted
+
+
+def _lacking_warning(task: TaskSpec, labelled: Agents) -> str:
     lacking = [fields_used(task).intersection(one.get("lacks", ())) - STORED_BY_AGENT for one in labelled]
     if lacking and all(lacking):
         fields = " and ".join(sorted(lacking[0]))
         if fields == DEPENDENCIES:
             english = "can't be placed: no agent has uv; install 'dts-scheduler[uv]>=0.5' on one, and restart it"
             return phrase("warning.uv", english)
+        if fields == SANDBOX:
+            english = "can't be placed: no agent has a sandbox; install bubblewrap and the newest dts on one"
+            return phrase("warning.sandbox", english)
         return phrase("warning.old", "can't be placed: the agents are too old for {}; upgrade one", fields)
     if task.user and labelled and not any(task.user in one.get("users", ()) for one in labelled):
         english = "can't be placed: no agent allows the user {}; add it to DTS_USERS on an agent that is root"
@@ -256,7 +268,7 @@ def placement_warning(task: TaskSpec, agents: Agents) -> str:
     return ""
 
 
-def _has_labels(task: TaskSpec, agent: Mapping[str, Any]) -> bool:
+def _has_labels(task: TaskSpec, agent: Agent) -> bool:
     labels = agent.get("labels")
     if labels is None:
         return True

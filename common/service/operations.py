@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import wraps
 from inspect import Signature, getdoc, signature
-from typing import Any, Self, TypedDict, TypeVar, Unpack, cast
+from typing import Any, ClassVar, Self, TypedDict, TypeVar, Unpack, cast
 
 from pydantic.alias_generators import to_camel
 
@@ -30,16 +30,33 @@ Parameters = Sequence[tuple[str, Codec]]
 """Names of arguments, and how to send each."""
 
 
+class AllOperations:
+    """Offers the operations of every group, also those of plug-ins, by their names. See common.service.tasks."""
+
+
 class Operations:
     """A group of operations on the store. Thread-safe; raises the errors of TaskStore."""
+
+    _operation_names: ClassVar[Sequence[str]] = ()
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        cls._operation_names = tuple(operations_of(cls))
 
     def __init__(self, store: TaskStore, recorder: AuditRecorder | None = None) -> None:
         """Without `recorder`, changes are not audited."""
         self._store, self._recorder = store, recorder
 
     @classmethod
-    def on(cls, service: object) -> Self:
-        """Return `service` with the type of this group. Services find the operations of plug-ins only at run time."""
+    def on(cls, service: AllOperations) -> Self:
+        """Return `service` with the type of this group. Raises TypeError if it lacks one of the group's operations."""
+        # Services find the operations of plug-ins at run time, so mypy can't check this.
+        for name in cls._operation_names:
+            if not hasattr(service, name):
+                raise TypeError(
+                    f"{type(service).__name__} has no operation {name!r}. Pass a TaskService, and list {cls.__name__} "
+                    "in the OPERATIONS of an installed plug-in"
+                )
         return cast(Self, service)
 
 

@@ -14,16 +14,17 @@ from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.schedules.summary import command_of as command_of  # noqa: PLC0414  released here
 from common.domain.schedules.timing import Timing, WorkingDays, format_time, parse_time
 from common.domain.status import Answer
-from common.service.calendars import CalendarLookup
+from common.service.stage5 import CalendarLookup
 from common.store.results import RunState
 from common.store.scheduling import OUTCOMES, ScheduleWrite, StoredSchedule
+from dts_client.status import warning_documents
 
 SHOWN = 5
 """How many next times a document has."""
 LONGEST_CACHED = 2000
 """The longest definition that is cached, in characters."""
 _TIMES = ("createdAt", "updatedAt", "updatedBy")
-_OF_JOBS = {"job", "params", "calendar", "workday", "late_after"}
+_OF_JOBS = {"job", "params", "calendar", "workday", "on_day_off", "late_after", "start_by_next"}
 """Fields that a document has only if it uses them, because older versions refuse them."""
 RECENT = 7 * 86_400
 """For how many seconds a schedule shows a day that its calendar has skipped."""
@@ -70,6 +71,10 @@ def schedule_document(
             phrase("trouble.stored", "it can't be read back: {}", str(error)),
         )
     following = read.next_times(max(int(now), state.last)) if read and fields.get("next") else []
+    if read and following and (ran := set(map(format_time, kept.ran_early))):
+        # These times have run under a wrong clock, and are not repeated.
+        times = _next_times(read.timing, max(int(now), state.last), SHOWN + len(ran))
+        following = [time for time in times if time["utc"] not in ran][:SHOWN]
     if explained and read and calendar and calendar is read.timing.calendar:
         since = max(int(now) - RECENT, parse_time(fields.get("since") or format_time(0)))
         definition |= _explained(read.timing, since if fields.get("next") else None, following, int(now))
@@ -119,13 +124,18 @@ def run_document(entry: dict[str, Any], state: RunState) -> dict[str, Any]:
         "finishedAt": state.finished_at,
         "reason": state.reason or entry.get("reason"),
         "exitCode": state.exit_code,
+        "warnings": warning_documents(state.warnings),
     }
 
 
 def _created(schedule: Schedule) -> dict[str, Any]:
     definition = schedule.document()
     named = {"job": schedule.job, "params": definition.get("params", {})} if schedule.job else {}
-    named |= {name: definition[name] for name in ("calendar", "workday", "lateAfter") if name in definition}
+    named |= {
+        name: definition[name]
+        for name in ("calendar", "workday", "onDayOff", "lateAfter", "startByNext")
+        if name in definition
+    }
     return {name: definition.get(name) for name in ("task", "workflow")} | named
 
 

@@ -1,7 +1,7 @@
 """The operations on schedules."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from common.domain.errors import InvalidSchedule, Rejected
@@ -13,19 +13,18 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time, parse_time
 from common.domain.status import Answer, Status
 from common.domain.task import Task
-from common.domain.versions import features_used
+from common.domain.tracing import acting_as
+from common.domain.work import Way
 from common.domain.workflows.workflow import Workflow
 from common.process.tokens import Role
+from common.service import stage5
+from common.service.admission import admit, scheduled_run
 from common.service.audit import Audited, is_new
-from common.service.calendars import stored_calendars, with_calendar
 from common.service.codecs import ANSWER, CHANGED, SCHEDULE, SCHEDULES, TUPLE, many
 from common.service.documents import task_document
-from common.service.job_references import job_references, run_for
 from common.service.operations import Document, Operations, changes, reads
 from common.service.schedule_documents import command_of, outcomes, run_document, schedule_document, written_document
 from common.service.schedule_merging import merged
-from common.service.secrets import require_receivers, require_secrets
-from common.service.workflows import notify_fields
 from common.store.results import LastResult, last_known_state, run_id_of
 from common.store.scheduling import ScheduleChange, ScheduleChangeResult, ScheduleWrite, StoredSchedule
 from common.store.tasks import TaskStore
@@ -52,16 +51,14 @@ _DELETE_MANY = Audited(
 
 
 def check_schedule(store: TaskStore, _schedule_id: str, schedule: Schedule, *_: object) -> None:
-    """Raise InvalidSchedule unless all processes can run the schedule, and it may use its secrets."""
-    fields = [schedule.notify, schedule.task.notify if schedule.task else None]
-    inner = notify_fields(schedule.workflow) if schedule.workflow else []
-    tasks = [
-        *([schedule.task] if schedule.task else []),
-        *(schedule.workflow.tasks.values() if schedule.workflow else []),
-    ]
-    store.require(features_used([*fields, *inner], tasks, [schedule, schedule.workflow]), InvalidSchedule)
-    require_secrets(store, tasks, InvalidSchedule)
-    require_receivers(store, [*fields, *inner], InvalidSchedule, schedule.job or "")
+    """Raise Rejected unless the caller may store the schedule, and all processes can run it."""
+    admit(store, schedule, Way.DEFINE)
+
+
+def _check_with_jobs(store: TaskStore, schedule_id: str, schedule: Schedule, *_: object) -> None:
+    check_schedule(store, schedule_id, schedule)
+    if schedule.jobs:
+        stage5.jobs(store).accept_schedule(schedule_id, schedule)
 
 
 def _has_time(arguments: Document) -> bool:
@@ -76,7 +73,7 @@ class StoreSchedules(Operations):
         "schedule.put",
         Role.OPERATOR,
         f"PUT {PATH}",
-        check=check_schedule,
+        check=_check_with_jobs,
         first="id",
         forms={"schedule": SCHEDULE},
         result=CHANGED,
@@ -87,8 +84,6 @@ class StoreSchedules(Operations):
         If `schedule` does not set `paused`, that stays as it is: applying a file again does not resume a paused
         schedule. With `revision`, the schedule is changed only if it still has that revision.
         """
-        if schedule.jobs:
-            job_references(self._store).accept_schedule(schedule_id, schedule)
         for _ in range(TRIES):
             (record,) = self._store.schedules([schedule_id])
             wanted = merged(schedule, record)
@@ -108,12 +103,10 @@ class StoreSchedules(Operations):
         """
         records, now = self._store.schedules([schedule_id for schedule_id, _ in schedules]), self._store.now()
         writes, problem = list[ScheduleWrite](), None
-        calendars = stored_calendars(self._store.redis, self._store.keys)
+        calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
         for (schedule_id, schedule), record in zip(schedules, records, strict=True):
             try:
-                check_schedule(self._store, schedule_id, schedule)
-                if schedule.jobs:
-                    job_references(self._store).accept_schedule(schedule_id, schedule)
+                _check_with_jobs(self._store, schedule_id, schedule)
                 wanted = merged(schedule, record).loaded(calendars)
             except Rejected as error:
                 problem = f"{schedule_id}: {error}"
@@ -160,13 +153,14 @@ class StoreSchedules(Operations):
     def find_schedules(self, search: str, failing: bool, limit: int, cursor: str = "") -> Document:
         """Return a page of `schedules` whose id, name or command has the words in `search`, for the console.
 
-        `total` is how many match, and `failing` how many of those failed or missed their last run, or can't start one.
-        With the argument `failing`, only these are listed. `cursor` is that of the next page, or ''.
+        `total` is how many match, and `failing` how many of those failed or missed their last run, can't start one, or
+        are stuck. With the argument `failing`, only these are listed. `cursor` is that of the next page, or ''.
         """
         stored = self._store.schedules(sorted(self._store.schedule_ids()))
         found = [record for record in stored if record and _matches(record, search)]
         results = self._store.last_results([record.fields for record in found])
-        bad = [record for record, result in zip(found, results, strict=True) if _is_failing(record, result)]
+        stuck = self._store.stuck_ids("schedules")
+        bad = [record for record, result in zip(found, results, strict=True) if _is_failing(record, result, stuck)]
         rest = [record for record in (bad if failing else found) if record.fields.get("scheduleId", "") > cursor]
         page = self._listed(rest[:limit])
         following = page[-1]["scheduleId"] if len(rest) > limit else ""
@@ -249,7 +243,7 @@ class StoreSchedules(Operations):
         # Times in the future are not missing.
         following = record.due.state.next
         end = min(parse_time(last), int(self._store.now()) if following is None else following - 1)
-        turns = backfill_runs(with_calendar(self._store, record.schedule), parse_time(first), end, MOST_FILLED)
+        turns = backfill_runs(stage5.with_calendar(self._store, record.schedule), parse_time(first), end, MOST_FILLED)
         if len(turns) > MOST_FILLED:
             raise InvalidSchedule(
                 phrase(
@@ -271,13 +265,13 @@ class StoreSchedules(Operations):
     def _runs_workflows(self, record: StoredSchedule, turn: PendingRun) -> bool:
         schedule = record.schedule
         if schedule.job:
-            return isinstance(run_for(self._store, schedule, record.due.schedule_id, turn), Workflow)
+            return isinstance(scheduled_run(self._store, schedule, record.due, turn), Workflow)
         return schedule.workflow is not None
 
     def _documents(self, stored: Sequence[StoredSchedule], *, explained: bool = False) -> list[Document]:
         # A schedule lists a run until the leader checks it again, which may be long after the run's end.
         now, states = self._store.now(), self._store.run_states(run_id for record in stored for run_id in record.runs)
-        calendars = stored_calendars(self._store.redis, self._store.keys)
+        calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
         return [
             schedule_document(record, now, calendars, explained=explained)
             | {"running": [one for one in record.runs if not states[one].ended]}
@@ -296,7 +290,7 @@ class StoreSchedules(Operations):
     ) -> ScheduleChangeResult:
         due, schedule = record.due, record.schedule
         first = next(iter([*due.state.waiting, *turns]))
-        run = (first, run_for(self._store, schedule, due.schedule_id, first))
+        run = (first, scheduled_run(self._store, schedule, due, first, Way.RUN))
         act = ScheduleChange(due.schedule_id, due.revisions, schedule.overlap, asked=turns, how=how, run=run)
         (done,) = self._store.act_on_schedules([act], by)
         if done.cancel:
@@ -309,13 +303,15 @@ class StoreSchedules(Operations):
             if record is None:
                 return ChangeResult(Answer.NOT_FOUND)
             wanted = Schedule.of({**record.schedule.document(), "paused": paused})
-            answer = self._put(schedule_id, wanted, by, record.fields.get("revision", ""))
+            # An admin who pauses a schedule has not checked what it runs, so that must not make it trusted.
+            with acting_as(admin=False):
+                answer = self._put(schedule_id, wanted, by, record.fields.get("revision", ""))
             if answer.done:
                 return ChangeResult(answer, self.schedule(schedule_id))
         return ChangeResult(Answer.CONFLICT)
 
     def _put(self, schedule_id: str, schedule: Schedule, by: str, revision: str) -> Answer:
-        schedule = with_calendar(self._store, schedule)
+        schedule = stage5.with_calendar(self._store, schedule)
         decision = initial_decision(schedule, schedule_id, self._store.now())
         return self._store.put_schedule(schedule_id, schedule, decision, by, revision)[0]
 
@@ -341,8 +337,8 @@ def _matches(record: StoredSchedule, search: str) -> bool:
     return all(word in text for word in search.casefold().split())
 
 
-def _is_failing(record: StoredSchedule, result: LastResult | None) -> bool:
-    if record.fields.get("trouble"):
+def _is_failing(record: StoredSchedule, result: LastResult | None, stuck: Collection[str]) -> bool:
+    if record.fields.get("trouble") or record.fields.get("scheduleId") in stuck:
         return True
     return result is not None and (result.state.status is Status.FAILED or result.entry["outcome"] == "missed")
 

@@ -10,22 +10,21 @@ from typing import TYPE_CHECKING, Any
 from common.clock import SystemClock
 from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.ids import IdGenerator
+from common.domain.overview import Activity, Agent, Cluster, HandledLetters, Health, Overview, UpcomingRun
 from common.domain.status import Answer
+from common.messaging.dead_letters import AllDeadLetters, DeadLetter, DeadLetters
 from common.process.plugins import plugin_modules
 from common.process.tokens import Role
-from common.service import codecs
+from common.service import codecs, stage5
 from common.service.audit import Audited, AuditRecorder, audit_entry
-from common.service.calendars import expiring_calendars, stored_calendars
 from common.service.codecs import many
 from common.service.documents import agent_documents
-from common.service.operations import Document, Operation, Operations, changes, operations_of, reads
+from common.service.operations import AllOperations, Document, Operation, Operations, changes, operations_of, reads
 from common.service.schedule_documents import schedule_document
 from common.service.schedules import StoreSchedules
 from common.service.task_operations import StoreTaskOperations
 from common.service.workflows import StoreWorkflows
 from common.store.tasks import TaskStore
-from common.store.unreachable import unreachable_agents
-from common.transports.dead_letters import AllDeadLetters, DeadLetter, DeadLetters
 
 __all__ = ["OPERATIONS", "AuditRecorder", "StoreService", "all_operations", "audit_entry"]
 
@@ -36,8 +35,7 @@ LETTERS = 500
 """How many dead letters one call handles, so that it ends soon."""
 SOON = 20
 """How many schedules to read for the next runs."""
-CLUSTER = ("leader", "schedulers", "managers", "apis", "traffic", "letters", "health")
-"""The parts of an overview that are not in the store."""
+_UNKNOWN = Cluster(leader=None, schedulers=None, managers=None, apis=None, traffic=None, letters=None, health=[])
 
 
 def _known_agent(store: TaskStore, agent: str, _by: str) -> Answer | None:
@@ -48,7 +46,7 @@ def _by_queue(verb: str) -> Audited:
     return Audited(verb, changed=lambda _, handled: handled["queues"], attempted=lambda _: [])
 
 
-class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
+class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOperations):
     """All operations, also those of plug-ins. Thread-safe; a call blocks for a few seconds at most.
 
     Raises Unavailable if nothing was done, and Unanswered if it may have been done. Then the change is audited too.
@@ -58,11 +56,11 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
         self,
         store: TaskStore,
         ids: IdGenerator,
-        cluster: Callable[[], Document] | None = None,
+        cluster: Callable[[], Cluster] | None = None,
         manager: str = "",
         letters: Callable[[], Sequence[DeadLetters]] = tuple,
     ) -> None:
-        """`cluster` returns the parts of an overview that are not in the store, and the `loads` of agents.
+        """`cluster` returns the parts of an overview that are not in the store.
 
         `letters` opens the lists of dead letters. They are closed after each use.
         """
@@ -77,14 +75,14 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
         def __getattr__(self, name: str) -> Callable[..., Any]:
             """Return an operation of a plug-in."""
             for group in () if name.startswith("_") else _plugin_groups():
-                if name in operations_of(group):
+                if name in group._operation_names:  # noqa: SLF001
                     setattr(self, name, getattr(group(self._store, self._audit), name))
                     return getattr(self, name)
             raise AttributeError(f"{type(self).__name__} has no operation {name!r}")
 
     @reads(Role.VIEWER, "GET /api/v1/agents")
-    def agents(self) -> list[Document]:
-        """Return all agents that ever ran here, as common.service.documents.agent_documents does."""
+    def agents(self) -> list[Agent]:
+        """Return all agents that ever ran here."""
         return agent_documents(self._store)
 
     @changes("agent.drain", Role.ADMIN, f"POST {AGENT}/drain", check=_known_agent, result=codecs.ANSWER)
@@ -118,17 +116,15 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
 
     # Not repeatable: a second call would find nothing, and report that.
     @changes(_by_queue("letter.replay"), Role.ADMIN, repeatable=False, first="letters")
-    def replay_letters(self, chosen: Sequence[str] | None, by: str) -> Document:
+    def replay_letters(self, chosen: Sequence[str] | None, by: str) -> HandledLetters:
         """Send dead letters again to their first destination, unchanged.
 
-        `chosen` has their keys from the overview, or is None for all letters. A call handles up to LETTERS of them. It
-        returns `done`, how many it handled, `left`, how many remain, `cut`, how many can't be sent again because only
-        their beginning was stored, and `queues`, where those that it handled had been sent.
+        `chosen` has their keys from the overview, or is None for all letters. A call handles up to LETTERS of them.
         """
         return self._handle_letters(chosen, f"sent again by {by}", AllDeadLetters.replay, cut=False)
 
     @changes(_by_queue("letter.drop"), Role.ADMIN, repeatable=False, first="letters")
-    def drop_letters(self, chosen: Sequence[str] | None, by: str) -> Document:
+    def drop_letters(self, chosen: Sequence[str] | None, by: str) -> HandledLetters:
         """Delete dead letters. The arguments and the result are those of `replay_letters`."""
         return self._handle_letters(chosen, f"deleted by {by}", AllDeadLetters.drop, cut=True)
 
@@ -139,7 +135,7 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
         act: Callable[[AllDeadLetters, Sequence[DeadLetter]], int],
         *,
         cut: bool,
-    ) -> Document:
+    ) -> HandledLetters:
         """`cut`: whether to handle those of which only the beginning was stored."""
         wanted = None if chosen is None else frozenset(chosen)
         with closing(AllDeadLetters(self._letters())) as letters:
@@ -153,32 +149,26 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
         return {"done": done, "left": len(able) - len(now), "cut": len(found) - len(able), "queues": queues}
 
     @reads(Role.VIEWER, fresh=0.4)
-    def overview(self) -> Document:
-        """Return the state of the whole system, for the console.
-
-        `counts` by status; `failed`, how many failed in the last hour; `waits`, for how many seconds the next task has
-        been ready; `unplaceable`, how many tasks no agent can run, and how long the oldest has waited; `refused`
-        updates by answer; `agents`, with the `load` from their heartbeats; `leader`, `schedulers`, `managers`, `apis`;
-        `traffic` on the bus; dead `letters`; `health` of store, registry and bus; and the `manager` that answers. Parts
-        that can't be read now are null. So is `hold`, unless the system was restored and starts nothing.
-        `unreachable` lists the agents for which tasks with `onAgentLost: wait` are waiting, and `calendars`
-        those that are about to expire.
-        """
-        store, cluster = self._store, self._cluster() if self._cluster else dict.fromkeys(CLUSTER)
-        loads: Mapping[str, Any] = cluster.pop("loads", None) or {}
+    def overview(self) -> Overview:
+        """Return the state of the whole system, for the console."""
+        store, cluster = self._store, self._cluster() if self._cluster else _UNKNOWN.copy()
+        loads = cluster.pop("loads", None) or {}
         if cluster["letters"]:
             handled = frozenset(self._handled)
             cluster["letters"] = [one for one in cluster["letters"] if one["key"] not in handled]
-        health = {"name": "store", "kind": "Redis", "ok": True, "why": "", "age": 0.0, **store.server()}
+        server = store.server()
+        health = Health(name="store", kind="Redis", ok=True, why="", age=0.0)
+        health |= {"version": server["version"], "memory": server["memory"], "took": server["took"]}
+        unplaceable, longest = store.unplaceable_waits()
         return {
             "manager": self._manager,
             "counts": store.counts(),
             "failed": store.failed_lately(),
             "waits": store.next_waits(),
-            "unplaceable": dict(zip(("count", "seconds"), store.unplaceable_waits(), strict=True)),
+            "unplaceable": {"count": unplaceable, "seconds": longest},
             "refused": store.refused(),
-            "unreachable": unreachable_agents(store.redis, store.keys),
-            "calendars": expiring_calendars(store),
+            "unreachable": stage5.UNREACHABLE_AGENTS.target(store.redis, store.keys),
+            "calendars": stage5.EXPIRING_CALENDARS.target(store),
             "hold": hold.document() if (hold := store.hold()) else None,
             "agents": [{**agent, "load": loads.get(agent["agent"])} for agent in self.agents()],
             **cluster,
@@ -186,17 +176,13 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules):
         }
 
     @reads(Role.VIEWER, fresh=5.0)
-    def activity(self) -> Document:
-        """Return what happened in the last day, and what comes next, for the console.
-
-        `minutes`, from MetricsHistory.minutes; `upcoming`, the next runs of schedules, each with `scheduleId` and
-        `at`, the time.
-        """
+    def activity(self) -> Activity:
+        """Return what happened in the last day, and what comes next, for the console."""
         # Schedules are sorted by when the leader checks them next.
         now, soon = self._store.now(), self._store.schedules(self._store.schedule_ids()[:SOON])
-        calendars = stored_calendars(self._store.redis, self._store.keys)
+        calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
         documents = [schedule_document(one, now, calendars) for one in soon if one]
-        runs = [{"scheduleId": one["scheduleId"], "at": one["next"][0]["utc"]} for one in documents if one["next"]]
+        runs = [UpcomingRun(scheduleId=one["scheduleId"], at=one["next"][0]["utc"]) for one in documents if one["next"]]
         return {"minutes": self._store.minutes(), "upcoming": sorted(runs, key=lambda run: run["at"])}
 
 

@@ -2,25 +2,22 @@
 
 import logging
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 
 from common.domain.attempt import Attempt
-from common.domain.errors import CorruptTask, InvalidTask
 from common.domain.ids import IdGenerator
 from common.domain.query import Query
 from common.domain.responses import LARGEST_RESULT, LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.domain.versions import features_used
 from common.process.logs import log_by_outcome
 from common.process.tokens import Role
 from common.service import codecs
+from common.service.admission import admit, admit_retry
 from common.service.audit import Audited, is_new
 from common.service.codecs import many
 from common.service.documents import latest_decision, task_document
 from common.service.operations import Document, Operations, changes, reads
-from common.service.secrets import require_receivers, require_secrets
 from common.store.attempt_logs import full_output
 from common.store.reading import Progress
 from common.store.tasks import TaskStore
@@ -43,19 +40,14 @@ def _each_task(verb: str) -> Audited:
     )
 
 
-def _require_features(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
-    store.require(features_used((one.notify for one in submissions), submissions), InvalidTask)
-    require_secrets(store, submissions, InvalidTask)
-    require_receivers(store, (one.notify for one in submissions), InvalidTask)
+def _admit(store: TaskStore, submissions: Sequence[Submission], _by: str) -> None:
+    admit(store, submissions)
 
 
-def _may_use_secrets(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
-    # Of many tasks, one must not stop the retry of the others. The start gate fails it again.
+def _admit_retry(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
+    # Of many tasks, one must not stop the retry of the others. The start gate fails it.
     if len(task_ids) == 1:
-        with suppress(CorruptTask):
-            task = store.get(task_ids[0])
-            if task and task.status in (Status.FAILED, Status.CANCELLED):
-                require_secrets(store, [task.spec], InvalidTask, task.job.job_id if task.job else "")
+        admit_retry(store, task_ids)
 
 
 def _have_ids(arguments: Document) -> bool:
@@ -72,7 +64,7 @@ class StoreTaskOperations(Operations):
         Role.OPERATOR,
         "POST /api/v1/tasks",
         repeatable=_have_ids,
-        check=_require_features,
+        check=_admit,
         rpc="submit",
         first="tasks",
         forms={"tasks": many(codecs.SUBMISSION)},
@@ -140,7 +132,7 @@ class StoreTaskOperations(Operations):
         Role.OPERATOR,
         f"POST {PATH}/retry",
         repeatable=False,
-        check=_may_use_secrets,
+        check=_admit_retry,
         first="tasks",
         result=many(codecs.ANSWER),
     )

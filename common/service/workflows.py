@@ -2,29 +2,27 @@
 
 from collections.abc import Sequence
 
-from common.domain.errors import InvalidWorkflow, QueueFull, Unavailable
+from common.domain.errors import InvalidWorkflow, QueueFull
 from common.domain.notify import NotifyValue, is_hidden, list_receivers
 from common.domain.notify_headers import HIDDEN_URL
 from common.domain.status import Answer, Status
-from common.domain.versions import features_used
+from common.domain.work import Way
 from common.domain.workflows.dependencies import RETRIED, WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import task_id_of
 from common.domain.workflows.workflow import Workflow, check_id
 from common.process.tokens import Role
+from common.service import stage5
+from common.service.admission import admit, admit_retry, store_workflow
 from common.service.audit import Audited
 from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
-from common.service.job_references import job_references
 from common.service.operations import Document, Operations, changes, reads
-from common.service.secrets import require_receivers, require_secrets
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
-from dts_client.status import Submitted
+from dts_client.status import Submitted, warning_documents
 
 PATH = "/api/v1/workflows/{workflowId}"
 TRIES = 1000
 """How many ids to try for a workflow that is submitted again."""
-JOB_CHANGES = 10
-"""How often to try again if a job is changed while a workflow that names it is submitted."""
 
 
 def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
@@ -32,27 +30,10 @@ def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
     return [workflow.notify, *(task.notify for task in workflow.tasks.values())]
 
 
-def _require_features(store: TaskStore, _workflow_id: str, workflow: Workflow, _by: str) -> None:
-    store.require(features_used(notify_fields(workflow), workflow.tasks.values(), [workflow]), InvalidWorkflow)
-    require_secrets(store, workflow.tasks.values(), InvalidWorkflow)
-    require_receivers(store, notify_fields(workflow), InvalidWorkflow)
+def _admit(store: TaskStore, _workflow_id: str, workflow: Workflow, _by: str) -> None:
+    admit(store, workflow)
     if any(is_hidden(one["url"]) for notify in notify_fields(workflow) for one in list_receivers(notify)):
         raise InvalidWorkflow(f"notify: {HIDDEN_URL}")
-
-
-def store_workflow(store: TaskStore, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
-    """Like TaskStore.put_workflow, with the newest revision of each job that a task names. Raises InvalidWorkflow."""
-    if not workflow.jobs:
-        return store.put_workflow(workflow_id, workflow, by)
-    if digest := store.workflow_digest(workflow_id):
-        # The answer to a repeated request must not depend on what has happened to the jobs since.
-        store.await_replicas()
-        return Submitted(workflow_id, Answer.SAME if digest == workflow.digest() else Answer.CONFLICT)
-    for _ in range(JOB_CHANGES):
-        submitted = store.put_workflow(workflow_id, job_references(store).resolve(workflow, by), by)
-        if submitted.answer is not Answer.STALE_STATE:
-            return submitted
-    raise Unavailable("nothing was submitted, because a job of this workflow keeps changing; try again")
 
 
 class StoreWorkflows(Operations):
@@ -62,7 +43,7 @@ class StoreWorkflows(Operations):
         "workflow.submit",
         Role.OPERATOR,
         "POST /api/v1/workflows",
-        check=_require_features,
+        check=_admit,
         first="id",
         forms={"workflow": WORKFLOW},
         result=SUBMITTED,
@@ -113,6 +94,7 @@ class StoreWorkflows(Operations):
         again = [task for task in tasks if task.status.final and task.how in RETRIED]
         if not again:
             return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE
+        admit_retry(self._store, _ids(workflow_id, again))
         answers = self._store.retry_together(_ids(workflow_id, again), by)
         return Answer.OK if any(answer.done for answer in answers) else Answer.STALE_STATE
 
@@ -125,16 +107,12 @@ class StoreWorkflows(Operations):
     def repeat_workflow(self, workflow_id: str, by: str) -> str:
         """Submit the same workflow again, and return its new id: nightly-2 after nightly. '' if there is none.
 
+        The run of a job is repeated with the job's present revision.
         Raises QueueFull, and InvalidWorkflow if no id is left or this version can't read the workflow.
         """
         (stored,) = self._store.workflows([workflow_id])
         if stored is None:
             return ""
-        if (run := stored.job) and any(task.approval for task in self._store.members(stored)):
-            raise InvalidWorkflow(f"a copy would run without its approval; start the job again: `dts run {run.job_id}`")
-        workflow = stored.workflow
-        # The copy of a job's run is a plain workflow, so it does not have the job's secrets.
-        require_secrets(self._store, workflow.tasks.values(), InvalidWorkflow)
         first, _, number = workflow_id.rpartition("-")
         if not (number.isdecimal() and first and self._store.workflows([first])[0]):
             first, number = workflow_id, "1"
@@ -142,12 +120,18 @@ class StoreWorkflows(Operations):
             # A workflow in the archive keeps its id, too.
             if self._store.workflows([f"{first}-{following}"])[0]:
                 continue
-            submitted = store_workflow(self._store, check_id(f"{first}-{following}"), workflow, by)
+            submitted = self._put_copy(check_id(f"{first}-{following}"), stored, by)
             if submitted.answer is Answer.OK:
                 return f"{first}-{following}"
             if submitted.answer is Answer.FULL:
                 raise QueueFull("too many tasks wait already; try again when some have run")
         raise InvalidWorkflow(f"{TRIES} runs of {first!r} exist already; submit it with another workflowId")
+
+    def _put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:
+        workflow = stored.workflow
+        if stored.job or workflow.jobs:
+            return stage5.jobs(self._store).put_copy(workflow_id, stored, by)
+        return self._store.put_workflow(workflow_id, admit(self._store, workflow.with_trust(stored.trust), Way.RUN), by)
 
 
 def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], *, whole: bool) -> Document:
@@ -166,6 +150,7 @@ def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], 
         "finishedAt": max(ended, default=None) if len(ended) == len(tasks) else None,
         "lateAt": kept.fields.get("lateAt"),
         "late": "late" in kept.fields,
+        "warnings": warning_documents(kept.warnings(tasks)),
         **({"each": kept.each} if whole and kept.each else {}),
         "counts": {status: count for status, count in counts.items() if count},
         **({"tasks": [_task_document(kept.workflow_id, task) for task in tasks]} if whole else {}),
@@ -186,6 +171,7 @@ def _task_document(workflow_id: str, task: WorkflowTaskState) -> Document:
         "error": task.error or None,
         "skipped": bool(task.cause),
         "waitsFor": task.waits_for or None,
+        "warnings": warning_documents(task.warnings),
         **({"approval": task.approval} if task.approval else {}),
     }
 

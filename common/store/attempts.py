@@ -13,8 +13,11 @@ from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes
 from common.domain.phrases import encode_phrases, values_of
 from common.domain.result import Result
+from common.domain.stage5.run_warnings import encode_warnings
+from common.domain.stage5.trust import gives
 from common.domain.status import ANSWERS, IN_PROGRESS, STATUSES, Answer, Status
 from common.domain.task import DependencyResult, Task
+from common.domain.task_spec import MAX_TIMEOUT
 from common.domain.tracing import remember_trace, trace_id_of
 from common.domain.workflows.expansion import name_of
 from common.store.codec import BRIEF, decode_brief, decode_task
@@ -23,6 +26,7 @@ from common.store.reading import decode_valid_tasks
 from common.store.reasons import encode_choice_id
 from common.store.writing import BATCH, TaskWriter, decode_answers, encode_epoch, milliseconds
 from common.transports.redis.client import LONGEST_BLOCK, redis_errors
+from dts_client.status import warning_documents
 
 log = logging.getLogger(__name__)
 
@@ -250,27 +254,27 @@ class AttemptOperations(TaskWriter):
         needing = [fields for fields in hashes if fields.get("needs")]
         for fields in needing:
             share = min(ALL_OUTPUT, MAX_BATCH_BYTES // len(needing))
-            fields[ENDED] = encode_dependency_results(
-                self._ended(json.loads(fields["needs"]), fields.get("workflow", ""), share)
-            )
+            fields[ENDED] = encode_dependency_results(self._ended(fields, share))
 
-    def _ended(self, task_ids: Sequence[str], workflow_id: str, share: int) -> Iterable[DependencyResult]:
-        """Return how these tasks ended, with at most `share` bytes of output. Those that were deleted are left out."""
+    def _ended(self, needing: Mapping[str, str], share: int) -> Iterable[DependencyResult]:
+        """Return how the needs of a task ended, with at most `share` bytes of output. Deleted ones are left out."""
+        task_ids, workflow_id = json.loads(needing["needs"]), needing.get("workflow", "")
         most = min(OUTPUT, share // max(1, len(task_ids)))
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for task_id in task_ids:
-                pipe.hmget(self.keys.task(task_id), "status", "exitCode", "attempt")
+                pipe.hmget(self.keys.task(task_id), "status", "exitCode", "attempt", "trusted")
             standings = pipe.execute()
-            for task_id, (_, _, attempt) in zip(task_ids, standings, strict=True):
+            for task_id, (_, _, attempt, _) in zip(task_ids, standings, strict=True):
                 pipe.getrange(self.keys.log(task_id, attempt or 0), -most, -1)
                 pipe.strlen(self.keys.log(task_id, attempt or 0))
             logs = pipe.execute()
-        for task_id, (status, exit_code, _), end, size in zip(task_ids, standings, logs[::2], logs[1::2], strict=True):
+        for task_id, (status, exit_code, _, trusted), end, size in zip(
+            task_ids, standings, logs[::2], logs[1::2], strict=True
+        ):
             if status:
                 code = int(exit_code) if exit_code else None
-                yield DependencyResult(
-                    name_of(task_id, workflow_id), Status(status), code, marked_end(as_bytes(str(end)), size)
-                )
+                output = marked_end(as_bytes(str(end)), size) if gives(needing.get("input"), trusted) else b""
+                yield DependencyResult(name_of(task_id, workflow_id), Status(status), code, output)
 
     def begun(self, attempts: Sequence[tuple[Task | Attempt, float]], by: str) -> list[Answer]:
         """Store the starts of attempts that did not use the start gate, so many seconds ago.
@@ -317,7 +321,7 @@ class AttemptOperations(TaskWriter):
         With `reason` AGENT_LOST only if the boot's lease has expired; with STUCK, HANDED_BACK and MOVED always. After
         the last two, a task that was never started keeps its place in the queue. A leading scheduler
         gives its epoch. An agent has none, and can only return its own tasks. Whatever the reason, a RUNNING attempt
-        with `onAgentLost: wait` is only taken back when it has certainly ended (scripts/wait.lua).
+        with `onAgentLost: wait` is only taken back when it has certainly ended (scripts/stage5/wait.lua).
         """
         keys, limits = self.keys, self._limits
 
@@ -368,6 +372,8 @@ class AttemptOperations(TaskWriter):
                 result.background_ended or "",
                 result.returned_json,
                 "1" if result.has_artifacts else "",
+                encode_warnings(warning_documents(result.warnings)) if result.warnings else "",
+                milliseconds(end.seconds) if 0 < end.seconds < 2 * MAX_TIMEOUT else 0,
             ],
         )  # fmt: skip
 

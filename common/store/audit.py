@@ -1,13 +1,13 @@
 """The audit log: one stream of changes and refusals, trimmed by time and size."""
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
 from typing import Any
 
 from common.domain.audit import AuditEntry, AuditQuery
 from common.domain.errors import InvalidTask
 from common.domain.phrases import phrase
-from common.store.writing import TaskWriter
+from common.domain.timestamps import from_ms, to_ms
+from common.store.clock import ClockOperations
 from common.transports.redis.client import redis_errors
 
 Document = dict[str, Any]
@@ -17,7 +17,7 @@ MAX_SCANNED = 20_000
 """How many entries one call of `audit_page` reads at most."""
 
 
-class AuditLog(TaskWriter):
+class AuditLog(ClockOperations):
     """Writes, reads and trims the audit log. Thread-safe; raises Unavailable and Unanswered."""
 
     def audit(self, entries: Sequence[AuditEntry]) -> None:
@@ -33,9 +33,9 @@ class AuditLog(TaskWriter):
         A page can have fewer entries than `limit`, or none, and still be followed by others, because each call reads a
         limited number of entries. Raises InvalidTask for an invalid time or cursor.
         """
-        first = str(_milliseconds(query.since)) if query.since else "-"
-        last = f"({_milliseconds(query.until)}" if query.until else "+"
-        last = f"({_checked(cursor)}" if cursor else last
+        first = str(bound_ms(query.since)) if query.since else "-"
+        last = f"({bound_ms(query.until)}" if query.until else "+"
+        last = f"({checked_cursor(cursor)}" if cursor else last
         found: list[Document] = []
         for _ in range(MAX_SCANNED // BATCH_SIZE):
             with redis_errors():
@@ -58,8 +58,7 @@ class AuditLog(TaskWriter):
         with redis_errors():
             if self._limits.archived or self._redis.exists(self.keys.archive_id):
                 return 0
-            seconds, _ = self._redis.time()
-            before = int((seconds - self._limits.audit_retention) * 1000)
+            before = int((int(self.retention_time()) - self._limits.audit_retention) * 1000)
             gone = self._redis.xtrim(self.keys.audit, minid=str(max(0, before)), approximate=True)
             return int(gone) + int(self._redis.xtrim(self.keys.audit, self._limits.audit_entries, approximate=True))
 
@@ -83,7 +82,7 @@ def entry_document(entry_id: str, fields: Mapping[str, str]) -> Document:
     via, _, user = fields.get("by", "").partition("/")
     return {
         "entryId": entry_id,
-        "at": fields.get("at") or _stamp(entry_id),
+        "at": fields.get("at") or from_ms(int(entry_id.partition("-")[0])),
         "verb": fields.get("verb", ""),
         "ids": fields.get("ids", "").split(),
         "user": user or None,
@@ -105,19 +104,16 @@ def _matches(query: AuditQuery, fields: Mapping[str, str]) -> bool:
     )
 
 
-def _stamp(entry_id: str) -> str:
-    moment = datetime.fromtimestamp(int(entry_id.partition("-")[0]) / 1000, UTC)
-    return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
-
-
-def _milliseconds(stamp: str) -> int:
+def bound_ms(stamp: str) -> int:
+    """Return `since` or `until` of a query in ms since 1970. Raises InvalidTask. Internal."""
     try:
-        return max(0, round(datetime.fromisoformat(stamp).timestamp() * 1000))
+        return max(0, to_ms(stamp))
     except (ValueError, OverflowError):
         raise InvalidTask(f"{stamp[:50]!r} is not a time like 2026-11-07T03:00:00Z") from None
 
 
-def _checked(cursor: str) -> str:
+def checked_cursor(cursor: str) -> str:
+    """Return a cursor, which is the id of an entry, if it is valid. Raises InvalidTask. Internal."""
     time, _, number = cursor.partition("-")
     if not (cursor.isascii() and time.isdigit() and number.isdigit() and len(cursor) < 40):
         raise InvalidTask(phrase("filter.cursor", "{} is not a cursor of the audit log", repr(cursor[:50])))

@@ -9,13 +9,16 @@ from typing import Any
 from pydantic.alias_generators import to_camel
 from pydantic_core import from_json
 
-from common.domain.approval import decode_approval, waiting_text
 from common.domain.errors import CorruptTask
-from common.domain.job_run import JobRun, job_of
+from common.domain.formatting import compact_json
 from common.domain.output import as_bytes, is_complete
 from common.domain.phrases import decode_phrases, with_phrases
 from common.domain.result import Reason, Result
-from common.domain.secret_values import GRANTED, NO_SECRETS, SecretValues
+from common.domain.stage5.approval import decode_approval, waiting_text
+from common.domain.stage5.job_run import JobRun
+from common.domain.stage5.run_warnings import task_warnings
+from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
+from common.domain.stage5.trust import Trust, callers_trust
 from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
@@ -38,7 +41,7 @@ def encode_submission(submission: Submission) -> list[str]:
         flat += ["content", submission.content]
     else:
         # `argv` distinguishes a list from a text that looks like one.
-        flat += ["content", _json(submission.content), "argv", "1"]
+        flat += ["content", compact_json(submission.content), "argv", "1"]
     if submission.limits or submission.notify:
         # When it leaves its agent, others may start, or somebody is notified (scripts/dependencies.lua).
         flat += ["linked", "1"]
@@ -50,7 +53,8 @@ def encode_submission(submission: Submission) -> list[str]:
         flat += ["traceparent", traceparent]
         if tracestate := caller.get().tracestate:
             flat += ["tracestate", tracestate]
-    if run := job_of(submission):
+    flat += (submission.trust or callers_trust()).task_fields(needs=bool(submission.needs))
+    if run := submission.job_run:
         # First, so that scripts find them without a search.
         flat[:0] = encode_job(run)
     values = _optional(submission.__dict__)
@@ -59,9 +63,9 @@ def encode_submission(submission: Submission) -> list[str]:
 
 def encode_job(run: JobRun) -> list[str]:
     """Return the fields and values with which a task or workflow records its job."""
-    flat = ["job", run.job_id, "jobRevision", str(run.revision), "jobParams", _json(run.params)]
+    flat = ["job", run.job_id, "jobRevision", str(run.revision), "jobParams", compact_json(run.params)]
     if run.approval:
-        flat += ["approval", _json(run.approval), "unapproved", "1", "linked", "1", "stage5", "1"]
+        flat += ["approval", compact_json(run.approval), "unapproved", "1", "linked", "1", "stage5", "1"]
     return [*flat, "jobStartedBy", run.started_by, *(("jobRequest", run.request) if run.request else ())]
 
 
@@ -120,7 +124,9 @@ def decode_task(fields: dict[str, str]) -> Task:
             decode_job(fields) if "job" in fields else None,
             late_at=get("lateAt", ""),
             late="late" in fields,
+            warnings=task_warnings(fields) if "warnings" in fields else (),
             secret_values=SecretValues(json.loads(fields[GRANTED])) if GRANTED in fields else NO_SECRETS,
+            trust=Trust.of(fields),
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
         raise CorruptTask(
@@ -141,7 +147,7 @@ def _excerpt(text: str, *, is_json: bool) -> str:
     text = as_bytes(text).decode(errors="ignore")
     if not is_json:
         return text if text.strip() else "..."
-    return _json(from_json(text, allow_partial="trailing-strings"))
+    return compact_json(from_json(text, allow_partial="trailing-strings"))
 
 
 def _waiting_reason(fields: dict[str, str]) -> str:
@@ -160,9 +166,12 @@ def _waiting_reason(fields: dict[str, str]) -> str:
 
 _ASKED = (
     *("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
-    *("labels", "strategy", "user", "secrets", "secretFiles", "dependencies"),
+    *("labels", "strategy", "user", "secrets", "secretFiles", "dependencies", "sandbox", "maxLost"),
 )
-BRIEF = ("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent", *_ASKED)
+BRIEF = (
+    *("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent"),
+    *("trusted", "withheld", *_ASKED),
+)
 """The fields that can affect the choice of an agent: all except the task's content and result."""
 
 
@@ -171,7 +180,8 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
 
     Tasks that ask for the same share their `spec`, because creating it takes longer than all else.
     """
-    status, attempt, created_at, updated_at, failures, lost, request_id, traceparent, *requirements = values
+    status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:8]
+    trusted, withheld, *requirements = values[8:]
     try:
         if not (created_at and updated_at):
             raise ValueError("its times are missing")
@@ -186,6 +196,7 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
             created_at=created_at,
             updated_at=updated_at,
             traceparent=traceparent,
+            trust=Trust.of({"trusted": trusted, "withheld": withheld}),
         )
     except (KeyError, ValueError, TypeError, RecursionError):
         return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING)
@@ -204,11 +215,11 @@ _NEEDED = (
     *("timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
 )
 _KINDS: dict[str, Callable[[str], object]] = {
-    **dict.fromkeys(("attempt", "failures", "lost", "retries", "outputLimit", "priority"), int),
+    **dict.fromkeys(("attempt", "failures", "lost", "retries", "outputLimit", "priority", "maxLost"), int),
     **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded", "jobRevision"), int),
     **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter"), float),
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
-    **dict.fromkeys(("secrets", "secretFiles", "reuse"), json.loads),
+    **dict.fromkeys(("secrets", "secretFiles", "reuse", "sandbox"), json.loads),
     **dict.fromkeys(("jobParams", "approval"), json.loads),
     "status": Status,
     "reason": Reason,
@@ -278,20 +289,16 @@ def _result(fields: dict[str, str], status: Status) -> Result:
     )
 
 
-def _json(value: Any) -> str:
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
-
-
 def _number(value: float) -> str:
     return str(int(value)) if value == int(value) else repr(value)
 
 
 _WRITERS: dict[str, Callable[[Any], str]] = {
-    **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify"), _json),
-    **dict.fromkeys(("secrets", "secret_files", "reuse"), _json),
+    **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify"), compact_json),
+    **dict.fromkeys(("secrets", "secret_files", "reuse", "sandbox"), compact_json),
     **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when"), str),
     **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user", "dependencies"), str),
-    **dict.fromkeys(("max_retry_delay", "delay", "start_within", "late_after"), _number),
+    **dict.fromkeys(("max_retry_delay", "delay", "start_within", "late_after", "max_lost"), _number),
 }
 _DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}
 _OPTIONAL = {to_camel(name): (name, _DEFAULTS[name], written) for name, written in _WRITERS.items()}

@@ -8,7 +8,8 @@ from contextvars import ContextVar
 from common.domain.errors import Rejected
 from common.domain.status import Answer
 from common.domain.versions import FEATURES, JOINED_AGENTS, STAGE_5_FEATURES
-from common.store.writing import TaskWriter, milliseconds
+from common.store.clock import ClockOperations, ClockReading
+from common.store.writing import milliseconds
 from common.transports.redis.client import redis_errors
 
 UPGRADE = "`dts docs upgrade` explains it"
@@ -25,7 +26,7 @@ def only_checking() -> Iterator[None]:
         _marking.reset(before)
 
 
-class Features(TaskWriter):
+class Features(ClockOperations):
     """A feature is refused until all processes have it. Its first use keeps out those that lack it. Thread-safe."""
 
     def announce(self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float) -> set[str]:
@@ -33,9 +34,16 @@ class Features(TaskWriter):
 
         `silent` are the running processes that announce nothing, like those of 0.2.0; None if that is unknown.
         """
-        announced = {"features": ",".join(features), **({} if silent is None else {"silent": silent})}
-        args: list[str | int] = [milliseconds(seconds), json.dumps(announced)]
+        args = _announcement(features, silent, seconds)
         return set(self._scripts.call("announce", process, self._feature_keys(), args))
+
+    def announce_and_watch_clock(
+        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float
+    ) -> tuple[set[str], ClockReading]:
+        """Like `announce`. The same call notices jumps of the store's clock, so an idle system needs no other."""
+        args = [*_announcement(features, silent, seconds), "1"]
+        now, chores, *used = self._scripts.call("announce", process, self._feature_keys(), args)
+        return set(used), ClockReading(int(now) / 1000, bool(chores))
 
     def require(self, features: Iterable[str], refusal: type[Rejected]) -> None:
         """Mark features as used, before anything that needs them is stored. Raises `refusal` if a process lacks one."""
@@ -59,6 +67,11 @@ class Features(TaskWriter):
 
     def _feature_keys(self) -> list[str]:
         return [self.keys.announced_features, self.keys.used_features, self.keys.epoch]
+
+
+def _announcement(features: Iterable[str], silent: Sequence[str] | None, seconds: float) -> list[str]:
+    announced = {"features": ",".join(features), **({} if silent is None else {"silent": silent})}
+    return [str(milliseconds(seconds)), json.dumps(announced)]
 
 
 def _needs_stage_5(feature: str, lacking: Sequence[str]) -> str:

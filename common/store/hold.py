@@ -1,6 +1,6 @@
 """The hold: a system that was restored from a backup starts nothing until an operator resumes it. Internal.
 
-The scripts that start something check the key `restore:hold`. stage5_ops/backup sets and removes it.
+The scripts that start something check the key `restore:hold`. stage5_ops/hosting/backup sets and removes it.
 """
 
 from dataclasses import dataclass
@@ -8,6 +8,7 @@ from typing import Any
 
 from redis import Redis
 
+from common.domain.overview import RestoreHold
 from common.domain.phrases import Phrase, phrase
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
@@ -30,7 +31,7 @@ class Hold:
             return phrase("hold-incomplete", "a restore has not finished; stop dts, and run `dts restore` again")
         return phrase("hold", "this system was restored from a backup, and starts nothing until `dts server resume`")
 
-    def document(self) -> dict[str, Any]:
+    def document(self) -> RestoreHold:
         """Return the hold as a JSON object."""
         return {"since": self.since, "backupAt": self.backup_at, "complete": self.complete, "because": self.reason}
 

@@ -34,7 +34,7 @@
     agent:<agentId>:tasks      zset     ids of the tasks assigned to this agent, by when that was (ms)
     agent:<agentId>            hash     the agent's lease: boot, properties, how the previous boot ended; expires
     agents:known               set      ids of all agents that ever had a lease
-    agents:seen                hash     agent -> JSON: when it last renewed its lease, its host, whether it stopped
+    agents:seen                hash     agent -> JSON: its last renewal, its host and labels, whether it stopped
     agents:joined              hash     joined agent -> the hash of its credential; no direct agent can have its name
     agents:drained             set      ids of drained agents
     agents:quarantined         zset     ids of agents that get no tasks for a while, by when that ends (ms)
@@ -52,6 +52,8 @@
     audit                      stream   who changed what, and who was refused; trimmed by time and size
     restore:hold               hash     exists after a restore, until `dts server resume`: nothing starts meanwhile
     restore:holds              list     one JSON entry per hold that has ended: the times of backup, restore and resume
+    clock                      hash     the last known time of Redis, its last jump, and until when deletion waits (ms)
+    clock:deletions            zset     keys that expire only while the clock is trusted, by when they do (ms)
     leader:epoch               string   the largest epoch of a leader so far
     leader:epoch:current       string   the same once a feature is in use; leader:epoch then fences schedulers of 0.2.0
     features:used              set      features that all schedulers and task-managers must have
@@ -94,6 +96,7 @@ class Keys:
         self.known_agents = f"{namespace}agents:known"
         self.seen_agents = f"{namespace}agents:seen"
         self.joined_agents = f"{namespace}agents:joined"
+        self.agent_credentials = f"{namespace}agents:credentials"
         self.drained = f"{namespace}agents:drained"
         self.quarantined = f"{namespace}agents:quarantined"
         self.evicted = f"{namespace}agents:evicted"
@@ -110,9 +113,11 @@ class Keys:
         self.notable = f"{namespace}notifications:ended"
         self.audit = f"{namespace}audit"
         self.archive_id = f"{namespace}archive:id"
-        """Exists if stage 5 archives ended tasks (stage5_ops.archive.keys). Only it deletes them then."""
+        """Exists if stage 5 archives ended tasks (stage5_ops.history.archive.keys). Only it deletes them then."""
         self.hold = f"{namespace}restore:hold"
         self.past_holds = f"{namespace}restore:holds"
+        self.clock = f"{namespace}clock"
+        self.deletions = f"{namespace}clock:deletions"
         self.epoch = f"{namespace}leader:epoch"
         self.current_epoch = f"{self.epoch}:current"
         self.used_features = f"{namespace}features:used"

@@ -3,7 +3,8 @@
 from collections.abc import Iterator, Sequence
 
 from common.domain.status import Status
-from common.store.writing import BATCH, TaskWriter
+from common.store.clock import ClockOperations
+from common.store.writing import BATCH
 from common.transports.redis.client import redis_errors
 
 MAX_KEYS_PER_CALL = 5000
@@ -12,7 +13,7 @@ MOST_ATTEMPTS = 1_000_000
 """A higher number of attempts was not written by dts."""
 
 
-class MaintenanceOperations(TaskWriter):
+class MaintenanceOperations(ClockOperations):
     """The verbs of periodic scans."""
 
     def promote(self, by: str, limit: int = BATCH) -> int:
@@ -59,8 +60,7 @@ class MaintenanceOperations(TaskWriter):
         with redis_errors():
             if self._limits.archived or self._redis.exists(self.keys.hold, self.keys.archive_id):
                 return 0
-            seconds, _ = self._redis.time()
-        before = int((seconds - self._limits.retention) * 1000)
+        before = int((int(self.retention_time()) - self._limits.retention) * 1000)
         return sum(self._purge(by, status, before, limit) for status in Status if status.final)
 
     def _purge(self, by: str, status: Status, before: int, limit: int) -> int:

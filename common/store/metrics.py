@@ -1,10 +1,10 @@
 """MetricsHistory: how many tasks waited, ran and ended in each minute of the last day, for charts."""
 
 import json
-from typing import Any
 
+from common.domain.overview import Minute
 from common.domain.status import FINAL, Status
-from common.store.reading import TaskReader
+from common.store.clock import ClockOperations
 from common.transports.redis.client import redis_errors
 
 MINUTE = 60
@@ -12,7 +12,7 @@ RETENTION = 86_400
 """For how many seconds to keep the figures."""
 
 
-class MetricsHistory(TaskReader):
+class MetricsHistory(ClockOperations):
     """Records and reads the figures. Thread-safe; raises Unavailable."""
 
     def record_minute(self) -> None:
@@ -31,15 +31,13 @@ class MetricsHistory(TaskReader):
                         pipe.zcard(self.keys.index(status))
                 counts = dict(zip(Status, pipe.execute(), strict=True))
             self._redis.hsetnx(self.keys.figures, str(minute), json.dumps(counts))
-            if old := [str(one) for one in known if one <= minute - RETENTION]:
+            # Later minutes are those of a wrong clock.
+            old = [str(one) for one in known if one <= minute - RETENTION or one > minute + 10 * MINUTE]
+            if old and (len(old) == 1 or self.retention_time()):
                 self._redis.hdel(self.keys.figures, *old)
 
-    def minutes(self) -> list[dict[str, Any]]:
-        """Return the figures of the last day, oldest first.
-
-        Each has the end of its minute (`at`, in seconds since 1970), and a number for each status: how many tasks had
-        it then or, for final ones, how many got it in that minute.
-        """
+    def minutes(self) -> list[Minute]:
+        """Return the figures of the last day, oldest first."""
         with redis_errors():
             found = self._redis.hgetall(self.keys.figures)
         return [{"at": at, **json.loads(text)} for at, text in sorted((int(one), text) for one, text in found.items())]

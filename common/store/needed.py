@@ -5,8 +5,10 @@ from functools import partial
 
 from redis import Redis
 
+from common.domain.batches import batches
 from common.domain.needed import NeededResult
 from common.domain.result import Reason
+from common.domain.stage5.trust import gives
 from common.domain.status import Status
 from common.domain.task import Task
 from common.domain.workflows.expansion import name_of
@@ -18,7 +20,7 @@ PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
 AT_ONCE = 50
 """How many tasks to read with one request. Each may have returned 64 KiB."""
-_FIELDS = ("status", "exitCode", "returned", "attempt", "reason", "stub")
+_FIELDS = ("status", "exitCode", "returned", "attempt", "reason", "stub", "trusted")
 
 
 class NeededResults:
@@ -29,27 +31,29 @@ class NeededResults:
 
     def of(self, task: Task) -> list[NeededResult]:
         """Return a result for each need of the task. No output is read yet."""
-        return self.by_id(task.spec.needs, task.workflow)
+        return self.by_id(task.spec.needs, task.workflow, task.trust.input)
 
-    def by_id(self, needs: Sequence[str], workflow_id: str) -> list[NeededResult]:
-        """Like `of`, for some of the needs of a task in this workflow, or in none."""
+    def by_id(self, needs: Sequence[str], workflow_id: str, wanted: str) -> list[NeededResult]:
+        """Like `of`, for some of the needs of a task in this workflow, or in none. `wanted` is its `input`."""
         results: list[NeededResult] = []
-        for first in range(0, len(needs), AT_ONCE):
-            task_ids = needs[first : first + AT_ONCE]
+        for task_ids in batches(needs, AT_ONCE):
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
                 for task_id in task_ids:
                     pipe.hmget(self._keys.task(task_id), *_FIELDS)
                 answers = pipe.execute()
-            results += map(partial(self._result, workflow_id), task_ids, answers)
+            results += map(partial(self._result, workflow_id, wanted), task_ids, answers)
         return results
 
-    def _result(self, workflow_id: str, task_id: str, fields: list[str | None]) -> NeededResult:
-        status, exit_code, returned, attempt, reason, stub = fields
+    def _result(self, workflow_id: str, wanted: str, task_id: str, fields: list[str | None]) -> NeededResult:
+        status, exit_code, returned, attempt, reason, stub, trusted = fields
         name = name_of(task_id, workflow_id)
         # What the archive still has was brought back before the task became ready.
         if not status or stub:
             return NeededResult(name, None)
+        code = int(exit_code) if exit_code else None
+        if not gives(wanted, trusted):
+            return NeededResult(name, Status(status), code)
         # A task that was skipped after a retry still has the log of its earlier run.
         ran = Status(status).final and reason != Reason.SKIPPED
         read = partial(self._logs.read, task_id, int(attempt or 0), limit=PAGE) if ran else None
-        return NeededResult(name, Status(status), int(exit_code) if exit_code else None, returned or "", read)
+        return NeededResult(name, Status(status), code, returned or "", read)

@@ -4,7 +4,6 @@ import json
 import logging
 import time
 from collections.abc import Container, Iterable, Sequence
-from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from redis import Redis
@@ -16,6 +15,7 @@ from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import UNPLACEABLE, Task
+from common.domain.timestamps import from_ms, to_seconds_or_none
 from common.store.agents import AgentReader, scored_members
 from common.store.attempt_logs import LogReader
 from common.store.codec import decode_task
@@ -101,8 +101,12 @@ class TaskReader(AgentReader):
         environments are shortened; `truncated` of each task names these fields. A `finder` can read other indexes.
         """
         found = (finder or self._finder).find(query, limit, cursor)
-        tasks = decode_valid_tasks(self._listed(found.task_ids)) if found.task_ids else []
+        tasks = self.summaries(found.task_ids)
         return Page([task for task in tasks if matches_query(query, task)], found.next_cursor)
+
+    def summaries(self, task_ids: Sequence[str]) -> list[Task]:
+        """Return those of these tasks that exist and are valid, shortened as by `find`. Internal."""
+        return decode_valid_tasks(self._listed(task_ids)) if task_ids else []
 
     def count(self, query: Query) -> tuple[int, bool]:
         """Return how many tasks match the query, and whether all were counted; see TaskFinder.count."""
@@ -228,7 +232,7 @@ class TaskReader(AgentReader):
             if started_at
             else phrase("delayed", "it waits for its time")
         )
-        until = datetime.fromtimestamp(due / 1000, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        until = from_ms(due)
         return _decision({"because": because, "until": until})
 
     def _limited_by(self, key: str) -> dict[str, Any]:
@@ -320,14 +324,6 @@ def decode_valid_tasks(hashes: Iterable[Hash]) -> list[Task]:
     return tasks
 
 
-def _seconds(stamp: str) -> float:
-    """Convert a time to seconds since 1970; an invalid one becomes infinity."""
-    try:
-        return datetime.fromisoformat(stamp).timestamp()
-    except ValueError:
-        return float("inf")
-
-
 def decode_hash(fields: Hash) -> Task | None:
     """Read a task from its hash; None if there is none. Raises CorruptTask."""
     if isinstance(fields, Exception):
@@ -339,3 +335,8 @@ def decode_hash(fields: Hash) -> Task | None:
 
 def _decision(decision: dict[str, Any]) -> str:
     return Phrase(json.dumps(decision), "", decision["because"])
+
+
+def _seconds(stamp: str) -> float:
+    """An invalid time is never reached."""
+    return float("inf") if (seconds := to_seconds_or_none(stamp)) is None else seconds

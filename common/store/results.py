@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from common.domain.schedules.runs import TAG
+from common.domain.stage5.run_warnings import Warnings, decode_warnings, task_warnings, workflow_warnings
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import task_id_of
@@ -27,6 +28,7 @@ class RunState:
     finished_at: str | None = None
     reason: str | None = None
     exit_code: int | None = None
+    warnings: Warnings = ()
 
     @property
     def ended(self) -> bool:
@@ -74,7 +76,7 @@ class ResultReader(WorkflowOperations):
     def run_states(self, run_ids: Iterable[str]) -> dict[str, RunState]:
         """Return the state of each task or workflow by its id."""
         ids = list(set(run_ids))
-        tasks = self._hash_parts(map(self.keys.task, ids), "status", "finishedAt", "reason", "exitCode")
+        tasks = self._hash_parts(map(self.keys.task, ids), "status", "finishedAt", "reason", "exitCode", "warnings")
         states = {one: decode_run_state(fields) for one, fields in zip(ids, tasks, strict=True)}
         return states | self._workflow_states([one for one in ids if one and states[one].status is None])
 
@@ -94,13 +96,13 @@ class ResultReader(WorkflowOperations):
         return [FailureGroup(*key, task_ids) for key, task_ids in groups.items()], total
 
     def _workflow_states(self, ids: Sequence[str]) -> dict[str, RunState]:
-        listed = self._fields_of(map(self.keys.workflow, ids), "tasks")
-        members = [(one, name) for one, (names,) in zip(ids, listed, strict=True) for name in (names or "").split()]
-        found = self._hash_parts((self.keys.task(task_id_of(*member)) for member in members), *_OF_A_MEMBER)
+        listed = dict(zip(ids, self._hash_parts(map(self.keys.workflow, ids), "tasks", "warnings"), strict=True))
+        members = [(one, name) for one in ids for name in listed[one].get("tasks", "").split()]
+        keys = (self.keys.task(task_id_of(*member)) for member in members)
         tasks: dict[str, list[Mapping[str, str]]] = {}
-        for (one, _), fields in zip(members, found, strict=True):
+        for (one, _), fields in zip(members, self._hash_parts(keys, *_OF_A_MEMBER, "warnings"), strict=True):
             tasks.setdefault(one, []).append(fields)
-        return {one: workflow_run_state(own) for one, own in tasks.items()}
+        return {one: workflow_run_state(own, listed[one]) for one, own in tasks.items()}
 
     def _hash_parts(self, keys: Iterable[str], *names: str) -> list[Mapping[str, str]]:
         """Like `_fields_of`, by name. Missing fields are left out."""
@@ -124,7 +126,8 @@ def run_id_of(entry: Mapping[str, Any]) -> str:
 def last_known_state(state: RunState, entry: Mapping[str, Any], schedule: Mapping[str, str]) -> RunState:
     """Return the state of a run. That of the newest deleted run comes from its schedule, where purge.lua notes it."""
     if state.status is None and schedule.get("purgedRun") == run_id_of(entry):
-        return RunState(Status(schedule["purgedStatus"]), schedule["purgedFinishedAt"])
+        warnings = decode_warnings(schedule.get("purgedWarnings"))
+        return RunState(Status(schedule["purgedStatus"]), schedule["purgedFinishedAt"], warnings=warnings)
     return state
 
 
@@ -145,18 +148,25 @@ def decode_run_state(fields: Mapping[str, str]) -> RunState:
     if status not in Status.__members__:
         return RunState()
     exit_code = int(code) if code.removeprefix("-").isdecimal() else None
-    return RunState(Status(status), fields.get("finishedAt") or None, fields.get("reason") or None, exit_code)
+    return RunState(
+        Status(status), fields.get("finishedAt") or None, fields.get("reason") or None, exit_code, task_warnings(fields)
+    )
 
 
-def workflow_run_state(hashes: Iterable[Mapping[str, str]]) -> RunState:
-    """Return the state of a run that is a workflow, given the hashes of its tasks."""
+def workflow_run_state(hashes: Iterable[Mapping[str, str]], own: Mapping[str, str] | None = None) -> RunState:
+    """Return the state of a run that is a workflow, given the hashes of its tasks in their order, and its own."""
+    hashes, own = list(hashes), own or {}
     found = [[fields.get(name, "") for name in _OF_A_MEMBER] for fields in hashes]
     tasks = [
         WorkflowTaskState("", Status(status), int(bool(started)), cause, finished_at=finished)
         for status, started, cause, finished in found
         if status in Status.__members__
     ]
-    return RunState(workflow_status(tasks), max(task.finished_at for task in tasks)) if tasks else RunState()
+    if not tasks:
+        return RunState()
+    of_tasks = zip(own.get("tasks", "").split(), map(task_warnings, hashes), strict=False)
+    warnings = workflow_warnings(own.get("warnings"), of_tasks)
+    return RunState(workflow_status(tasks), max(task.finished_at for task in tasks), warnings=warnings)
 
 
 def _schedule_in(tags: str | None) -> str | None:

@@ -11,8 +11,10 @@ from common.domain.schedules.decision import Decision, MissedRange, ScheduleStat
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time, parse_time
+from common.domain.stage5.trust import UNTRUSTED, Trust, trust_of
 from common.domain.status import Answer
 from common.domain.task import Submission
+from common.domain.tracing import caller
 from common.domain.workflows.workflow import Workflow
 from common.store.reasons import decode_entry
 from common.store.results import ResultReader
@@ -38,7 +40,13 @@ class StoredSchedule:
     def due(self) -> "DueSchedule":
         """The state of its times."""
         names = ("scheduleId", "revision", "next", "last", "waiting", "calendarRevision")
-        return decode_due(*(self.fields.get(name, "") for name in names))
+        trust = "1" if self.trusted else "", self.fields.get("writtenBy", "")
+        return decode_due(*(self.fields.get(name, "") for name in names), *trust)
+
+    @property
+    def trusted(self) -> bool:
+        """Whether an admin has stored it as it is now."""
+        return self.fields.get("trusted") == self.fields.get("digest", "")
 
     @property
     def paused(self) -> bool | str:
@@ -55,6 +63,11 @@ class StoredSchedule:
     def runs(self) -> list[str]:
         """The ids of its runs that had not ended when the leader last checked."""
         return self.fields.get("runs", "").split()
+
+    @property
+    def ran_early(self) -> list[int]:
+        """The times that had run, but not come yet, when the clock last went back. Internal."""
+        return [PendingRun.parse(text).time for text in self.fields.get("ranEarly", "").split()]
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +90,7 @@ class DueSchedule:
     next: str
     state: ScheduleState
     calendar_revision: str = ""
+    trust: Trust = UNTRUSTED
 
     @property
     def revisions(self) -> str:
@@ -164,6 +178,7 @@ class ScheduleOperations(ResultReader):
             *(schedule_id, revision, json.dumps(document, ensure_ascii=False), schedule.digest(), schedule.overlap),
             *(json.dumps(document.get("paused", False)), format_time(decision.last), _stamp(decision.next)),
             *(_ms(decision.looks_at), source, schedule.calendar or "", getattr(calendar, "revision", "")),
+            str(int(caller.get().trusted)),
         ]
 
     def delete_schedules(self, schedule_ids: Sequence[str], by: str, revision: str = "") -> list[Answer]:
@@ -194,6 +209,20 @@ class ScheduleOperations(ResultReader):
         with redis_errors():
             entries = self._redis.lrange(self.keys.schedule_history(schedule_id), -limit, -1)
         return [decode_entry(entry) for entry in entries]
+
+    def schedules_ahead(self, schedule_ids: Sequence[str], now: float) -> list[str]:
+        """Return those schedules whose last time has not come yet. Internal."""
+        found = self._fields_of(map(self.keys.schedule, schedule_ids), "last")
+        present = format_time(int(now))
+        return [one for one, (last,) in zip(schedule_ids, found, strict=True) if (last or "") > present]
+
+    def rewind_schedule(self, due: DueSchedule, decision: Decision, ran: Sequence[int], by: str, epoch: int) -> Answer:
+        """Give a schedule the times in `decision`. Those in `ran` don't run again. Internal."""
+        keys, name = self.keys, due.schedule_id
+        used = [keys.epoch, keys.schedules, keys.schedule(name), keys.schedule_history(name)]
+        times = map(_stamp, (due.state.last, decision.last, decision.next))
+        args = [encode_epoch(epoch), name, due.revision, *times, _ms(decision.looks_at), _words(map(PendingRun, ran))]
+        return Answer(self._scripts.call("rewind", by, used, args))
 
     def cancel_runs(self, run_ids: Sequence[str], by: str) -> None:
         """Cancel runs, which are tasks or workflows."""
@@ -268,14 +297,17 @@ class ScheduleOperations(ResultReader):
         return run.task_id or "", run.digest(), list(self._fields(run))
 
 
-def decode_due(schedule_id: str, revision: str, following: str, last: str, waiting: str, *calendar: str) -> DueSchedule:
-    """Create a DueSchedule from the stored texts. `calendar` is the revision of its calendar."""
+def decode_due(schedule_id: str, revision: str, following: str, last: str, waiting: str, *more: str) -> DueSchedule:
+    """Create a DueSchedule from the stored texts. `more` are the last three of scripts/due.lua."""
     state = ScheduleState(
         parse_time(last) if last else 0,
         parse_time(following) if following else None,
         [PendingRun.parse(text) for text in waiting.split()],
     )
-    return DueSchedule(schedule_id, revision, following, state, *calendar)
+    calendar, trusted, author = (*more, "", "", "")[:3]
+    return DueSchedule(
+        schedule_id, revision, following, state, calendar, trust_of(by_admin=trusted == "1").also_by([author])
+    )
 
 
 def _members(missed: MissedRange | None) -> str:

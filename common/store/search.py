@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 from redis import Redis
 
 from common.domain.errors import InvalidTask
-from common.domain.job_patterns import matches
 from common.domain.phrases import phrase
-from common.domain.query import Query
+from common.domain.query import Query, has_field_filters
+from common.domain.stage5.job_patterns import matches
 from common.domain.status import IN_PROGRESS
 from common.domain.task import Task
 from common.store.keys import Keys
@@ -75,7 +75,7 @@ class TaskFinder:
         tasks.
         """
         entry, found = entry_of(cursor) if cursor else None, list[IndexEntry]()
-        filtered = _has_field_filters(query)
+        filtered = has_field_filters(query)
         looked, looks = 0, MAX_SCANNED if filtered else limit + 1
         while looked < looks:
             size = min(BATCH_SIZE, looks - looked) if filtered else limit + 1
@@ -90,7 +90,7 @@ class TaskFinder:
 
     def count(self, query: Query) -> tuple[int, bool]:
         """Return how many tasks match the query, and whether all were counted: it reads at most COUNTED tasks."""
-        if not _has_field_filters(query):
+        if not has_field_filters(query):
             first, last = _bounds(query)
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
                 for source in self._sources(query):
@@ -165,11 +165,6 @@ def matches_query(query: Query, task: Task) -> bool:
     job = task.job.job_id if task.job else ""
     traits = FilterFields(task.status, task.spec.type, task.spec.name, task.agent, task.spec.tags, job)
     return _matches(query, task.task_id, traits)
-
-
-def _has_field_filters(query: Query) -> bool:
-    """Return whether the tasks themselves must be read, not only the indexes."""
-    return bool(query.types or query.name or query.agents or query.tags or query.search or query.jobs)
 
 
 def _bounds(query: Query) -> tuple[str, str]:

@@ -5,22 +5,26 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from common.domain.approval import decode_approval, expired_text
 from common.domain.errors import CorruptTask
-from common.domain.job_run import JobRun, job_of
 from common.domain.phrases import Phrase, phrase
+from common.domain.stage5.approval import WAITING, decode_approval, expired_text
+from common.domain.stage5.job_run import JobRun
+from common.domain.stage5.run_warnings import Warnings, task_warnings, workflow_warnings
+from common.domain.stage5.trust import Trust, callers_trust, trust_of
 from common.domain.status import Answer, Status
+from common.domain.tracing import caller
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import Agent, expand_tasks, expanded_names, name_of, select_agents, task_id_of
 from common.domain.workflows.workflow import Workflow
 from common.store.codec import decode_job, encode_job, encode_submission
+from common.store.left_out import agent_of, left_out_warnings
 from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
 
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
-    *("error", "reason", "exitCode", "expiresAt", "approval"),
+    *("error", "reason", "exitCode", "expiresAt", "approval", "warnings"),
 )
 """The fields of its tasks that a workflow shows."""
 
@@ -59,9 +63,19 @@ class StoredWorkflow:
             raise CorruptTask(f"the job of workflow {self.workflow_id!r} can't be read back: {error!r}") from error
 
     @property
+    def trust(self) -> Trust:
+        """Whether an admin wrote it, and who did. Internal."""
+        authors = [*json.loads(self.fields.get("writtenBy") or "[]"), self.fields.get("createdBy", "")]
+        return trust_of(by_admin=self.fields.get("trusted") == "1").also_by(authors)
+
+    @property
     def workflow(self) -> Workflow:
         """What was submitted. Raises InvalidWorkflow if this version can't read it."""
         return Workflow.parse(self.fields.get("spec", ""))
+
+    def warnings(self, tasks: Sequence[WorkflowTaskState]) -> Warnings:
+        """Return its own warnings, and those of its tasks. Internal."""
+        return workflow_warnings(self.fields.get("warnings"), ((task.name, task.warnings) for task in tasks))
 
 
 class WorkflowOperations(TaskWriter):
@@ -81,6 +95,8 @@ class WorkflowOperations(TaskWriter):
 
     def workflow_args(self, workflow_id: str, workflow: Workflow) -> list[Any]:
         """Return the arguments that create a workflow (scripts/create_workflow.lua). Raises InvalidWorkflow."""
+        trust = workflow.trust or callers_trust()
+        workflow = workflow.with_trust(trust)
         each = select_agents(
             workflow, self._known_agents() if any(task.on_each for task in workflow.tasks.values()) else ()
         )
@@ -89,7 +105,10 @@ class WorkflowOperations(TaskWriter):
         placement = {name: {"agents": one.agents, "leftOut": one.left_out} for name, one in each.items()}
         args: list[Any] = [workflow_id, workflow.digest(), json.dumps(workflow.document(), ensure_ascii=False)]
         args += [json.dumps(placement) if placement else "", " ".join(names), len(members)]
-        own = encode_job(run) if (run := job_of(workflow)) else []
+        own = encode_job(run) if (run := workflow.job_run) else []
+        own += trust.workflow_fields()
+        if warnings := left_out_warnings(self._redis, self.keys, workflow, each):
+            own += ["warnings", warnings]
         own += ["lateAfter", str(workflow.late_after)] if workflow.late_after else []
         args += [len(own), *own]
         noted = [*NOTIFIES, "workflow"] if workflow.notify or self._limits.notified else []
@@ -101,15 +120,7 @@ class WorkflowOperations(TaskWriter):
     def _known_agents(self) -> list[Agent]:
         names = self.agents()
         leases, shut = self.leases(names), self.shut()
-        return [
-            Agent(
-                name,
-                json.loads(leases[name].get("labels") or "{}"),
-                [one for one in leases[name].get("types", "").split(",") if one],
-                shut.get(name, "") if leases[name] else "gone",
-            )
-            for name in names
-        ]
+        return [agent_of(name, leases[name], shut.get(name, "") if leases[name] else "gone") for name in names]
 
     def workflows(self, workflow_ids: Sequence[str]) -> list[StoredWorkflow | None]:
         """Return workflows in the given order; None for those that don't exist."""
@@ -165,11 +176,11 @@ class WorkflowOperations(TaskWriter):
         (stored,) = self.workflows([workflow_id])
         if stored is None:
             return Answer.NOT_FOUND
-        left = [
-            task_id_of(workflow_id, task.name)
-            for task in self.members(stored)
-            if not task.status.final and task.when != spared
-        ]
+        tasks = self.members(stored)
+        if any(task.approval == WAITING for task in tasks) and not any(task.attempt for task in tasks):
+            # Nothing has run, so there is nothing to clean up, and a step that stayed would ask for approval again.
+            spared = ""
+        left = [task_id_of(workflow_id, task.name) for task in tasks if not task.status.final and task.when != spared]
         answers = self.cancel_together(left, by) if left else []
         self.note_cancelled(workflow_id, cancelled=True)
         return next((answer for answer in (Answer.REQUESTED, Answer.OK) if answer in answers), Answer.SAME)
@@ -184,7 +195,8 @@ class WorkflowOperations(TaskWriter):
         """Like `retry`, but in one step, however many tasks there are. If one has to wait, all are STALE_STATE."""
         keys = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
-        return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, [*task_ids, "together"]))
+        args = [str(int(caller.get().trusted)), *task_ids, "together"]
+        return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, args))
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:
         """Remember whether somebody cancelled the workflow: cancelling it again ends more of its tasks."""
@@ -207,7 +219,8 @@ def _task_state(name: str, workflow_id: str, fields: Mapping[str, str]) -> Workf
     try:
         needs = [name_of(str(need), workflow_id) for need in json.loads(known["needs"] or "[]")]
         status, attempt = Status(known["status"]), int(known["attempt"] or 0)
-        approval = known["approval"] and decode_approval(known["approval"], status)["state"]
+        approval = decode_approval(known["approval"], status) if known["approval"] else None
+        state = approval["state"] if approval else ""
     except (ValueError, TypeError) as error:
         raise CorruptTask(f"task {task_id_of(workflow_id, name)!r} can't be read back: {error}") from error
     return WorkflowTaskState(
@@ -220,19 +233,20 @@ def _task_state(name: str, workflow_id: str, fields: Mapping[str, str]) -> Workf
         known["agent"],
         known["startedAt"],
         known["finishedAt"],
-        _error(known),
+        _error(known, approval),
         name_of(known["waitsFor"], workflow_id) if status is Status.PENDING else "",
-        approval,
+        state,
+        task_warnings(known),
     )
 
 
-def _error(fields: Mapping[str, str]) -> str:
+def _error(fields: Mapping[str, str], approval: Mapping[str, Any] | None) -> str:
     """Return the error of a task, with an id if its other fields say all that the text says."""
     error, reason = fields["error"], fields["reason"]
     if reason == "SKIPPED":
         how, _, cause = fields["cause"].partition(" ")
         return Phrase(error, f"skipped.{how}", cause)
     if reason == "EXPIRED":
-        return expired_text(error, fields["expiresAt"])
+        return expired_text(error, fields["expiresAt"], approval)
     exit_code = phrase("exit-code", "exit code {}", fields["exitCode"])
     return exit_code if error == exit_code else error

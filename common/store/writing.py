@@ -8,10 +8,12 @@ from typing import Any, Generic, TypeVar
 
 from redis import Redis
 
+from common.domain.batches import batches
 from common.domain.errors import Unready
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission, Task
+from common.domain.tracing import caller
 from common.store import BATCH as BATCH  # noqa: PLC0414
 from common.store.codec import encode_submission
 from common.store.keys import Keys
@@ -24,7 +26,7 @@ ScriptObserver = Callable[[str, Sequence[Any]], object]
 
 
 NOTIFIES = ("linked", "1", "notifies")
-"""The fields of a task whose end is noted (scripts/dependencies.lua). Then follows why: `default` or `workflow`."""
+"""The fields of a task whose end is noted (scripts/stage5/tasks.lua). Then follows why: `default` or `workflow`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +95,7 @@ class TaskWriter(TaskReader):
             )
 
         def items() -> Iterator[tuple[list[str], list[Any]]]:
-            for part in _parts(submissions, BATCH):
+            for part in batches(submissions, BATCH):
                 new = iter(ids.batch(sum(submission.task_id is None for submission in part)))
                 for submission in part:
                     yield item(submission, submission.task_id or next(new))
@@ -114,8 +116,9 @@ class TaskWriter(TaskReader):
     def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """FAILED or CANCELLED -> PENDING, with all retries again. The old result stays in the history (F-API-04)."""
         shared = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
+        named = [int(len(task_ids) == 1 and caller.get().trusted)]
         return self._retried(
-            task_ids, lambda ids: self._batch("retry", by, shared, [], ((self.keys.own(one), [one]) for one in ids))
+            task_ids, lambda ids: self._batch("retry", by, shared, named, ((self.keys.own(one), [one]) for one in ids))
         )
 
     def _retried(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
@@ -152,7 +155,7 @@ class TaskWriter(TaskReader):
         items: Iterable[tuple[list[str], list[Any]]],
     ) -> list[Any]:
         def packed() -> Iterator[tuple[list[str], list[Any]]]:
-            for part in _parts(items, BATCH):
+            for part in batches(items, BATCH):
                 keys, args = list(shared_keys), list(shared_args)
                 for own_keys, own_args in part:
                     keys += own_keys
@@ -200,9 +203,3 @@ def milliseconds(seconds: float) -> int:
 def encode_epoch(epoch: int) -> str:
     """Convert a leader's epoch to the text that scripts use; '' if the caller is not a leader."""
     return str(epoch) if epoch else ""
-
-
-def _parts(items: Iterable[T], size: int) -> Iterator[list[T]]:
-    remaining = iter(items)
-    while part := list(islice(remaining, size)):
-        yield part

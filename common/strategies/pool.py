@@ -213,7 +213,7 @@ def fits(candidate: Candidate, asked: Requirements) -> bool:
 
 def requirements_of(task: Task) -> Requirements:
     """Return the requirements of a task."""
-    return task.spec.type, tuple(task.spec.labels.items()), fields_used(task.spec), task.spec.user
+    return task.spec.type, tuple(task.spec.labels.items()), fields_used(task.spec) | task.trust.kinds, task.spec.user
 
 
 def _id(candidate: Candidate) -> str:

@@ -1,1 +1,1 @@
-"""Clients for Redis and Kafka, and the queues that use them. Each adapter translates its library's errors."""
+"""Connections to Redis and Kafka, with TLS. Each adapter translates the errors of its library."""

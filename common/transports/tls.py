@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from common.domain.errors import BadSetting
+from dts_client.tls import default_context
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +32,7 @@ class Tls:
 
     def client(self) -> ssl.SSLContext:
         """Return the context for clients. Without a CA file, the CAs of this machine are trusted. Raises BadSetting."""
-        context = ssl.create_default_context(ssl.Purpose.SERVER_AUTH)
+        context = default_context(ssl.Purpose.SERVER_AUTH)
         self._trust(context)
         self._prove(context)
         return context
@@ -42,7 +43,7 @@ class Tls:
             raise BadSetting(
                 f"{self._of('CA')}: a server with TLS also needs {self._of('CERTIFICATE')} and {self._of('KEY')}"
             )
-        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        context = default_context(ssl.Purpose.CLIENT_AUTH)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         self._trust(context)
         self._prove(context)

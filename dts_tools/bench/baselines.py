@@ -11,6 +11,7 @@ from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.attempt import FinishedAttempt, LogChunk
+from common.domain.batches import batches
 from common.domain.ids import IdGenerator
 from common.domain.result import success
 from common.domain.status import Status
@@ -66,8 +67,7 @@ class StoreBaseline:
     def _submit(self, submissions: Sequence[tuple[list[str], list[str | int]]]) -> None:
         keys, bound = self.keys, Limits().pending
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
-        for first in range(0, len(submissions), BATCH):
-            part = submissions[first : first + BATCH]
+        for part in batches(submissions, BATCH):
             its_own = [key for own, _ in part for key in own]
             self._scripts.call("submit", BY, [*shared, *its_own], [bound, *(arg for _, own in part for arg in own)])
 

@@ -4,14 +4,15 @@ import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
-from datetime import datetime
 
 from redis import Redis
 
 from common.clock import SystemClock
+from common.domain.batches import batches
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission
+from common.domain.timestamps import to_seconds
 from common.service.client.http import Http
 from common.service.client.tasks import ApiTasks
 from common.store.tasks import TaskStore
@@ -78,11 +79,11 @@ class BenchSystem:
     def stamps(self, task_ids: Sequence[str], name: str) -> list[float]:
         """Return one time of each task, such as `startedAt`, by the store's clock, in seconds since 1970."""
         found: list[float] = []
-        for first in range(0, len(task_ids), BATCH):
+        for batch in batches(task_ids, BATCH):
             with redis_errors(), self.redis.pipeline(transaction=False) as pipe:
-                for task_id in task_ids[first : first + BATCH]:
+                for task_id in batch:
                     pipe.hget(self.store.keys.task(task_id), name)
-                found += [datetime.fromisoformat(str(stamp)).timestamp() for stamp in pipe.execute()]
+                found += [to_seconds(str(stamp)) for stamp in pipe.execute()]
         return found
 
 

@@ -20,7 +20,7 @@ from common.process.environment import (
     variable_warnings,
 )
 from dts_client.login import Login, with_saved_login
-from dts_tools.cli.views.console import print_note
+from dts_tools.output.console import print_note
 
 ENV_FILE = Path("cluster.run", "env")
 """The file in DTS_HOME with the addresses of the servers that `dts up` runs (see dts_tools/lab/home.py)."""

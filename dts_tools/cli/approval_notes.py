@@ -7,8 +7,8 @@ from typing import Any
 from dts_client.errors import DtsError
 from dts_tools.cli.api_task import json_of
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.views.console import print_note
 from dts_tools.cli.views.times import ago
+from dts_tools.output.console import print_note
 
 
 class ApprovalNotes:

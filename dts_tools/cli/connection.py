@@ -3,27 +3,29 @@
 import os
 import socket
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 from click.core import ParameterSource
 
 from common.clock import Clock, SystemClock
 from common.domain.errors import BadSetting, Unavailable, Unready
+from dts_client.environment import advice_in_task
+from dts_client.errors import NotConnected
 from dts_client.login import Login, with_saved_login
 from dts_tools.cli.api_settings import ENV_FILE, api_login, local_cluster_env, warn_of_settings
 from dts_tools.cli.context_keys import API_URL
 from dts_tools.cli.errors import Unreachable
-from dts_tools.cli.views.console import print_note
+from dts_tools.output.console import print_note
 
 if TYPE_CHECKING:
     from redis import Redis
 
     from common.domain.tracing import Caller
     from common.process.settings import Settings
-    from common.service.tasks import Tasks
+    from common.service.tasks import Tasks, TaskService
     from common.store.tasks import TaskStore
     from dts_client.http import Http
     from dts_tools.cli.task_client import TaskClient
@@ -62,6 +64,11 @@ class Connection(TaskConnection):
     """The same with all operations, also those on schedules and workflows."""
 
     tasks: "Tasks"
+
+    @property
+    def service(self) -> "TaskService":
+        """`tasks`, for `Group.on(…)`. Only without `api`: the client of an API has no operations of plug-ins."""
+        return cast("TaskService", self.tasks)
 
 
 @contextmanager
@@ -126,17 +133,15 @@ def _store_connection(ctx: click.Context, redis_url: str | None) -> Iterator[Con
 @contextmanager
 def with_archive(place: Backend) -> Iterator["TaskStore"]:
     """Yield the store. If it has an archive, the one that stage 5 offers for that. Raises Unavailable."""
-    from common.process.plugins import plugin_modules
     from common.process.settings import Settings
+    from common.service.stage5 import COMMAND_STORE
     from common.transports.redis.client import redis_errors
 
     with redis_errors():
         archived = place.redis.exists(place.store.keys.archive_id)
     store = place.store
-    with ExitStack() as opened:
-        for module in plugin_modules("command_store") if archived else ():
-            store = opened.enter_context(module.command_store(store, Settings.load(), print_note))
-        yield store
+    with COMMAND_STORE.target(store, Settings.load(), print_note) if archived else nullcontext(store) as opened:
+        yield opened
 
 
 @contextmanager
@@ -144,10 +149,8 @@ def _naming_the_login(url: str) -> Iterator[None]:
     """If the API can't be reached in this block, and its address is that of the saved login, say so."""
     try:
         yield
-    except Unavailable as error:
-        # Its subclasses have advice of their own, and so has an API that answers with 503.
-        unreached = type(error) is Unavailable and "can't reach the API" in str(error)
-        if unreached and _login_url() == url:
+    except NotConnected as error:
+        if _login_url() == url:
             advice = "Check that this server runs, or choose another one with `dts login URL`"
             raise Unreachable(f"{error}. The address is that of your saved login. {advice}") from error
         raise
@@ -175,7 +178,8 @@ def current_caller() -> "Caller":
         # In a container, the user may have no name.
         name = str(os.getuid())
     trace = trace_headers()
-    return Caller(socket.gethostname(), name).in_trace(trace.get("traceparent", ""), trace.get("tracestate", ""))
+    who = Caller(socket.gethostname(), name, admin=True)
+    return who.in_trace(trace.get("traceparent", ""), trace.get("tracestate", ""))
 
 
 @contextmanager
@@ -188,10 +192,10 @@ def backend(ctx: click.Context, redis_url: str | None) -> Iterator[Backend]:
     if isinstance(ctx.obj, Backend):
         yield ctx.obj
         return
+    from common.messaging.kafka.access import kafka_access
     from common.store.keys import Keys
     from common.store.limits import limits_of
     from common.store.tasks import TaskStore
-    from common.transports.kafka.access import kafka_access
     from common.transports.redis.client import connect
 
     settings = settings_for(redis_url)
@@ -221,7 +225,6 @@ def record_audit(place: Backend, verb: str, ids: Sequence[str]) -> None:
 def settings_for(redis_url: str | None) -> "Settings":
     """Return the settings, with the Redis to use. Raises Unavailable if none is set and none runs here."""
     from common.process.settings import Settings
-    from dts_client.environment import advice_in_task
 
     settings = Settings.load(redis_url=redis_url)
     if settings.redis_url:

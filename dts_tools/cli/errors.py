@@ -23,9 +23,9 @@ from common.domain.errors import (
     Unready,
     UnsafeServer,
 )
-from dts_client.errors import Untrusted
-from dts_tools.cli.exit_codes import ExitCode
-from dts_tools.cli.views.console import colour_wanted, many_lines, one_line
+from dts_client.errors import SessionEnded, Untrusted
+from dts_tools.output.console import colour_wanted, many_lines, one_line
+from dts_tools.output.exit_codes import ExitCode
 
 _OUTCOMES: dict[type[BaseException], tuple[ExitCode, str]] = {
     InvalidTask: (ExitCode.USAGE, ""),
@@ -33,6 +33,7 @@ _OUTCOMES: dict[type[BaseException], tuple[ExitCode, str]] = {
     BadSetting: (ExitCode.USAGE, ""),
     CorruptTask: (ExitCode.USAGE, "Check its hash with redis-cli; another program may use this Redis."),
     DuplicateAgent: (ExitCode.REFUSED, ""),
+    SessionEnded: (ExitCode.REFUSED, ""),
     NotAllowed: (
         ExitCode.REFUSED,
         "Run `dts login URL`, or set DTS_API_TOKEN to a valid token; `dts env` prints the one that `dts up` made.",
@@ -89,9 +90,7 @@ def report_error(error: BaseException) -> ExitCode:
     """Print the error as one paragraph on stderr and return the exit code."""
     for kind, (code, advice) in _OUTCOMES.items():
         if isinstance(error, kind):
-            # The API's answer to a session that has ended names the command itself.
-            advised = isinstance(error, NotAllowed) and f"{error}".endswith("dts login")
-            print_error(f"{error}", "" if advised else _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice))
+            print_error(f"{error}", _ADVICE_AFTER.get(getattr(error, "api_code", ""), advice))
             return code
     click.echo(_without_secrets("".join(traceback.format_exception(error))), err=True, nl=False)
     print_error("this is a bug in dts", "Please report it with the lines above.")

@@ -12,7 +12,10 @@ HEADER_HELP = "A header for the webhook, like 'Authorization: Bearer abc'; @FILE
 
 def notify_options(command: F) -> F:
     """Add the options. The command gets `notify`, `notify_on` and `notify_header`, for `notify_from`."""
-    events = "Which events, comma-separated; also succeeded.  [default: failed,recovered,missed,late,approval]"
+    events = (
+        "Which events, comma-separated: failed, recovered, missed, late, approval, warning, problem, resolved, "
+        "succeeded.  [default: all but succeeded]"
+    )
     for name, metavar, text in (
         ("--notify-header", "HEADER", HEADER_HELP),
         ("--notify-on", "EVENTS", events),

@@ -10,8 +10,8 @@ from common.domain.errors import Unanswered, Unavailable
 from common.domain.status import Status
 from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.errors import Unreachable
-from dts_tools.cli.views.console import print_note
 from dts_tools.cli.views.times import ago
+from dts_tools.output.console import print_note
 
 T = TypeVar("T")
 TRIES = 3

@@ -19,25 +19,26 @@ import click
 
 from common.process.plugins import installed_entry_points, plugin_module, plugin_packages
 from common.process.release import DISTRIBUTION
-from dts_tools.cli.commands import COMMANDS
+from dts_tools.cli.commands import COMMANDS, COMPLETE
 from dts_tools.cli.errors import print_error, report_error
-from dts_tools.cli.exit_codes import EXIT_HELP, ExitCode
 from dts_tools.cli.interrupts import interrupts
 from dts_tools.cli.linux_only import check_platform
+from dts_tools.output.exit_codes import EXIT_HELP, ExitCode
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
 
 GROUP = "dts.commands"
 SHOW_CURSOR = "\x1b[?25h"
-COMPLETE = "_DTS_COMPLETE"
-"""The environment variable by which a shell asks for completions; the scripts of `dts completion` set it."""
 SECTIONS = {
+    "Learn and look": ("tiny", "demo", "learn", "read", "diff", "simulate", "verify", "look", "docs"),
     "Tasks": ("submit", "get", "list", "logs", "cancel", "retry", "schedule", "workflow", "late", "notify", "dlq"),
     "Jobs": ("run", "job", "approve", "reject", "apply", "secret", "hook"),
-    "Run a server": ("server", "service", "login", "whoami", "logout", "token", "backup", "restore", "archive"),
+    "Run a server": (
+        *("server", "service", "status", "silence", "doctor", "agent"),
+        *("login", "whoami", "logout", "token", "backup", "restore", "archive"),
+    ),
     "Run a stage": ("up", "ps", "env", "fault", "down", "infra"),
-    "Learn and look": ("tiny", "demo", "learn", "verify", "look", "diff", "doctor"),
 }
 """The order of the commands in the help. Commands that are not listed here follow under "More"."""
 
@@ -80,6 +81,13 @@ class RootGroup(click.Group):
         if not ctx.resilient_parsing:
             check_platform(args)
         return super().resolve_command(ctx, args)
+
+    def format_help_text(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        from dts_tools.demo.engine.texts import language_of
+        from dts_tools.learning_path.directions import where_to_begin
+
+        super().format_help_text(ctx, formatter)
+        formatter.write(f"\n{where_to_begin(language_of())}\n")
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         names = self.list_commands(ctx)
@@ -244,18 +252,25 @@ def _open_closed_streams() -> None:
 
 @click.group(
     cls=RootGroup,
+    invoke_without_command=True,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
     epilog=f"""\b
 Examples:
-  dts demo 1                              watch stage 1 work, fail and recover
   dts up 1 -d && dts submit --wait 'date' start stage 1 on this machine and run a task
   dts list --status FAILED --json         print failed tasks as JSON
 
 Exit codes: {EXIT_HELP}.""",
 )
 @click.version_option(package_name=DISTRIBUTION, prog_name="dts")
-def root() -> None:
+@click.pass_context
+def root(ctx: click.Context) -> None:
     """Schedule and run tasks on many machines, and learn how such a system is built, stage by stage."""
+    if ctx.invoked_subcommand is None:
+        from dts_tools.demo.engine.texts import language_of, load
+        from dts_tools.learning_path.directions import TEXTS, where_to_begin
+
+        texts = load(TEXTS, language_of())
+        click.echo("\n\n".join((texts("about"), where_to_begin(language_of()), texts("more"))))
 
 
 def main() -> None:

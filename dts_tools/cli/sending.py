@@ -15,6 +15,7 @@ from dts_tools.cli.resubmission import submit_with_retries
 from dts_tools.cli.submission import validated
 
 if TYPE_CHECKING:
+    from common.service.documents import Agents
     from common.service.tasks import Tasks
     from dts_tools.cli.task_client import TaskClient
 
@@ -71,5 +72,5 @@ def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitte
     if submitted.answer.done:
         # The task is stored, so this advice must not fail the command.
         with suppress(DtsError):
-            return submitted, PlacementCheck(store.agents, place.clock).warning(submission)
+            return submitted, PlacementCheck(lambda: cast("Agents", store.agents()), place.clock).warning(submission)
     return submitted, ""

@@ -40,7 +40,7 @@ def offered_in_time(
     from click.shell_completion import CompletionItem
 
     from common.domain.errors import DtsError
-    from dts_tools.cli.views.console import one_line
+    from dts_tools.output.console import one_line
 
     found: list[tuple[str, str]] = []
 

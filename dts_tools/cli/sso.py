@@ -10,14 +10,14 @@ import click
 from dts_client.clock import SystemClock
 from dts_client.errors import BadSetting, DtsError, NotAllowed, Rejected, Unavailable
 from dts_tools.cli.errors import Refused, Unreachable
-from dts_tools.cli.views.console import one_line, print_note
+from dts_tools.output.console import one_line, print_note
 
 if TYPE_CHECKING:
     from dts_client.http import Http
     from dts_client.login import Login
 
 SESSION_PREFIX = "dts_ss_"
-"""How the secrets of sessions begin; see stage5_ops/login/sessions/check.py."""
+"""How the secrets of sessions begin; see stage5_ops/access/login/session_check.py."""
 
 
 def earlier_login() -> "Login | None":

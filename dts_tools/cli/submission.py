@@ -42,8 +42,7 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
     values |= _arguments(options["json_args"], options["kwargs"], given="args" in values)
     if values.get("type") == CALL:
         values.setdefault("name", str(values["content"])[:LONGEST_NAME])
-    if options["reuse"]:
-        values["reuse"] = True
+    values |= {name: True for name in ("reuse", "sandbox") if options[name]}
     if options["limits"]:
         values["limits"] = {key: int(most) if most.isdecimal() else most for key, most in options["limits"]}
     if notify := notify_from(options["notify"], options["notify_on"], options["notify_header"]):
@@ -60,7 +59,7 @@ _PAIRS = ("env", "labels", "tags", "secrets", "secret_files")
 _SAME_NAME = (
     *("name", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "output_limit", "output_encoding"),
     *("memory", "processes", "on_agent_lost", "strategy", "priority", "delay", "start_at", "task_id", "request_id"),
-    *("cwd", "when", "user", "dependencies", "late_after"),
+    *("cwd", "when", "user", "dependencies", "late_after", "max_lost"),
 )
 
 

@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
 from pathlib import Path
 from typing import IO, Any
 
+from common.domain.timestamps import to_seconds_or_zero
 from dts_tools.demo.engine.log_lines import LogLine, events
 
 STORE = "store"
@@ -42,10 +42,7 @@ class TraceEvent:
     @property
     def seconds(self) -> float:
         """Seconds since 1970, or 0 if the time is invalid."""
-        try:
-            return datetime.fromisoformat(self.at).timestamp()
-        except ValueError:
-            return 0.0
+        return to_seconds_or_zero(self.at)
 
 
 def sort_events(events_found: Iterable[TraceEvent]) -> list[TraceEvent]:

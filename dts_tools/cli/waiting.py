@@ -9,12 +9,13 @@ from common.domain.output import as_bytes
 from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task_limits import LARGEST_OUTPUT
+from common.domain.timestamps import seconds_between
 from dts_tools.cli.api_task import AnyTask
-from dts_tools.cli.exit_codes import ExitCode
-from dts_tools.cli.views.console import Cell, print_note, status_cell, waiting
 from dts_tools.cli.views.output import TaskOutput
-from dts_tools.cli.views.times import format_duration, seconds_between
+from dts_tools.cli.views.times import format_duration
 from dts_tools.cli.watcher import LogPosition, TaskWatcher, follow
+from dts_tools.output.console import Cell, print_note, status_cell, waiting
+from dts_tools.output.exit_codes import ExitCode
 
 SHOWN = 1000
 """The longest returned value that is printed with a task's end, in characters."""
@@ -106,7 +107,7 @@ def noting_task_continues(task_id: str) -> Iterator[None]:
 def print_outcome(task: AnyTask) -> ExitCode:
     """Print one line on stderr about the task's result, and return the exit code for it."""
     result, seconds = task.result, seconds_between(task.started_at, task.finished_at)
-    parts: list[Cell | str] = [task.task_id, status_cell(task.status)]
+    parts: list[Cell | str] = [task.task_id, status_cell(task.status, task.warnings)]
     if result and result.reason and result.reason != Reason.CANCELLED:
         parts.append(result.reason if result.exit_code is None else f"{result.reason} {result.exit_code}")
     if seconds is not None:
@@ -115,6 +116,7 @@ def print_outcome(task: AnyTask) -> ExitCode:
         parts.append(f"on {task.agent}, attempt {task.attempt}")
     if result and result.error:
         parts.append(f"– {result.error}")
+    parts += [f"– warning: {one.message}" for one in task.warnings if not (result and one.message in result.error)]
     if result and result.returned is not None:
         parts.append(f"– returned {_brief(result.returned_json)}")
     if result and result.background_ended:

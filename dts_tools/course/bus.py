@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from kafka import KafkaAdminClient, TopicPartition
 from kafka.admin import MemberToRemove
 
+from common.domain.attempt import FinishedAttempt
 from common.domain.errors import BadMessage, Unavailable
-from common.domain.messages import Dispatch, StatusUpdate, Update
-from common.transports.kafka.bus import DISPATCH, HEARTBEATS, HOUR, STATUS, inbox_topic, status_topic
+from common.domain.messages import Dispatch, StartedAttempt, StatusUpdate, Update
+from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, HOUR, STATUS, inbox_topic, status_topic
 from common.transports.kafka.client import KafkaConnections, Topic
 from common.transports.kafka.consumer import Consumer
 
@@ -50,6 +51,8 @@ class CourseBus:
 
     def __init__(self, address: str) -> None:
         self.address = address
+        self.on_message: Callable[[str, str], None] = lambda *_: None
+        """Called when the check reads a report or an order, with the sender's name or role, and a summary."""
         self._begin()
 
     @property
@@ -130,8 +133,20 @@ class CourseBus:
     def _read(self, topic: str) -> Sequence[ReceivedMessage]:
         for records in self._reader().poll(50).values():
             for one in records:
-                self._received[one.topic].append(ReceivedMessage(one.partition, one.value or b""))
+                message = ReceivedMessage(one.partition, one.value or b"")
+                self._received[one.topic].append(message)
+                self._summarize(one.topic, message)
         return self._received[topic]
+
+    def _summarize(self, topic: str, message: ReceivedMessage) -> None:
+        if topic.startswith(DISPATCH):
+            self.on_message("scheduler", f"{topic} {message.body.decode(errors='replace')}")
+        for update in message.updates if topic == STATUS else ():
+            what = "began" if isinstance(update, StartedAttempt) else "update"
+            if isinstance(update, FinishedAttempt):
+                what = update.result.status
+            text = f"{what} {update.task.task_id} attempt={update.task.attempt} partition={message.partition}"
+            self.on_message(StatusUpdate.decode(message.body).agent, text)
 
     def _reader(self) -> Consumer:
         if self._consumer is None:

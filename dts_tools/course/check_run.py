@@ -13,6 +13,7 @@ from dts_tools.course.expectations import Expectation, format_fields, trimmed
 from dts_tools.course.programs import Program
 from dts_tools.course.student_programs import CheckFailed, StudentPrograms
 from dts_tools.course.tasks import BEGIN, JournaledTask
+from dts_tools.course.trace import KAFKA
 from dts_tools.lab.fair_clock import poll_until
 from dts_tools.lab.until import WaitTimeout, until
 
@@ -31,6 +32,14 @@ class CheckRun(StudentPrograms):
 
     def __post_init__(self) -> None:
         self.dice = Random(self.seed)
+        if self.servers.bus:
+            self.servers.bus.on_message = self._trace_message
+
+    def _trace_message(self, sender: str, text: str) -> None:
+        """Record a message in Kafka, if exactly one of the student's programs has this name or role."""
+        senders = [name for name in tuple(self.programs) if sender in (name, name.rpartition("-")[0])]
+        if len(senders) == 1:
+            self.trace.add(senders[0], KAFKA, text)
 
     @property
     def redis(self) -> Redis:
@@ -46,7 +55,9 @@ class CheckRun(StudentPrograms):
     def task(self, name: str, shown: str, *, held: bool = False) -> JournaledTask:
         """Return a task with a new id, like pay-3f2a. If it is held, its command waits until `go_on` is called."""
         task_id = f"{name}-{self.dice.getrandbits(16):04x}"
-        return JournaledTask(task_id, shown, self.servers.notes / f"{task_id}.{self.run}", held)
+        task = JournaledTask(task_id, shown, self.servers.notes / f"{task_id}.{self.run}", held)
+        self.trace.follow(task)
+        return task
 
     def push(self, task: JournaledTask, **more: object) -> JournaledTask:
         """Push a task into queue:tasks. `more` are further fields of the message."""

@@ -12,10 +12,11 @@ from dts_tools.lab.cluster.fork_server import FORK_SERVER
 from dts_tools.lab.errors import StartFailed
 from dts_tools.lab.home import MARK
 from dts_tools.lab.ports import LOOPBACK
+from dts_tools.lab.processes import find
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import WaitTimeout, until
 
-MODULES = ("stage3_kafka.__main__", "common.registries.zookeeper.registry", "common.transports.kafka.bus")
+MODULES = ("stage3_kafka.__main__", "common.registries.zookeeper.registry", "common.messaging.kafka.bus")
 """What all of them use."""
 READY_WITHIN = 40.0
 """The time limit for their registration, in seconds. It is enough for a busy machine."""
@@ -31,7 +32,8 @@ def start_dts_processes(trial: CheckRun, *names: str) -> None:
     for name in names:
         trial.did(shlex.join(["python", *known[name].argv[1:]]))
         env = _settings(trial, name)
-        FORK_SERVER.start(known[name].argv, env, _log(trial, name), cwd=trial.servers.notes, shown=env)
+        pid = FORK_SERVER.start(known[name].argv, env, _log(trial, name), cwd=trial.servers.notes, shown=env)
+        trial.of_dts += filter(None, [find(pid)])
     for name in names:
         try:
             until(lambda name=name: _registered(trial, name), READY_WITHIN)  # type: ignore[misc]

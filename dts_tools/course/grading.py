@@ -10,6 +10,7 @@ from dts_tools.course.course import Lesson
 from dts_tools.course.listener import CheckListener, NullListener
 from dts_tools.course.servers import Servers
 from dts_tools.course.student_programs import CheckFailed
+from dts_tools.course.trace import Event
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +33,8 @@ class StepResult:
     done: Sequence[str] = ()
     """What was done, as commands that a person could type."""
     said: Sequence[ProgramOutput] = ()
+    events: Sequence[Event] = ()
+    """What happened last before the mistake."""
 
 
 def check(
@@ -56,7 +59,8 @@ def check(
         return StepResult(lesson, seed, time.monotonic() - begun)
     except CheckFailed as wrong:
         outputs = [ProgramOutput(one.name, one.printed(), one.gave_up) for one in trial.programs.values()]
-        verdict = StepResult(lesson, seed, time.monotonic() - begun, wrong, trial.done, outputs)
+        events = trial.trace.last(f"{wrong} {wrong.values} {wrong.sight.command if wrong.sight else ''}")
+        verdict = StepResult(lesson, seed, time.monotonic() - begun, wrong, trial.done, outputs, events)
         if stay:
             stay()
         return verdict

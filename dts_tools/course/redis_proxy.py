@@ -3,6 +3,7 @@
 import contextlib
 import socket
 import threading
+import time
 from collections import defaultdict, deque
 from collections.abc import Callable
 from typing import BinaryIO
@@ -34,6 +35,7 @@ class RedisFaultProxy(FaultProxy):
             the answer is discarded and the connection is closed. Commands without an effect and a result are skipped.
         delays: called with each command that Redis has executed. The answer waits while this returns True.
         seen: the last commands for which `cuts` was called, or would have been, newest last.
+        reports: called with each of those commands, its answer, whether that is discarded, and when it came.
         answers: how many answers have come from Redis.
     """
 
@@ -43,6 +45,7 @@ class RedisFaultProxy(FaultProxy):
         self.cuts: Callable[[Command], bool] | None = None
         self.delays: Callable[[Command], bool] | None = None
         self.seen: deque[Command] = deque(maxlen=1000)
+        self.reports: Callable[[Command, bytes, bool, float], None] = lambda *_: None
         self.answers = 0
         self._there = to
         self._asked: defaultdict[socket.socket, deque[Command]] = defaultdict(deque)
@@ -141,7 +144,10 @@ class RedisFaultProxy(FaultProxy):
         if answer in NOTHING or command[0].upper() in LOOKS:
             return False
         self.seen.append(command)
-        return bool(self.cuts and self.cuts(command))
+        at = time.monotonic()
+        lost = bool(self.cuts and self.cuts(command))
+        self.reports(command, answer, lost, at)
+        return lost
 
 
 def _value(stream: BinaryIO) -> bytes:

@@ -6,6 +6,7 @@ import threading
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import islice
 from pathlib import Path
 
@@ -18,10 +19,12 @@ from dts_tools.course.processes import RUN, processes_of
 from dts_tools.course.programs import Program
 from dts_tools.course.redis_proxy import RedisFaultProxy
 from dts_tools.course.servers import SESSION, Servers
+from dts_tools.course.trace import ZOOKEEPER, Trace
+from dts_tools.course.zookeeper_proxy import ZooKeeperProxy
 from dts_tools.lab.cluster.fault_proxy import FaultProxy
 from dts_tools.lab.home import MARK
 from dts_tools.lab.ports import LOOPBACK, free_ports
-from dts_tools.lab.processes import KILL, end
+from dts_tools.lab.processes import KILL, Process, end, fenced_child
 
 STARTS_WITHIN = 40.0
 """The time limit for a new program to connect, in seconds. Some are compiled first."""
@@ -69,11 +72,15 @@ class StudentPrograms:
     """ZooKeeper's answers to all programs wait while this is met. The threads of the cables look at it."""
     run: str = field(default_factory=lambda: secrets.token_hex(4))
     """An id, by which the processes and files of this check are found."""
+    of_dts: list[Process] = field(default_factory=list, kw_only=True)
+    """Processes of dts in this check. Only root could find them by `run`, because an agent hides its environment."""
+    trace: Trace = field(default_factory=Trace, kw_only=True)
 
     def did(self, command: str) -> None:
         """Record what was done, and report it to the audience."""
         self.times.append(time.monotonic())
         self.done.append(command)
+        self.trace.did(command, tuple(self.programs))
         self.audience.did(command)
 
     def start(self, name: str = "agent-1") -> Program:
@@ -162,6 +169,7 @@ class StudentPrograms:
             cable.holds = cable.cuts = cable.delays = None
         for line in (*self.cables.values(), *self.lines.values()):
             line.close()
+        end([*self.of_dts, *filter(None, map(fenced_child, self.of_dts))], KILL)
         # A process may start others while we look.
         while left := list(processes_of(self.run)):
             end(left, KILL)
@@ -171,6 +179,7 @@ class StudentPrograms:
     def _begin(self, program: Program) -> None:
         setting = f"PORT={program.port}" if program.port else f"DTS_AGENT={program.name}"
         self.did(f"{setting} {program.command.replace(sys.executable, 'python')}")
+        self.trace.add(program.name, "", program.command.replace(sys.executable, "python"))
         program.start()
 
     def _unanswered(self) -> bool:
@@ -182,6 +191,7 @@ class StudentPrograms:
         if role not in self.commands:
             raise MissingProgram(f'learn.toml has no command for {role}; add a line like {role} = "python {role}.py"')
         cable = self.cables[name] = self.servers.cable()
+        cable.reports = partial(self.trace.redis, name)
         settings = {
             "DTS_REDIS_URL": cable.url,
             "DTS_AGENT": name,
@@ -190,7 +200,9 @@ class StudentPrograms:
         }
         lines: list[FaultProxy] = [cable]
         if self.servers.zookeeper_port:
-            line = self.lines[name] = DelayProxy(self.servers.zookeeper_port, self.slowness, self._unanswered)
+            report = partial(self.trace.add, name, ZOOKEEPER)
+            line = ZooKeeperProxy(self.servers.zookeeper_port, self.slowness, self._unanswered, report)
+            self.lines[name] = line
             settings |= {"DTS_ZOOKEEPER": f"{LOOPBACK}:{line.port}", "DTS_SESSION": f"{self.session:g}"}
             lines.append(line)
         if self.servers.bus:

@@ -5,9 +5,9 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from common.domain.status import Status
+from common.messaging.redis.bus import MANAGERS
 from common.process.plugins import plugin_modules
 from common.store.keys import Keys
-from common.transports.redis.bus import MANAGERS
 
 
 class KeyKind(Enum):
@@ -114,6 +114,8 @@ class KeySpace:
             keys.joined_agents: "hash",
             **dict.fromkeys([keys.epoch, keys.current_epoch], "string"),
             keys.announced_features: "hash",
+            keys.clock: "hash",
+            keys.deletions: "zset",
             keys.hold: "hash",
             keys.past_holds: "list",
             keys.audit: "stream",

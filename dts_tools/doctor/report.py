@@ -1,6 +1,6 @@
 """The report of `dts doctor`: all checks, and the findings in the store."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from dts_tools.doctor.roles import NAMES as ROLES
@@ -44,6 +44,16 @@ class Report:
     def findings(self) -> Iterator[Finding]:
         """The findings in the store, as far as they were kept."""
         return (finding for group in self._groups for finding in group.findings)
+
+    def drop_repeats(self, section: str, same_checks: Callable[[str], Sequence[str]]) -> None:
+        """Leave out those of a plug-in's checks that another check reports as at least as bad. Internal."""
+        verdicts = {check.name: check.verdict for checks in self.sections.values() for check in checks}
+        if kept := [
+            check
+            for check in self.more.pop(section, ())
+            if not any(verdicts.get(name) in (check.verdict, Verdict.BAD) for name in same_checks(check.name))
+        ]:
+            self.more[section] = kept
 
     @property
     def _groups(self) -> list[FindingGroup]:

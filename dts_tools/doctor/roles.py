@@ -6,7 +6,7 @@ from contextlib import suppress
 from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.domain.versions import DEPENDENCIES, JOINED_AGENTS, fields_lacking
-from common.process.announcer import unannounced_processes
+from common.startup.announcer import unannounced_processes
 from common.store.features import Features
 from common.store.hold import Hold
 from common.store.reading import TaskReader

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from redis import Redis
 
+from common.domain.batches import batches
 from common.transports.redis.client import redis_errors
 
 STEP = 500
@@ -25,6 +26,4 @@ def scan_members(redis: Redis, key: str, size: int) -> Iterator[list[str]]:
     while cursor != 0:
         with redis_errors():
             cursor, found = redis.zscan(key, max(cursor, 0), count=STEP)
-        ids = [str(member) for member, _ in found]
-        for first in range(0, len(ids), size):
-            yield ids[first : first + size]
+        yield from batches((str(member) for member, _ in found), size)

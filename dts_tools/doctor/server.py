@@ -106,7 +106,7 @@ def _contents(redis: Redis, keys: Keys) -> CheckResult:
     if not (tasks or schedules or archived):
         advice = (
             "that is right for a new system. Otherwise check the database in DTS_REDIS_URL, and DTS_NAMESPACE. "
-            "After a restore, Redis has not loaded the backup: keep that file, and follow `dts docs deployment`"
+            "After a restore, Redis has not loaded the backup: keep that file, and follow `dts docs backup`"
         )
         return warn("contents", "the store is empty: no tasks and no schedules", advice)
     seen = f"tasks: {tasks}, schedules: {schedules}, workflows: {workflows}"

@@ -8,6 +8,7 @@ from math import ceil
 from redis import Redis
 
 from common.clock import Clock
+from common.domain.batches import batches
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH as PROMOTED_AT_ONCE
 from common.transports.redis.client import redis_errors
@@ -19,7 +20,7 @@ from dts_tools.doctor.limits import LimitCheck
 from dts_tools.doctor.rules import AGENTS, OVERDUE, Finding, Findings
 from dts_tools.doctor.scanning import scan_keys, scan_members
 from dts_tools.doctor.stalled_work import GRACE, StalledWorkCheck
-from dts_tools.doctor.tasks import BATCH, TaskCheck, batches
+from dts_tools.doctor.tasks import BATCH, TaskCheck
 
 SAMPLE = 5000
 """About how many tasks to read with their histories, unless all are wanted."""

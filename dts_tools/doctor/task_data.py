@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import NamedTuple
 
 from redis import Redis
 
 from common.domain.status import Status
+from common.domain.timestamps import to_ms
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 
@@ -95,6 +95,6 @@ class TaskInspector:
 def _ms(stamp: str) -> str:
     """Return a time as a score of the indexes; '' if it is invalid, which means now."""
     try:
-        return str(round(datetime.fromisoformat(stamp).timestamp() * 1000))
+        return str(to_ms(stamp))
     except (ValueError, OverflowError):
         return ""

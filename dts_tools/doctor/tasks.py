@@ -1,12 +1,11 @@
 """Checks tasks in batches, checks each finding again, and repairs what is safe to repair."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import islice
-from typing import TypeVar
 
 from redis import Redis
 
+from common.domain.batches import batches
 from common.domain.status import IN_PROGRESS
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
@@ -16,7 +15,6 @@ from dts_tools.doctor.rules import HASHES, HISTORIES, Finding, Findings
 from dts_tools.doctor.task_data import TaskData, TaskInspector
 from dts_tools.doctor.task_validity import validate_task
 
-T = TypeVar("T")
 BATCH = 100
 """How many tasks to check at once. Redis serves no other client meanwhile."""
 READ_AT_ONCE = 20
@@ -104,13 +102,6 @@ class TaskCheck:
         chosen = facts.status in IN_PROGRESS or self._met % self.stride == 0
         self.read += chosen
         return chosen
-
-
-def batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
-    """Yield the items in lists of this size."""
-    remaining = iter(items)
-    while part := list(islice(remaining, size)):
-        yield part
 
 
 def _always(_: TaskData) -> bool:

@@ -1,5 +1,6 @@
 """Describes the processes of each stage on one machine. Stages are found by entry points in `dts.stages`."""
 
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from importlib.metadata import entry_points
@@ -85,6 +86,12 @@ KAFKA = MemberSpec("kafka", "kafka", real=True)
 CABLE = MemberSpec("cable", "cable")
 """A proxy between a member and the servers. Freezing it simulates a network failure. It can't be used for Kafka,
 because Kafka sends clients the addresses to connect to."""
+
+
+def role_members(package: str, role: str, count: int) -> list[MemberSpec]:
+    """Return so many processes of a role of the stage in `package`, named like agent-1."""
+    names = [f"{role}-{number + 1}" for number in range(count)]
+    return [MemberSpec(name, role, (sys.executable, "-m", package, role, "--id", name)) for name in names]
 
 
 def zookeepers(sizes: "RoleCounts") -> Sequence[MemberSpec]:

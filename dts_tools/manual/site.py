@@ -1,28 +1,37 @@
 """`make docs`: builds the documentation of a checkout into a site, with Zensical.
 
 The pages are copied to build/docs/source under the paths that they have in the repository, so the same links work in
-both places. docs/index.md gives the navigation, and docs/site.yml all other settings.
+both places. docs/index.md gives the navigation, and docs/site.yml all other settings. The copies also get what
+only a site can show: source code, and recordings of the demos.
 """
 
 import base64
 import hashlib
 import os
+import re
 import shutil
 import subprocess
 import sys
 import tarfile
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 import click
 import yaml
 
 from dts_tools import manual
+from dts_tools.demo.engine.texts import load
+from dts_tools.manual.chinese import join_lines
 from dts_tools.manual.links import broken_links
+from dts_tools.manual.listings import named_files, source_page, with_code
+from dts_tools.manual.recordings import STAGES, record_demos
+from dts_tools.tiny.versions import VERSIONS
 
 ROOT = Path(__file__).parents[2]
 BUILD = ROOT / "build" / "docs"
 SOURCE = BUILD / "source"
 FILES = ("*.md", "LICENSE", "docs/**/*.md", "docs/images/*", "stage*_*/README*.md", "dts_client/README.md")
+DEMO_HEADING = re.compile(r"^## .*(demo|演示)\n", re.MULTILINE)
 
 MERMAID_VERSION = "12.4.0"
 MERMAID_SHA512 = "cII7fR5OzFkskAY3AYYOR7q0Hk3ZFEZS4Gu3h5tSxgHnOpoyhpzYScPUifyOx2voCuIGpjkQKPJ2NxjTiozXKQ=="
@@ -32,6 +41,11 @@ MERMAID_SHA512 = "cII7fR5OzFkskAY3AYYOR7q0Hk3ZFEZS4Gu3h5tSxgHnOpoyhpzYScPUifyOx2
 def main() -> None:
     """Build the site. Exits with an error if a link or an anchor is broken."""
     copy_pages()
+    shutil.copytree(ROOT / "docs" / "theme", BUILD / "theme", dirs_exist_ok=True)
+    recordings = record_demos(ROOT, BUILD / "recordings")
+    for file in recordings.values():
+        shutil.copy(file, SOURCE)
+    extend_pages(SOURCE, recordings)
     if shutil.which("npm"):
         add_mermaid()
     else:
@@ -43,7 +57,7 @@ def main() -> None:
     if subprocess.run(command, check=False).returncode:
         sys.exit("Zensical can't build the site. Correct the repository's files, not their copies in build/docs.")
     if broken := broken_links(BUILD / "site"):
-        advice = "Correct these links in the Markdown files. The site has no source code: name such a file as `path`."
+        advice = "Correct these links in the Markdown files. Name a source file as `path`, without a link."
         sys.exit("\n".join([*broken, advice]))
     click.echo("To read it, run: python3 -m http.server --bind 127.0.0.1 --directory build/docs/site")
 
@@ -55,6 +69,39 @@ def copy_pages() -> None:
         copy = SOURCE / file.relative_to(ROOT)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(file, copy)
+
+
+def extend_pages(source: Path, recorded: Collection[int]) -> None:
+    """Give the pages in `source` their code, their language, and links to the `recorded` demos. Internal."""
+    for page in sorted(source.rglob("*.md")):
+        text, name = page.read_text(encoding="utf-8"), page.relative_to(source).as_posix()
+        language = "zh-CN" if name.endswith(".zh-CN.md") else "en"
+        stage = int(found[1]) if (found := re.match(r"stage(\d)_", name)) else 0
+        if stage in VERSIONS:
+            for file in named_files(ROOT, text):
+                (source / file).parent.mkdir(parents=True, exist_ok=True)
+                (source / f"{file}.md").write_text(source_page(ROOT, file), encoding="utf-8")
+            text = with_code(ROOT, stage, text, load("dts_tools.manual", language))
+        if stage or name.startswith(("README.", "docs/teaching.", "docs/index.")):
+            links = _demo_links([stage] if stage else STAGES, recorded, language, os.path.relpath(source, page.parent))
+            heading = DEMO_HEADING.search(text) if stage else None
+            end = heading.end() if heading else text.find("\n## ")
+            text = f"{text[:end]}\n{links}\n{text[end:]}"
+        if language != "en":
+            text = f"---\nlang: {language}\n---\n{join_lines(text)}"
+        page.write_text(text, encoding="utf-8")
+
+
+def _demo_links(stages: Sequence[int], recorded: Collection[int], language: str, top: str) -> str:
+    texts = load("dts_tools.manual", language)
+    buttons = " ".join(
+        f'<a class="md-button md-button--primary" '
+        f'href="{top}/demo-{stage}.html?lang={language}">{texts("demo", stage=stage)}</a>'
+        for stage in stages
+        if stage in recorded
+    )
+    missing = [texts("missing", stage=stage) for stage in stages if stage not in recorded]
+    return "\n\n".join([f"{texts('watch')}<br>{buttons}", *missing] if buttons else missing)
 
 
 def navigation() -> list[dict[str, object]]:

@@ -33,6 +33,7 @@ class Show:
     name: str
     processes: Sequence[str]
     script: str
+    cause: str = ""
 
     @property
     def steps(self) -> Iterator[Step]:
@@ -44,7 +45,10 @@ class Show:
 def shows_of(stage: int) -> dict[str, Show]:
     """Return the shows of a stage by name: its tour, then its faults."""
     found = tomllib.loads(files("dts_tools.tiny").joinpath("shows.toml").read_text("utf-8"))[str(stage)]
-    return {name: Show(name, values["processes"], "\n" + values["script"]) for name, values in found.items()}
+    return {
+        name: Show(name, values["processes"], "\n" + values["script"], values.get("cause", ""))
+        for name, values in found.items()
+    }
 
 
 def missing(expected: Sequence[str], printed: str) -> list[str]:

@@ -65,6 +65,9 @@ class RedisCommands:
         pairs = mapping if mapping is not None else {name: value}
         return self._do(("HSET", key, *(_text(part) for pair in pairs.items() for part in pair)))
 
+    def hsetnx(self, key: str, name: str, value: Any) -> Any:
+        return self._do(("HSETNX", key, name, _text(value)))
+
     def hdel(self, key: str, *names: str) -> Any:
         return self._do(("HDEL", key, *names))
 
@@ -128,6 +131,9 @@ class RedisCommands:
     def zcard(self, key: str) -> Any:
         return self._do(("ZCARD", key))
 
+    def zcount(self, key: str, first: Any, last: Any) -> Any:
+        return self._do(("ZRANGEBYSCORE", key, _text(first), _text(last)), len)
+
     def zscore(self, key: str, member: str) -> Any:
         return self._do(("ZSCORE", key, member), _float)
 
@@ -152,7 +158,9 @@ class RedisCommands:
         words += ["WITHSCORES"] if withscores else []
         return self._do(tuple(words), _scored if withscores else _identity)
 
-    def zrangebyscore(self, key: str, first: Any, last: Any, start: int, num: int, *, withscores: bool = False) -> Any:
+    def zrangebyscore(
+        self, key: str, first: Any, last: Any, start: int = 0, num: int | None = None, *, withscores: bool = False
+    ) -> Any:
         return self.zrange(key, first, last, withscores=withscores, byscore=True, offset=start, num=num)
 
 

@@ -335,6 +335,9 @@ return function()
     local hash = find(key, 'hash')
     return hash and hash.values[name] or false
   end
+  function commands.HSETNX(key, name, value)
+    return commands.HGET(key, name) and 0 or commands.HSET(key, name, value)
+  end
   function commands.HMGET(key, ...)
     local hash, found = find(key, 'hash'), { ... }
     local values = hash and hash.values

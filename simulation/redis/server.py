@@ -43,6 +43,8 @@ class SimulatedRedisServer:
         """By how many seconds its clock is ahead."""
         self.late: list[Callable[[], object]] = []
         """Requests that arrived while the server was frozen."""
+        self.last_script: tuple[Sequence[str], Any] = ((), None)
+        """The keys and the answer of the last script, for diagrams."""
         self._data = _ENGINES[name].data
         self._data.reset()
         self._call: Call = self._data.call
@@ -64,7 +66,9 @@ class SimulatedRedisServer:
         run = self._scripts.get(source)
         if run is None:
             run = self._scripts[source] = self._data.script(source)
-        return self._answer(run(int((WALL + now.loop.now + self.skew) * 1e6), len(keys), *keys, *args))
+        answer = self._answer(run(int((WALL + now.loop.now + self.skew) * 1e6), len(keys), *keys, *args))
+        self.last_script = (keys, answer)
+        return answer
 
     def block(self, key: str, act: Callable[[], bool]) -> None:
         """Call `act` after each push to a list, until it returns True or `unblock` is called."""

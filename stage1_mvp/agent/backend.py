@@ -4,7 +4,7 @@ from typing import Protocol
 
 from common.domain.needed import NeededResult
 from common.domain.task import Task
-from common.process.resources import Resources
+from common.startup.resources import Resources
 from stage1_mvp.agent.safety.lease import LeaseStore, LeaseTiming
 
 

@@ -13,9 +13,9 @@ from common.executors.context import ExecutorContext
 from common.executors.lookup import load_executors
 from common.process import logs, running
 from common.process.linux import require_linux
-from common.process.options import REDIS, Option, StartupError, command
 from common.process.running import Signals
 from common.process.settings import Settings
+from common.startup.options import REDIS, Option, StartupError, command
 from common.transports.redis.client import connect
 from stage1_mvp.agent.safety.fence import make_undumpable
 from stage1_mvp.agent.safety.fence_link import FenceLink, start_fence

@@ -11,7 +11,8 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.store import BATCH
-from stage1_mvp.agent.reporter import Reporter, log_answers
+from stage1_mvp.agent.batching import Reporter
+from stage1_mvp.agent.reporter import log_answers
 
 if TYPE_CHECKING:
     from common.store.tasks import TaskStore

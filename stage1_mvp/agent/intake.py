@@ -1,4 +1,7 @@
-"""Intake: submits the tasks that people push into queue:tasks."""
+"""Intake: submits the tasks that people push into queue:tasks.
+
+This is `brpop` of tiny_agent.py in three steps: take a message, store its task, and only then acknowledge the message.
+"""
 
 import logging
 from collections.abc import Sequence
@@ -10,13 +13,13 @@ from common.domain.errors import BadMessage, InvalidTask
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.domain.versions import features_used
+from common.messaging.redis.list import RedisListQueue
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome
-from common.process.resources import Resources
 from common.process.service import LONG_WAIT, Service, interrupt_of
+from common.service.admission import admit
+from common.startup.resources import Resources
 from common.store.tasks import TaskStore
-from common.transports.redis.list import RedisListQueue
 
 log = logging.getLogger("dts.intake")
 
@@ -48,6 +51,7 @@ class Intake(Service):
             # Invalid messages may have come. They are in the dead-letter list by now, so acknowledge them too.
             self._queue.ack()
             return 0
+        # (1) Redis keeps the messages until `ack`. If the agent dies here, its next boot gets them again.
         self._waiting = messages  # kept in case `_submit` raises
         self._waiting = self._submit(messages)
         self._log_if_full_changed()
@@ -56,17 +60,9 @@ class Intake(Service):
         self._queue.ack()
         return 0
 
-    def close(self) -> None:
-        self._queue.close()
-
-    def _log_if_full_changed(self) -> None:
-        if bool(self._waiting) != self._full:
-            self._full = not self._full
-            log.warning("pushed tasks wait: the task queue is full" if self._full else "the task queue has room again")
-
     def _submit(self, messages: Sequence[Message[Submission]]) -> list[Message[Submission]]:
         """Submit the tasks. Returns the messages that have to wait, because the task queue is full."""
-        messages = [message for message in messages if self._supported(message)]
+        messages = [message for message in messages if self._admitted(message)]
         submissions = [_with_id(message) for message in messages]
         failpoint("push-received")
         answers = self._store.submit(submissions, f"{self._agent}/intake", self._ids)
@@ -76,18 +72,28 @@ class Intake(Service):
         for message, submitted in zip(messages, answers, strict=True):
             if submitted.answer is Answer.CONFLICT:
                 self._queue.reject(message, f"task {submitted.task_id!r} exists already with another body")
+            elif submitted.answer is Answer.NOT_FOUND:
+                self._queue.reject(message, f"it needs the task {submitted.task_id!r}, which does not exist")
             elif submitted.answer is Answer.FULL:
                 full.append(message)
         return full
 
-    def _supported(self, message: Message[Submission]) -> bool:
-        """Return whether all processes have the features that the task needs. If not, it becomes a dead letter."""
+    def _admitted(self, message: Message[Submission]) -> bool:
+        """Return whether the task is admitted. If not, it becomes a dead letter."""
         try:
-            self._store.require(features_used([message.body.notify], [message.body]), InvalidTask)
+            admit(self._store, message.body)
         except InvalidTask as error:
             self._queue.reject(message, str(error))
             return False
         return True
+
+    def close(self) -> None:
+        self._queue.close()
+
+    def _log_if_full_changed(self) -> None:
+        if bool(self._waiting) != self._full:
+            self._full = not self._full
+            log.warning("pushed tasks wait: the task queue is full" if self._full else "the task queue has room again")
 
 
 def pushed_tasks(resources: Resources, redis: Redis, consumer: str) -> Queue[Submission]:

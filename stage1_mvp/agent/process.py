@@ -25,12 +25,14 @@ from common.executors.python_script import PythonScriptExecutor
 from common.executors.tracing import traced
 from common.process.events import ForwardingEvent
 from common.process.release import release
-from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.service import Service, ServiceHost
+from common.startup.resources import Resources
 from stage1_mvp.agent.backend import Backend, RedisBackend
+from stage1_mvp.agent.batching import Reporter
+from stage1_mvp.agent.outbox import Outbox
 from stage1_mvp.agent.readiness import Readiness
-from stage1_mvp.agent.reporter import Outbox, Reporter, Spooler
+from stage1_mvp.agent.reporter import Spooler
 from stage1_mvp.agent.runner import TaskRunner
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage1_mvp.agent.safety.fence_link import FenceLink
@@ -129,6 +131,8 @@ class AgentProcess:
         boot is alive. `on_deadline` is called with each new deadline instead of the fence.
         """
         resources, timing = self.resources, self._backend.timing()
+        if resources.settings.untrusted != "run" and "untrusted" not in self.lease_fields:
+            raise BadSetting("DTS_UNTRUSTED needs an agent of stage 5; this one runs all tasks. Start one, or unset it")
         info = dict(lease_info(resources, list(self.executors), self.fence_link))
         info |= {"fields": ",".join(self.fields)}
         self._lease = LeaseKeeper(
@@ -142,6 +146,7 @@ class AgentProcess:
             timing=self._backend.timing,
         )
         self._lease.survivor = self.survivor
+        self._lease.killed = self.fence_link.disconnected
         return self._lease
 
     def lease_deadline(self) -> float:

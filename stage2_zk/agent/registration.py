@@ -1,4 +1,7 @@
-"""AgentRegistration: registers the agent while it accepts tasks."""
+"""AgentRegistration: registers the agent while it accepts tasks.
+
+`step` is `register` of tiny/agent.py. With ZooKeeper, `Registry.register` creates the same ephemeral node.
+"""
 
 import threading
 from collections.abc import Callable
@@ -48,6 +51,24 @@ class AgentRegistration(Service):
         self.wakeup = threading.Event()
         self._stop_wakes = forward(stop, self.wakeup)
 
+    def step(self) -> float:
+        if not self._stop.is_set():
+            if not all(event.wait(RETURN_EVERY) for event in self._before):
+                return 0
+            if self._registration is None:
+                self._registration = self._registry.register(GROUP, self._agent, self._info)
+            if self._stop_wakes:
+                return UNTIL_WOKEN
+            self._stop.wait(REST)
+            return 0
+        # Return the tasks first, because leaving takes a while if the registry is away.
+        self._return_waiting()
+        self._leave()
+        return RETURN_EVERY
+
+    def close(self) -> None:
+        self._leave()
+
     def follow(self, readiness: Readiness, clock: Clock) -> None:
         """Register only after the agent's first checks, and count as ready only after that."""
         late = cache(lambda: clock.monotonic() + REGISTER_WITHIN)
@@ -68,24 +89,6 @@ class AgentRegistration(Service):
     def proved_until(self) -> float:
         """Return the monotonic time until which schedulers certainly see this boot as live."""
         return self._registration.proved_until if self._registration else 0.0
-
-    def step(self) -> float:
-        if not self._stop.is_set():
-            if not all(event.wait(RETURN_EVERY) for event in self._before):
-                return 0
-            if self._registration is None:
-                self._registration = self._registry.register(GROUP, self._agent, self._info)
-            if self._stop_wakes:
-                return UNTIL_WOKEN
-            self._stop.wait(REST)
-            return 0
-        # Return the tasks first, because leaving takes a while if the registry is away.
-        self._return_waiting()
-        self._leave()
-        return RETURN_EVERY
-
-    def close(self) -> None:
-        self._leave()
 
     def _leave(self) -> None:
         if self._registration:

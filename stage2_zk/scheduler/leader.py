@@ -6,9 +6,9 @@ from common.contracts import Candidate, Dispatches
 from common.domain.task import Task
 from common.domain.term import Term
 from common.domain.versions import STORED_BY_AGENT
-from common.process.member import RegisteredProcess
-from common.process.resources import Resources
 from common.process.service import UNTIL_WOKEN, Service
+from common.startup.member import RegisteredProcess
+from common.startup.resources import Resources
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal

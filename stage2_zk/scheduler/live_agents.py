@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 
 from common.clock import Clock
 from common.contracts import Candidate, Closing, Info, Registry
+from common.domain.stage5.trust import kinds_refused
 from common.domain.versions import fields_lacking
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.process.service import Service
@@ -68,7 +69,7 @@ class LiveAgents(Service):
         leases = self._leases([agent.agent for agent in registered])
         live = [agent for agent in registered if leases[agent.agent].get("boot") == agent.boot]
         for agent in live:
-            agent.lacks = fields_lacking(leases[agent.agent]) - self._unneeded
+            agent.lacks = (fields_lacking(leases[agent.agent]) - self._unneeded) | kinds_refused(leases[agent.agent])
             agent.users = frozenset(filter(None, leases[agent.agent].get("users", "").split(",")))
             agent.unready = leases[agent.agent].get("unready", "")
             agent.shut = UNREADY if agent.unready else ""

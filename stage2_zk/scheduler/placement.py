@@ -17,8 +17,9 @@ from pydantic_core import to_json
 from common.clock import Clock
 from common.contracts import Candidate, Strategy
 from common.domain.phrases import Phrase, id_of, phrase, phrases_in, values_of
+from common.domain.stage5.trust import KINDS, NOT_TRUSTED
 from common.domain.task import UNPLACEABLE, Task
-from common.domain.versions import DEPENDENCIES, STAGE_5_FIELDS, fields_used
+from common.domain.versions import DEPENDENCIES, SANDBOX, STAGE_5_FIELDS, fields_used
 from common.store.attempts import Assignment, Deferral
 from common.store.reading import TaskReader
 from common.store.reasons import load_phrase
@@ -97,7 +98,7 @@ class Placement:
             self._live = live
             self._pool.update(live)
             # The fields of stage 5 are known without reading whole tasks (codec.BRIEF).
-            self.mixed = any(one.lacks.difference(STAGE_5_FIELDS) for one in live)
+            self.mixed = any(one.lacks.difference(STAGE_5_FIELDS, KINDS) for one in live)
             unready = {one.agent: one.unready for one in live if one.unready}
             if unready != self._unready:
                 self._unready, self._look_at_shut = unready, 0.0
@@ -264,16 +265,26 @@ def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
             if name in one.labels:
                 return short, phrase("agent.other-label", "has {}={}", name, one.labels[name])
             return short, phrase("agent.no-label", "has no label {}", name)
-    if lacks := " and ".join(sorted(one.lacks & fields_used(task.spec))):
-        if lacks == DEPENDENCIES:
-            english = "has no uv; install 'dts-scheduler[uv]>=0.5' there, and restart it"
-            return phrase("agents.uv", "have no uv"), phrase("agent.uv", english)
-        short = phrase("agents.old", "are too old for {}", lacks)
-        return short, phrase("agent.old", "too old for {}; upgrade it", lacks)
+    if lacks := one.lacks & (fields_used(task.spec) | task.trust.kinds):
+        return _why_lacking(lacks)
     if (user := task.spec.user) and user not in one.users:
         short = phrase("agents.user", "don't allow the user {}", user)
         return short, phrase("agent.user", "does not list {} in DTS_USERS", user)
     return _why_no_room(one)
+
+
+def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
+    if NOT_TRUSTED in lacks:
+        english = "refuses untrusted tasks; an admin can submit this one, or store its job or schedule"
+        return phrase("agents.untrusted", "refuse untrusted tasks"), phrase("agent.untrusted", english)
+    if lacks == {DEPENDENCIES}:
+        english = "has no uv; install 'dts-scheduler[uv]>=0.5' there, and restart it"
+        return phrase("agents.uv", "have no uv"), phrase("agent.uv", english)
+    if lacks == {SANDBOX}:
+        english = "has no sandbox; install bubblewrap and the newest dts there, and restart it"
+        return phrase("agents.sandbox", "have no sandbox"), phrase("agent.sandbox", english)
+    names = " and ".join(sorted(lacks))
+    return phrase("agents.old", "are too old for {}", names), phrase("agent.old", "too old for {}; upgrade it", names)
 
 
 def _why_no_room(one: Candidate) -> tuple[str, str]:

@@ -1,4 +1,7 @@
-"""Scheduler: runs for election, and runs its services while it leads."""
+"""Scheduler: runs for election, and runs its services while it leads.
+
+This is `main` of tiny/scheduler.py: `campaign` takes the lock, and `_lead` is the block under it. Here a term can end.
+"""
 
 import logging
 from collections.abc import Callable, Sequence

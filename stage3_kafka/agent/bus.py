@@ -1,17 +1,16 @@
 """An agent on the message bus: OrderListener receives orders, BusReport sends results and output.
 
-Task-managers store what is sent.
+`OrderListener.step` is the consumer's loop of tiny/agent.py, and BusReport is its `send`. In between, the TaskRunner of
+stage 1 runs the tasks. The sizes of messages are in batching.py.
 """
 
 import logging
 import threading
 from collections.abc import Sequence
-from dataclasses import replace
 
 from common.contracts import Inlet, Queue, Report
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.messages import (
-    LARGEST,
     Cancel,
     Dispatch,
     Drain,
@@ -22,7 +21,6 @@ from common.domain.messages import (
     StatusUpdate,
     Update,
     split_batches,
-    truncate,
     update_size,
 )
 from common.domain.task import Task
@@ -31,23 +29,9 @@ from common.process.logs import task_fields
 from common.process.service import LONG_WAIT, Service, interrupt_of
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
+from stage3_kafka.agent.batching import BOUND, LISTEN, MESSAGES, PIECE, REST, split_output
 
 log = logging.getLogger("dts.listener")
-
-MESSAGES = 500
-"""The most messages to take at once. Each can name many tasks."""
-LISTEN = 0.3
-"""How long one step waits for messages, in seconds, if it can't be interrupted."""
-REST = 0.001
-"""Seconds between two steps that received messages. They leave processor time to start the tasks."""
-BOUND = 20_000
-"""The most attempts that may wait here. The leader assigns far fewer, and sends again what is dropped."""
-WITH_ITS_END = 65_536
-"""The most characters of output to send in one message with the result."""
-PIECE = 131_072
-"""The most characters of output in one message. Encoded, they may take six times as many bytes."""
-LONGEST = 100_000
-"""To how many bytes error and output are shortened if a result is too large for one message."""
 
 
 class OrderListener(Service):
@@ -132,10 +116,9 @@ class BusReport:
         self._logs.put(LogUpdate(piece) for chunk in chunks for piece in chunk.pieces(PIECE))
 
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
-        # If parts of the output were sent already, the rest must take the same way, or it could arrive first.
-        apart = [end.log.offset > 0 or len(end.log.text) > WITH_ITS_END for end in ends]
-        self.logs([end.log for end, alone in zip(ends, apart, strict=True) if alone])
-        self._send([_fitting(end.without_log() if alone else end) for end, alone in zip(ends, apart, strict=True)])
+        long_output, results = split_output(ends)
+        self.logs(long_output)
+        self._send(results)
 
     def _send(self, updates: Sequence[Update]) -> None:
         messages = []
@@ -145,12 +128,3 @@ class BusReport:
                 messages.append(StatusUpdate(self._agent, self._boot, self._number, portion))
         if messages:
             self._status.put(messages)
-
-
-def _fitting(end: FinishedAttempt) -> FinishedAttempt:
-    """Shorten a result that is too large for one message. Executors of other packages can return any size."""
-    if update_size(end) <= LARGEST:
-        return end
-    result = end.result
-    shorter = replace(result, output=truncate(result.output, LONGEST), error=truncate(result.error, LONGEST))
-    return replace(end, result=shorter)

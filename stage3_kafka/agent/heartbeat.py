@@ -2,9 +2,11 @@
 
 import contextlib
 import os
+import shutil
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 from typing import NamedTuple
 
 import psutil
@@ -30,7 +32,8 @@ class ResourceUsage(NamedTuple):
 class LoadMeter:
     """Measures the time since the last call. All tasks are descendants of the process `root`. Use it in one thread."""
 
-    def __init__(self, root: int) -> None:
+    def __init__(self, root: int, work_directory: Path | None = None) -> None:
+        self._work_directory = work_directory
         self._root, self._cores = root, psutil.cpu_count() or 1
         self._used: dict[tuple[int, float], float] = {}
         self._at = time.monotonic()
@@ -48,6 +51,14 @@ class LoadMeter:
             round(min(1.0, own), 3),
             round(psutil.virtual_memory().percent / 100, 3),
         )
+
+    def disk(self) -> tuple[int, int] | None:
+        """Return the free and the total bytes of the work directory's disk; None if they are unknown."""
+        with contextlib.suppress(OSError):
+            if self._work_directory:
+                usage = shutil.disk_usage(self._work_directory)
+                return usage.free, usage.total
+        return None
 
     def _processor_seconds(self) -> dict[tuple[int, float], float]:
         """Return the processor time of each process of the tasks, by process id and start time."""
@@ -100,6 +111,7 @@ class AgentState:
             cpu=load.cpu,
             own=load.own,
             memory=load.memory,
+            disk=self.load.disk(),
             idle=round(self.assigned.idle(), 3),
             draining=self.listener.draining.is_set(),
             waiting=frozenset((one.task_id, one.attempt) for one in waiting),

@@ -41,7 +41,8 @@ def bus_agent(
         listening=listener.listening,
     )
     presence.follow(process.readiness, resources.clock)
-    state = AgentState(settings.slots, runs, assigned, bus_report, listener, LoadMeter(process.fence_link.pid))
+    meter = LoadMeter(process.fence_link.pid, process.workplace.path)
+    state = AgentState(settings.slots, runs, assigned, bus_report, listener, meter)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, heartbeats are sent,
     # cancellations arrive, results are reported, and newly assigned tasks are returned.
     return process.serve(

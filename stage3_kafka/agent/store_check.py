@@ -1,4 +1,7 @@
-"""Lets an agent start what the store says is its own. Without a start gate, this is a check and no permission."""
+"""Lets an agent start what the store says is its own. Without a start gate, this is a check and no permission.
+
+This is `hgetall` of tiny/agent.py. It also compares attempt and status, because a message may come late or twice.
+"""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,8 @@
-"""Manager: stores what agents report: starts, results and returned tasks (F-MGR-01, F-MGR-02)."""
+"""Manager: stores what agents report: starts, results and returned tasks (F-MGR-01, F-MGR-02).
+
+`step` is the loop of tiny/manager.py, with `ack` for `commit`. `_apply` is its `store`, with scripts that check status
+and attempt before they write.
+"""
 
 import logging
 from collections import Counter
@@ -8,23 +12,17 @@ from common.clock import Clock
 from common.contracts import Message, Queue
 from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.errors import CorruptTask
-from common.domain.messages import LogUpdate, ReturnedAttempt, StartedAttempt, StatusUpdate
+from common.domain.messages import ReturnedAttempt, StartedAttempt, StatusUpdate
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome, task_fields
-from common.process.service import LONG_WAIT, Service, interrupt_of
+from common.process.service import Service, interrupt_of
 from common.store.tasks import TaskStore
 from stage1_mvp.agent.reporter import stored
+from stage3_kafka.manager.batching import MESSAGES, AckTimer
 
 log = logging.getLogger("dts.manager")
-
-MESSAGES = 200
-"""The most messages to take at once. Each can be about many tasks."""
-TAKE_WITHIN = 0.3
-"""How long one step waits for messages, in seconds, if it can't be interrupted or has some to acknowledge."""
-ACK_EVERY = 0.2
-"""Seconds between two acknowledgements. Each costs as much as a message."""
 
 
 class Manager(Service):
@@ -39,29 +37,24 @@ class Manager(Service):
         self, queue: Queue[StatusUpdate], store: TaskStore, manager: str, clock: Clock, *, gated: bool = False
     ) -> None:
         """`gated`: agents use the start gate, so results of attempts that were not granted are refused."""
-        self._queue, self._store, self._by, self._clock = queue, store, manager, clock
+        self._queue, self._store, self._by = queue, store, manager
         self._gated = gated
         self._unapplied: Sequence[Message[StatusUpdate]] = ()
-        self._ack_at = 0.0
-        self._unacknowledged = False
+        self._acks = AckTimer(clock)
         self.interrupt = interrupt_of(queue)
 
     def step(self) -> float:
-        within = LONG_WAIT if self.interrupt and not self._unacknowledged else TAKE_WITHIN
-        self._unapplied = self._unapplied or self._queue.take(MESSAGES, within)
-        quiet = not self._unapplied
-        if self._unapplied:
+        within = self._acks.longest_wait(interruptible=bool(self.interrupt))
+        messages = self._unapplied = self._unapplied or self._queue.take(MESSAGES, within)
+        if messages:
             failpoint("updates-received")
-            self._apply_all(self._unapplied)
-            self._unapplied, self._unacknowledged = (), True
+            self._apply_all(messages)
+            self._unapplied, self._acks.owed = (), True
             failpoint("updates-stored")
-        if quiet or self._clock.monotonic() >= self._ack_at:
+        if not messages or self._acks.due():
             # Even without messages, because invalid ones were moved to the dead letters.
             self._queue.ack()
-            if self._unacknowledged:
-                self._unacknowledged = False
-                failpoint("updates-acknowledged")
-            self._ack_at = self._clock.monotonic() + ACK_EVERY
+            self._acks.restart()
         return 0
 
     def close(self) -> None:
@@ -121,26 +114,3 @@ class Manager(Service):
 
 def _of(task: Task | Attempt) -> tuple[str, int]:
     return task.task_id, task.attempt
-
-
-class LogWriter(Service):
-    """Stores output. It has its own queue, so that much output never delays results."""
-
-    name = "log-writer"
-
-    def __init__(self, queue: Queue[LogUpdate], store: TaskStore, manager: str) -> None:
-        self._queue, self._store, self._by = queue, store, manager
-        self._unwritten: Sequence[Message[LogUpdate]] = ()
-        self.interrupt = interrupt_of(queue)
-
-    def step(self) -> float:
-        within = LONG_WAIT if self.interrupt else TAKE_WITHIN
-        self._unwritten = self._unwritten or self._queue.take(MESSAGES // 10, within)
-        if self._unwritten:
-            self._store.log([message.body.chunk for message in self._unwritten], self._by)
-            self._unwritten = ()
-        self._queue.ack()
-        return 0
-
-    def close(self) -> None:
-        self._queue.close()

@@ -4,6 +4,7 @@ import codecs
 import re
 import threading
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Protocol
 from urllib.parse import urlsplit
 
@@ -13,8 +14,10 @@ from common.clock import Clock
 from common.domain.errors import BadSetting, Unavailable
 from common.domain.phrases import phrase
 from common.domain.text import trimmed
+from common.process.plugins import Hook
 from common.process.settings import Settings
 from common.process.tokens import NAME, Role, Token, Tokens
+from common.service.tasks import TaskService
 from dts_client.tls import is_loopback
 from stage4_api.api.problems import (
     FORBIDDEN,
@@ -35,7 +38,7 @@ MAX_CALLERS = 10_000
 
 
 class StoredTokens(Protocol):
-    """Tokens in the store, which a plug-in provides. Lookups raise Unavailable if they can't be checked now."""
+    """Tokens in the store, which stage 5 provides. Lookups raise Unavailable if they can't be checked now."""
 
     def whose(self, secret: str) -> Token | None:
         """Return the token with this secret."""
@@ -48,7 +51,7 @@ class StoredTokens(Protocol):
 
 
 class Logins(Protocol):
-    """The sessions of people who have logged in, which a plug-in provides. A session works like a token."""
+    """The sessions of people who have logged in, which stage 5 provides. A session works like a token."""
 
     def is_session(self, secret: str) -> bool:
         """Return whether a secret has the form of a session's."""
@@ -59,9 +62,12 @@ class Logins(Protocol):
     def end(self, secret: str) -> None:
         """End a session, because its person logs out. Raises Unavailable."""
 
+    def roles(self) -> set[Role]:
+        """Return the roles that people can get."""
+
 
 class RunnerRules(Protocol):
-    """What the role runner may do, which a plug-in provides. Without one it may do nothing."""
+    """What the role runner may do, which stage 5 provides. Without it, runners may do nothing."""
 
     def allows(self, route: str) -> bool:
         """Return whether runners may use a route or page, like `GET /api/v1/tasks/{taskId}`."""
@@ -99,6 +105,10 @@ class AccessControl:
         """Return why the file of tokens can't be read, in which case all requests are refused; '' if it can."""
         why = self._tokens.unread()
         return why and phrase("access.unread", "the API can't read its file of tokens: {}. Its log names the file", why)
+
+    def configured_roles(self) -> set[Role]:
+        """Return the roles of the valid tokens in the file, and of the groups that can log in."""
+        return self._tokens.roles() | (self.logins.roles() if self.logins else set())
 
     def check_caller(self, headers: Headers) -> None:
         """Refuse requests that web pages of others send through a browser on this machine. Call it if `open`.
@@ -208,6 +218,20 @@ class AccessControl:
     def _refusal(self, kind: ProblemType, detail: str, token: str = "") -> Problem:
         self._refused(kind.code, token)
         return Problem(kind, detail)
+
+
+_Refused = Callable[[str, str], object]
+_STORED_TOKENS = Hook[Callable[[TaskService, Clock], StoredTokens]]("stored_tokens")
+_LOGINS = Hook[Callable[[Path, TaskService, Settings, Clock, _Refused], Logins]]("logins")
+_RUNNER_RULES = Hook[Callable[[], RunnerRules]]("runner_rules")
+
+
+def create_access_control(service: TaskService, settings: Settings, clock: Clock, refused: _Refused) -> AccessControl:
+    """Create it with the stored tokens, runners and logins of stage 5. Raises BadSetting."""
+    config = settings.oidc_config
+    logins = _LOGINS.target(config, service, settings, clock, refused) if config else None
+    stored = _STORED_TOKENS.target(service, clock)
+    return AccessControl(settings, clock, refused, stored, _RUNNER_RULES.target(), logins=logins)
 
 
 class RateLimiter:

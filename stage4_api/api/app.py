@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Sequence
 from contextlib import nullcontext, suppress
+from dataclasses import replace
 from functools import cache, partial
 from typing import Any, Protocol
 
@@ -22,19 +23,8 @@ from common.process.plugins import plugin_modules
 from common.process.settings import Settings
 from common.process.tokens import Role
 from common.service.tasks import TaskService
-from stage4_api.api import (
-    agents,
-    audit,
-    bulk,
-    docs,
-    history,
-    output,
-    schedules,
-    system,
-    tasks,
-    workflows,
-)
-from stage4_api.api.access import AccessControl, bearer_token
+from stage4_api.api import agents, audit, bulk, docs, history, output, schedules, system, tasks, workflows
+from stage4_api.api.access import AccessControl, bearer_token, create_access_control
 from stage4_api.api.denial_log import DenialLog
 from stage4_api.api.openapi import openapi
 from stage4_api.api.problems import BAD_PATH, NOT_FOUND, Problem
@@ -134,11 +124,7 @@ def create_app(
     """
     routes = [*ROUTES, *more]
     refusals = DenialLog(service, settings.api, clock)
-    stored, config = _from_plugin("STORED_TOKENS"), settings.oidc_config
-    logins = _from_plugin("LOGINS")(config, service, settings, clock, refusals.note) if config else None
-    access = AccessControl(
-        settings, clock, refusals.note, stored and stored(service, clock), _from_plugin("RUNNER_RULES"), logins=logins
-    )
+    access = create_access_control(service, settings, clock, refusals.note)
     app = Api("dts.api", static_folder=None)
     app.access, app.refusals = access, refusals
     app.context = Context(
@@ -173,11 +159,6 @@ def _most_waiting(settings: Settings) -> int:
     return resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 4
 
 
-def _from_plugin(name: str) -> Any:
-    """Return what the `access.py` of a plug-in defines under this name, or None."""
-    return next((getattr(module, name) for module in plugin_modules("access") if hasattr(module, name)), None)
-
-
 def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> None:
     largest = min(route.body.largest or settings.api_body, settings.api_body) if route.body else 1024
     endpoint = f"{route.method} {route.path}"
@@ -191,6 +172,7 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         query = parse_query(route.query, sent.args)
         raw = read_body(sent, largest, route.body)
         admin = token.role is Role.ADMIN if token else access.open
+        caller.set(replace(caller.get(), admin=admin))
         ids, body = parse_path(path, route.ids), parse_body(route.body, raw)
         request = Request(ids, query, body, sent.headers, by, name, jobs, admin)
         # Health checks are answered even if the API is busy.
@@ -214,7 +196,8 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
         g.request_id = given if REQUEST_ID.fullmatch(given) else ids.new()
         request_id.set(g.request_id)
         header = request.headers.get
-        caller.set(Caller(request.remote_addr or "").in_trace(header("traceparent", ""), header("tracestate", "")))
+        who = Caller(request.remote_addr or "", admin=False)
+        caller.set(who.in_trace(header("traceparent", ""), header("tracestate", "")))
         g.begun = time.perf_counter()
         if access.open:
             access.check_caller(request.headers)

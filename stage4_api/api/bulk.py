@@ -6,6 +6,7 @@ from typing import Any
 from common.domain.errors import InvalidTask, Unanswered
 from common.domain.status import Answer
 from common.domain.task import Submission
+from common.domain.tracing import acting_as
 from common.service.operations import role_of
 from common.service.schedules import Document
 from common.service.store_service import StoreService
@@ -21,16 +22,7 @@ from stage4_api.api.problems import (
     task_not_found,
 )
 from stage4_api.api.requests import json_body
-from stage4_api.api.routes import (
-    Body,
-    Context,
-    Handler,
-    Reply,
-    Request,
-    ResponseSpec,
-    Route,
-    retry_once,
-)
+from stage4_api.api.routes import Body, Context, Handler, Reply, Request, ResponseSpec, Route, retry_once
 from stage4_api.api.tasks import log_outcomes, retry_response, with_task_id
 
 
@@ -83,7 +75,9 @@ def retry_tasks(context: Context, request: Request) -> Reply:
     """Run many tasks again, by their ids or by a filter. 200: it waits to run again; 409: refused."""
 
     def retry(ids: Sequence[str]) -> Sequence[Answer]:
-        answers = context.service.retry(ids, request.by)
+        # A filter names no run, even if it finds only one (docs/security.md).
+        with acting_as(admin=request.admin and "task_ids" in request.body.model_fields_set):
+            answers = context.service.retry(ids, request.by)
         log_outcomes("retried", request, zip(answers, ids, strict=True))
         return answers
 

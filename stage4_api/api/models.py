@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from pydantic import BaseModel, ConfigDict, JsonValue
+from pydantic import BaseModel, ConfigDict, Field, JsonValue
 
 from common.domain.names import TaskId
 from common.domain.result import Reason
@@ -41,6 +41,13 @@ class Cancelled(ApiModel):
     cancel_requested: bool
 
 
+class RunWarning(ApiModel):
+    """Something that a run has lost. Its `kind` is agent-left-out, artifact-dropped, restarted, or a later one."""
+
+    kind: str
+    message: str
+
+
 class Logs(ApiModel):
     """The addresses of a task's output and, on request, the end of the output."""
 
@@ -71,6 +78,7 @@ class TaskApproval(ApiModel):
     comment: str | None
     retried_by: str | None
     scheduled_by: list[str]
+    written_by: list[str] = Field(default_factory=list)
 
 
 class JobRun(ApiModel):
@@ -120,6 +128,9 @@ class TaskDocument(TaskSpec):
     late_at: str | None = None
     """With `lateAfter`: when it is late unless it has ended."""
     late: bool = False
+    warnings: list[RunWarning] = Field(default_factory=list)
+    is_trusted: bool = Field(False, alias="trusted")
+    """Whether an admin submitted it, or wrote what it runs. Only the server decides that."""
     job: JobRun | None = None
     started_at: str | None
     finished_at: str | None

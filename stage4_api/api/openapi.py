@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import Any
 
-from pydantic import BaseModel
-from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode, models_json_schema
+from pydantic import BaseModel, TypeAdapter
+from pydantic.json_schema import GenerateJsonSchema, JsonSchemaMode
 
 from common.domain.coercion import widen_schema
 from common.domain.task import Submission
@@ -153,7 +153,7 @@ def _header(about: str) -> dict[str, Any]:
 
 def _schemas(routes: Sequence[Route]) -> dict[str, Any]:
     taken: set[type[BaseModel]] = {Submission} | {route.body.model for route in routes if route.body}
-    given: set[type[BaseModel]] = {models.Problem}
+    given: set[type] = {models.Problem}
     given |= {returns.model for route in routes for returns in route.answers.values() if returns.model}
     queries = {route.query for route in routes if route.query is not NoQuery}
     # Queries are lists of parameters, so only the schemas that they refer to are needed.
@@ -162,10 +162,13 @@ def _schemas(routes: Sequence[Route]) -> dict[str, Any]:
     return {name: found[name] for name in sorted(set(found) - {one.__name__ for one in queries})}
 
 
-def _defined(wanted: Iterable[type[BaseModel]], mode: JsonSchemaMode) -> dict[str, Any]:
+def _defined(wanted: Iterable[type], mode: JsonSchemaMode) -> dict[str, Any]:
     ordered = sorted(wanted, key=lambda model: model.__name__)
-    _, found = models_json_schema(
-        [(model, mode) for model in ordered], by_alias=True, ref_template=REF, schema_generator=_Schema
+    _, found = TypeAdapter.json_schemas(
+        [(model, mode, TypeAdapter(model)) for model in ordered],
+        by_alias=True,
+        ref_template=REF,
+        schema_generator=_Schema,
     )
     return dict(found.get("$defs", {}))
 
@@ -175,6 +178,9 @@ class _Schema(GenerateJsonSchema):
 
     def field_title_should_be_set(self, schema: Any) -> bool:
         return False
+
+    def typed_dict_schema(self, schema: Any) -> dict[str, Any]:
+        return super().typed_dict_schema(schema) | {"additionalProperties": False}
 
     def dict_schema(self, schema: Any) -> dict[str, Any]:
         found = super().dict_schema(schema)

@@ -39,7 +39,7 @@ def route_for(
 def plain_route(
     method: Callable[..., Any],
     answer: ResponseSpec,
-    reply: Callable[[Any, str], Document] = lambda result, _: result,
+    reply: Callable[[Any, str], Mapping[str, object]] = lambda result, _: result,
     **options: Unpack[RouteOptions],
 ) -> Route:
     """Return the route of an operation that needs no handler of its own.

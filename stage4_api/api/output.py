@@ -17,11 +17,11 @@ from common.service.store_service import StoreService
 from common.store.reading import Progress
 from stage4_api.api import models, requests
 from stage4_api.api.access import Logins
+from stage4_api.api.long_polling import preferred_wait
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import BAD_HEADER, CORRUPT_TASK, NOT_FOUND, TOO_MANY_STREAMS, Problem
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, Route, encode_json
 from stage4_api.api.task_watcher import OutputWatch
-from stage4_api.api.tasks import preferred_wait
 
 log = logging.getLogger("dts.api")
 

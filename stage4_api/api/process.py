@@ -4,10 +4,10 @@ import logging
 from collections.abc import Callable
 
 from common.domain.errors import Unavailable
-from common.process.member import RegisteredProcess
-from common.process.resources import Resources
 from common.process.service import Service
 from common.service.tasks import TaskService
+from common.startup.member import RegisteredProcess
+from common.startup.resources import Resources
 from stage4_api.api.server import ApiServer
 
 log = logging.getLogger("dts.api")

@@ -4,7 +4,6 @@ import re
 import zlib
 from codecs import BOM_UTF8
 from collections.abc import Mapping
-from datetime import datetime
 from difflib import get_close_matches
 from functools import cache, partial
 from typing import Annotated, Any, Literal, Self, get_origin
@@ -20,14 +19,15 @@ from werkzeug.exceptions import ClientDisconnected, RequestEntityTooLarge
 from common.domain.coercion import EXTENSION, parse_json, validate_json
 from common.domain.errors import BadText, InvalidCalendar, InvalidJob, InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.fields import Instant, text_encoding
-from common.domain.job_patterns import MAX_PATTERNS, PATTERN
 from common.domain.names import TagAsked, TaskId, error_message
 from common.domain.phrases import phrase
 from common.domain.query import Query
+from common.domain.stage5.job_patterns import MAX_PATTERNS, PATTERN
 from common.domain.status import Status
 from common.domain.syntax.json_reader import load_json, split_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey
 from common.domain.text import json_document
+from common.domain.timestamps import to_seconds
 from stage4_api.api import problems
 from stage4_api.api.problems import Problem
 from stage4_api.api.routes import IN_PATH, ApiModel, Body
@@ -212,7 +212,7 @@ class Listing(BaseModel):
     def query(self) -> Query:
         """Return it as a query for the service."""
         tags = dict(tag.split(":", 1) for tag in self.tag)
-        since, until = (datetime.fromisoformat(one).timestamp() if one else None for one in (self.since, self.until))
+        since, until = (to_seconds(one) if one else None for one in (self.since, self.until))
         oldest = self.order == "oldest"
         return Query(self.status, self.type, self.name, self.agent, tags, oldest, self.search, since, until, self.job)
 

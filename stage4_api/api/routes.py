@@ -173,7 +173,8 @@ class ResponseSpec:
     """A successful response of a route."""
 
     about: str
-    model: type[BaseModel] | None = None
+    model: type | None = None
+    """A pydantic model or, if an operation returns the same object, its TypedDict (from typing_extensions)."""
     content_type: str = "application/json"
     headers: Mapping[str, str] = field(default_factory=dict)
 

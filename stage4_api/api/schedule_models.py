@@ -9,6 +9,7 @@ from common.domain.names import TaskId
 from common.domain.schedules.schedule import Schedule, ScheduleId, Timetable
 from common.domain.status import Status
 from common.domain.workflows.workflow import WorkflowId
+from stage4_api.api.models import RunWarning
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 
@@ -40,6 +41,7 @@ class SchedulePreview(Timetable):
     workflow: Any = None
     notify: Any = None
     late_after: Any = None
+    start_by_next: Any = None
     after: Instant | None = Field(None, description="show times after this one; by default after now")
     count: int = Field(5, ge=1, le=100, description="how many times to show")
 
@@ -107,6 +109,7 @@ class ScheduleRun(BaseModel):
     finishedAt: str | None = None  # noqa: N815  the name in JSON
     reason: str | None = None
     exitCode: int | None = None  # noqa: N815  the name in JSON
+    warnings: list[RunWarning] = Field(default_factory=list)
 
 
 class ScheduleDocument(BaseModel):

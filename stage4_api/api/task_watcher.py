@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Generic, TypeVar
 
 from common.clock import Clock
+from common.domain.batches import batches
 from common.domain.errors import DtsError
 from common.service.hints import HintListener
 from common.service.tasks import TaskService
@@ -104,8 +105,8 @@ class TaskWatcher(Generic[T]):
         with self._changed:
             task_ids = list(self._waiting)
         try:
-            for first in range(0, len(task_ids), BATCH_SIZE):
-                self._note(task_ids[first : first + BATCH_SIZE])
+            for batch in batches(task_ids, BATCH_SIZE):
+                self._note(batch)
         except DtsError as error:
             # Waiting requests read their task themselves when their time is over.
             log.debug("can't check the tasks that requests wait for: %s", error)

@@ -1,20 +1,21 @@
-"""Routes for tasks: submit, read, cancel, retry and list. bulk.py has those for many tasks in one request."""
+"""Routes for tasks: submit, read, cancel, retry and list. bulk.py has those for many tasks in one request.
+
+`submit_task` and `get_task` are `submit` and `get` of tiny/api.py. Each call of `context.service` is an RPC call.
+"""
 
 import logging
-import re
 from collections.abc import Iterable
 from typing import Any
 
 from common.domain.errors import InvalidTask, Unanswered
-from common.domain.responses import LARGEST_RESULT
 from common.domain.status import Answer, Status
 from common.domain.task import MAX_CONTENT, Submission
 from common.process.logs import log_by_outcome
 from common.service.documents import task_document
 from common.service.schedules import Document
 from common.service.store_service import StoreService
-from common.store.reading import Progress
 from stage4_api.api import models, requests
+from stage4_api.api.long_polling import awaited_task, preferred_wait
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import (
     ALREADY_FINAL,
@@ -31,23 +32,10 @@ from stage4_api.api.problems import (
     Problem,
     task_not_found,
 )
-from stage4_api.api.routes import (
-    Body,
-    Context,
-    Reply,
-    Request,
-    ResponseSpec,
-    encode_json,
-    is_not_modified,
-    retry_once,
-)
+from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
 
 log = logging.getLogger("dts.api.tasks")
 
-LONGEST_WAIT = 60
-"""The longest time that a request can wait, in seconds."""
-LATE = 2.0
-"""How many seconds a request that waited for a task's end also waits for the rest of its output."""
 LOCATION = {"Location": "the address of the task"}
 
 
@@ -84,10 +72,8 @@ def get_task(context: Context, request: Request) -> Reply:
     waited = preferred_wait(request)
     if not waited:
         return Reply(task)
-    deadline = context.clock.monotonic() + waited
-    while not _is_awaited(request, task) and _wait(context, request, task, deadline):
-        task = _task(context, request)
-    return Reply(_with_output(context, request, task), headers={"Preference-Applied": f"wait={waited}"})
+    task = awaited_task(context, request, task, waited, lambda: _task(context, request))
+    return Reply(task, headers={"Preference-Applied": f"wait={waited}"})
 
 
 def cancel_task(context: Context, request: Request) -> Reply:
@@ -146,54 +132,6 @@ def retry_response(task_id: str, answer: Answer) -> Document:
 def log_outcomes(what: str, request: Request, answers: Iterable[tuple[Answer, str]]) -> None:
     """Log who changed which tasks. `answers` are pairs of answer and task id."""
     log_by_outcome(log, f"{what} by {request.by}", [(answer, task_id, 0) for answer, task_id in answers])
-
-
-def preferred_wait(request: Request) -> int:
-    """Return how many seconds the client wants to wait (RFC 7240); 0 if the header is missing or invalid."""
-    if "Prefer" not in request.headers:
-        return 0
-    header = ",".join(request.headers.getlist("Prefer"))
-    found = re.search(r'(?:^|[,;]\s*)wait\s*=\s*"?(\d{1,9})"?\s*(?:$|[,;])', header)
-    return min(int(found[1]), LONGEST_WAIT) if found else 0
-
-
-def _output_is_late(task: Document) -> bool:
-    """Return whether the result is only an excerpt because the rest of the output has not arrived yet."""
-    return "result" in task["truncated"] and task["outputBytes"] <= min(LARGEST_RESULT, task["outputLimit"])
-
-
-def _with_output(context: Context, request: Request, task: Document) -> Document:
-    """Wait for the rest of the output, which is sent separately and can arrive a moment after the task's end."""
-    deadline = context.clock.monotonic() + LATE
-    while (
-        Status(task["status"]).final
-        and _output_is_late(task)
-        and context.clock.monotonic() < deadline
-        and not context.clock.wait(context.stopping, 0.05)
-    ):
-        task = _task(context, request)
-    return task
-
-
-def _wait(context: Context, request: Request, task: Document, deadline: float) -> bool:
-    """Rest until there may be what the client waits for. Returns False if the request can't wait (any longer)."""
-    if "If-None-Match" not in request.headers:
-        return context.wait_for_end(task["taskId"], deadline)
-    left = deadline - context.clock.monotonic()
-    if left <= 0 or context.stopping.is_set():
-        return False
-    with context.resting() as rests:
-        if rests:
-            progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
-            context.follower.wait(task["taskId"], progress, left)
-        return rests
-
-
-def _is_awaited(request: Request, task: Document) -> bool:
-    """Return whether the client waits for this: a change, or the task's end."""
-    if "If-None-Match" in request.headers:
-        return not is_not_modified(request.headers, encode_json(task))
-    return Status(task["status"]).final
 
 
 def _task(context: Context, request: Request) -> Document:

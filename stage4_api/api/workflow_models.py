@@ -7,7 +7,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from common.domain.names import TaskId
 from common.domain.status import Status
 from common.domain.workflows.workflow import WorkflowId
-from stage4_api.api.models import ApprovalState, JobRun
+from stage4_api.api.models import ApprovalState, JobRun, RunWarning
 from stage4_api.api.requests import IN_DIGITS
 from stage4_api.api.routes import ApiModel
 
@@ -74,6 +74,7 @@ class WorkflowTask(ApiModel):
     waits_for: str | None
     """The name of a task that it needs and that has not ended."""
     approval: ApprovalState | None = None
+    warnings: list[RunWarning] = Field(default_factory=list)
 
 
 class WorkflowSummary(ApiModel):
@@ -90,6 +91,7 @@ class WorkflowSummary(ApiModel):
     late_at: str | None = None
     """With `lateAfter`: when it is late unless it has ended."""
     late: bool = False
+    warnings: list[RunWarning] = Field(default_factory=list)
     counts: dict[Status, int]
 
 

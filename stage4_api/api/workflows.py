@@ -7,6 +7,7 @@ from common.service.schedules import Document
 from common.service.store_service import StoreService
 from dts_client.workflows import last_to_end
 from stage4_api.api import workflow_models as models
+from stage4_api.api.long_polling import preferred_wait
 from stage4_api.api.operation_routes import page_of, plain_route, route_for
 from stage4_api.api.problems import (
     ID_TAKEN,
@@ -22,7 +23,6 @@ from stage4_api.api.problems import (
 )
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
-from stage4_api.api.tasks import preferred_wait
 
 
 def submit_workflow(context: Context, request: Request) -> Reply:

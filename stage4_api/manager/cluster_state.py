@@ -3,26 +3,30 @@
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from itertools import starmap
+from math import inf
+from typing import Any
 
 from common.clock import Clock
 from common.contracts import Beats, Bus, Info, Registry
 from common.domain.messages import Heartbeat
 from common.domain.notify_headers import hide_headers_in
 from common.domain.notify_urls import hide_urls_in
+from common.domain.overview import Cluster, Destination, Leader, Letter, Load, Member
+from common.messaging.dead_letters import DeadLetter, DeadLetters
+from common.process.service import Service
 from common.process.settings import Settings
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
-from common.service.schedules import Document
-from common.transports.dead_letters import DeadLetter, DeadLetters
 from stage4_api.manager.poller import Poller
 
 OFFICE = "scheduler"
 GROUPS = {"schedulers": "live-schedulers", "managers": "live-managers", "apis": "live-apis"}
+MAX_AGE = 2.0
+"""How many seconds old the result of `vitals` may be."""
 LETTERS = 100
 """How many dead letters to show."""
 LONGEST = 2000
 """How many characters of each to show."""
-MEMBER = ("boot", "host", "pid", "url")
-"""The properties of a member to show."""
 
 
 @dataclass(frozen=True)
@@ -56,46 +60,56 @@ class ClusterState:
         self._letters = Poller("letters", self._dead_letters, clock, 2.0)
 
     @property
-    def pollers(self) -> Sequence[Poller]:
+    def pollers(self) -> Sequence[Service]:
         """Services that read only while the state is asked for."""
         return self._registry, self._bus, self._loads, self._letters
 
-    def latest(self) -> Document:
+    def latest(self) -> Cluster:
         """Return the latest known state. Never blocks for long, and raises nothing."""
-        members, registry = self._registry.latest()
-        traffic, bus = self._bus.latest()
-        loads, _ = self._loads.latest()
-        letters, _ = self._letters.latest()
-        unknown: Document = dict.fromkeys(GROUPS) | {"leader": None}
-        kinds = self._sources.kinds
+        cluster = self._state(inf, with_bus=True)
+        cluster["letters"], _ = self._letters.latest()
+        return cluster
+
+    def vitals(self) -> Cluster:
+        """Like `latest`, for rare checks: never an old state, and without dead letters or a bus that is the store."""
+        return self._state(MAX_AGE, with_bus=bool(self._sources.settings.kafka))
+
+    def _state(self, max_age: float, *, with_bus: bool) -> Cluster:
+        found, registry = self._registry.latest(max_age)
+        traffic, bus = self._bus.latest(max_age) if with_bus else (None, None)
+        loads, _ = self._loads.latest(max_age)
+        servers = [registry, bus] if bus else [registry]
+        leader, members = found or (None, {})
         return {
-            **(members or unknown),
+            "leader": leader,
+            "schedulers": members.get("schedulers"),
+            "managers": members.get("managers"),
+            "apis": members.get("apis"),
             "traffic": traffic,
             "loads": loads or {},
-            "letters": letters,
-            "health": [{**health, "kind": kinds[str(health["name"])]} for health in (registry, bus)],
+            "letters": None,
+            "health": [{**health, "kind": self._sources.kinds[health["name"]]} for health in servers],
         }
 
-    def _members(self) -> Document:
+    def _members(self) -> tuple[Leader | None, dict[str, list[Member]]]:
         registry = self._sources.registry
         leader = registry.leader(OFFICE)
-        found: Document = {"leader": {"scheduler": leader[0], "epoch": leader[1]} if leader else None}
-        for name, group in GROUPS.items():
-            found[name] = [_member(member, info) for member, info in sorted(registry.members(group).items())]
+        found = {name: list(starmap(_member, sorted(registry.members(one).items()))) for name, one in GROUPS.items()}
         addresses = _addresses(registry.members(provider_group(TASK_MANAGER)))
-        found["managers"] = [one | {"address": addresses.get(one["name"])} for one in found["managers"]]
-        return found
+        for manager in found["managers"]:
+            manager["address"] = addresses.get(manager["name"])
+        return {"scheduler": leader[0], "epoch": leader[1]} if leader else None, found
 
-    def _traffic(self) -> list[Document]:
+    def _traffic(self) -> list[Destination]:
         return [{"name": one.name, "waiting": one.waiting, "sent": one.sent} for one in self._sources.bus.traffic()]
 
-    def _heartbeats(self) -> dict[str, Document]:
+    def _heartbeats(self) -> dict[str, Load]:
         if self._beats is None:
             self._beats = self._sources.bus.beats()
         beats = {**self._beats.look(0.2), **self._sources.more_heartbeats()}
         return {agent: _load(beat, age) for agent, (beat, age) in beats.items()}
 
-    def _dead_letters(self) -> list[Document]:
+    def _dead_letters(self) -> list[Letter]:
         with ExitStack() as opened:
             lists = [opened.enter_context(closing(one)) for one in self._sources.letters()]
             found = [letter for one in lists for letter in one.newest(LETTERS)]
@@ -111,20 +125,26 @@ def _addresses(members: Mapping[str, Info]) -> dict[str, str]:
     }
 
 
-def _member(name: str, info: Info) -> Document:
-    return {"name": name} | {key: info.get(key) for key in MEMBER}
+def _member(name: str, info: Mapping[str, Any]) -> Member:
+    return Member(name=name, boot=info.get("boot"), host=info.get("host"), pid=info.get("pid"), url=info.get("url"))
 
 
-def _load(beat: Heartbeat, age: float) -> Document:
+def _load(beat: Heartbeat, age: float) -> Load:
     return {
-        **{name: getattr(beat, name) for name in ("running", "free", "cpu", "own", "memory", "idle", "draining")},
+        "running": beat.running,
+        "free": beat.free,
+        "cpu": beat.cpu,
+        "own": beat.own,
+        "memory": beat.memory,
+        "idle": beat.idle,
+        "draining": beat.draining,
+        "disk": list(beat.disk) if beat.disk else None,
         "waiting": len(beat.waiting),
         "age": round(age, 2),
     }
 
 
-def _letter(letter: DeadLetter) -> Document:
-    body = hide_urls_in(hide_headers_in(letter.body)).encode(errors="replace").decode()
+def _letter(one: DeadLetter) -> Letter:
+    body = hide_urls_in(hide_headers_in(one.body)).encode(errors="replace").decode()
     cut = body if len(body) <= LONGEST else f"{body[:LONGEST]}…"
-    shown = {"queue": letter.queue, "at": letter.at, "reason": letter.reason, "id": letter.id, "body": cut}
-    return shown | {"key": letter.key, "whole": letter.whole}
+    return Letter(queue=one.queue, at=one.at, reason=one.reason, id=one.id, body=cut, key=one.key, whole=one.whole)

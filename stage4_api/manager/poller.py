@@ -2,12 +2,15 @@
 
 import threading
 from collections.abc import Callable
-from typing import Any
+from math import inf
+from typing import Generic, TypeVar
 
 from common.clock import Clock
 from common.domain.errors import DtsError
+from common.domain.overview import Health
 from common.process.service import UNTIL_WOKEN, Service
 
+T = TypeVar("T")
 FIRST = 1.0
 """How many seconds the first caller waits for a value."""
 DEMAND_CHECK_INTERVAL = UNTIL_WOKEN
@@ -16,11 +19,11 @@ REST = 0.5
 """Seconds between two reads."""
 
 
-class Poller(Service):
+class Poller(Service, Generic[T]):
     """Calls `read` as long as the value is asked for. Thread-safe."""
 
     def __init__(
-        self, name: str, read: Callable[[], Any], clock: Clock, every: float = REST, first: float = FIRST
+        self, name: str, read: Callable[[], T], clock: Clock, every: float = REST, first: float = FIRST
     ) -> None:
         """`every`: seconds between two reads. `first`: how many seconds the first caller waits for a value."""
         self.name = f"poller-{name}"
@@ -29,7 +32,7 @@ class Poller(Service):
         self._wanted, self._resting = threading.Event(), False
         self.wakeup: threading.Event = threading.Event()
         self._changed = threading.Condition()
-        self._value: Any = None
+        self._value: T | None = None
         self._why: str | None = None
         self._at = self._asked_at = 0.0
         self._took = 0.0
@@ -52,21 +55,22 @@ class Poller(Service):
             self._changed.notify_all()
         return self._every
 
-    def latest(self) -> tuple[Any, dict[str, Any]]:
-        """Return the latest value, None if it can't be read, and the source's health: name, ok, why, age, took.
+    def latest(self, max_age: float = inf) -> tuple[T | None, Health]:
+        """Return the latest value, None if it can't be read, and the source's health.
 
-        Blocks for a moment before the first value is there, and not at all afterwards.
+        Blocks for a moment before the first value is there, or if nobody has asked for `max_age` seconds.
         """
+        outdated = self._at if self._resting and self._clock.monotonic() - self._at > max_age else None
         self._wanted.set()
         if self._resting:
             self.wakeup.set()
         with self._changed:
-            self._changed.wait_for(lambda: self._why is not None, self._first)
+            self._changed.wait_for(lambda: self._why is not None and self._at != outdated, self._first)
             if self._why is None:
                 return None, {"name": self._source, "ok": False, "why": "no answer", "age": None, "took": None}
             now = self._clock.monotonic()
             # If a read hangs, the value may be long out of date.
             hangs = self._asked_at > self._at and now - self._asked_at > 2 * FIRST
             why = self._why or ("no answer" if hangs else "")
-            times = {"age": round(now - self._at, 3), "took": round(self._took, 4)}
-            return self._value, {"name": self._source, "ok": not why, "why": why, **times}
+            age, took = round(now - self._at, 3), round(self._took, 4)
+            return self._value, {"name": self._source, "ok": not why, "why": why, "age": age, "took": took}

@@ -1,24 +1,26 @@
 """Operations over RPC: task-managers serve them, task-apis and agents call them.
 
+`methods` is the TaskService of tiny/manager.py, and RemoteService is `manager.root` of tiny/api.py.
 The declaration of an operation says how its arguments and its result are sent; see common.service.operations.
 """
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from common.clock import Clock
 from common.contracts import Registry
 from common.domain.errors import BadSetting
 from common.process.failpoints import failpoint
 from common.process.settings import Settings
-from common.rpc.client import Providers, RpcClient, RpcConnection
+from common.rpc.client import Providers, RpcClient
+from common.rpc.connections import RpcConnection
 from common.rpc.providers import TASK_MANAGER
 from common.rpc.server import Methods
 from common.service.codecs import LOG, Codec
-from common.service.operations import CallSpec, Parameters
-from common.service.store_service import OPERATIONS, all_operations
-from common.service.tasks import TaskService
+from common.service.operations import CallSpec, Operation, Parameters
+from common.service.store_service import all_operations
+from common.service.tasks import ServiceProxy, TaskService
 
 __all__ = ["CallSpec", "Codec", "ManagerClient", "RemoteService", "methods"]
 
@@ -60,24 +62,13 @@ def methods(service: TaskService) -> Methods:
     return {call.name: partial(serve, getattr(service, name), call, call.parameters) for name, call in calls.items()}
 
 
-# For mypy it has the methods of TaskService. At run time, it creates each one on first use.
-if TYPE_CHECKING:
-    _Declared = TaskService
-else:
-    _Declared = object
-
-
-class RemoteService(_Declared):
+class RemoteService(ServiceProxy):
     """TaskService on any task-manager. Thread-safe; raises its errors, and Unavailable if none can be reached."""
 
     def __init__(self, caller: RpcClient) -> None:
         self._caller = caller
 
-    def __getattr__(self, name: str) -> Callable[..., Any]:
-        # Plug-ins are loaded last, because agents don't need them.
-        operation = None if name.startswith("_") else OPERATIONS.get(name) or all_operations().get(name)
-        if operation is None:
-            raise AttributeError(name)
+    def _method(self, operation: Operation) -> Callable[..., Any]:
         call = operation.call
 
         def ask(*given: Any, **named: Any) -> Any:
@@ -88,6 +79,4 @@ class RemoteService(_Declared):
             private = {"private": True} if call.private and call.private(payload) else {}
             return call.result.read(self._caller.call(call.name, payload, again=again, **private))
 
-        # The next call finds it without __getattr__.
-        setattr(self, name, ask)
         return ask

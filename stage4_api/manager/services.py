@@ -6,10 +6,10 @@ from collections.abc import Sequence
 
 from common.contracts import Registration, Registry
 from common.process.plugins import plugin_modules
-from common.process.resources import Resources
 from common.process.service import UNTIL_WOKEN, Service
 from common.rpc.providers import TASK_MANAGER, register_provider
 from common.rpc.server import Methods, RpcServer
+from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 
 EVERY = 10.0

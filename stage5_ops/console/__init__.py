@@ -1,1 +1,1 @@
-"""The web console of task-api: pages at `/` that show the system and let operators act."""
+"""The frame of the web console: sessions, checks of requests, texts, formats, and updates of open pages."""

@@ -8,6 +8,7 @@ import urllib3
 
 from common.clock import Clock
 from common.domain.errors import Unavailable
+from dts_client.tls import trusting
 from stage4_api.manager.poller import Poller
 
 EVERY, SOON = 5.0, 0.4
@@ -16,15 +17,16 @@ WITHIN = urllib3.Timeout(connect=2, read=5)
 WORST_FIRST = ("critical", "warning", "info")
 
 
-def alert_poller(prometheus: str, clock: Clock) -> Poller:
+def alert_poller(prometheus: str, clock: Clock) -> Poller[Sequence[Mapping[str, str]]]:
     """Return a service that reads the alerts while somebody looks at them."""
     return Poller("alerts", lambda: firing_alerts(prometheus), clock, EVERY, SOON)
 
 
 def firing_alerts(prometheus: str) -> Sequence[Mapping[str, str]]:
     """Return the firing alerts, the most severe first. Raises Unavailable."""
+    context = trusting() if prometheus.startswith("https:") else None
     try:
-        with urllib3.PoolManager(timeout=WITHIN, retries=False) as pool:
+        with urllib3.PoolManager(timeout=WITHIN, retries=False, ssl_context=context) as pool:
             answer = pool.request("GET", f"{prometheus.rstrip('/')}/api/v1/alerts")
             found = json.loads(answer.data)["data"]["alerts"]
             shown = [_alert_row(one) for one in found if one["state"] == "firing"]

@@ -13,8 +13,9 @@ from flask import g, has_request_context
 
 from common.clock import Clock
 from common.domain.errors import DtsError, Unanswered, Unavailable
+from common.service.operations import Operation
 from common.service.store_service import all_operations
-from common.service.tasks import TaskService
+from common.service.tasks import ServiceProxy, TaskService
 
 WITHIN = 1.5
 """How many seconds one page may wait for all its calls."""
@@ -24,8 +25,6 @@ THREADS, KEPT = 32, 200
 """The most calls at the same time, and how many answers to keep."""
 FRESH: Mapping[str, float] = {name: operation.fresh for name, operation in all_operations().items()}
 """For how many seconds an answer serves all visitors."""
-READS = frozenset(name for name, operation in all_operations().items() if not operation.call.changes)
-"""The methods that change nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +47,7 @@ class _CachedCall:
     """When `call` began, by the monotonic clock."""
 
 
-class CachingService:
+class CachingService(ServiceProxy):
     """A TaskService for pages. Thread-safe.
 
     All calls of a request share one time limit. A read without an answer returns the previous one, and `stale` says so.
@@ -66,11 +65,11 @@ class CachingService:
         self._changed = float("-inf")
         """When something was last changed. Earlier answers are not reused."""
 
-    def __getattr__(self, name: str) -> Callable[..., Any]:
-        method = getattr(self._service, name)
-        return partial(self._read if name in READS else self._change, name, method)
+    def _method(self, operation: Operation) -> Callable[..., Any]:
+        return partial(self._change if operation.call.changes else self._read, operation.name)
 
-    def _read(self, name: str, method: Callable[..., Any], *given: Any, **named: Any) -> Any:
+    def _read(self, name: str, /, *given: Any, **named: Any) -> Any:
+        method = getattr(self._service, name)
         if not has_request_context():
             return method(*given, **named)
         question = self._cached_call(repr((name, given, named)))
@@ -92,7 +91,8 @@ class CachingService:
         g.stale = min(g.get("stale") or old, old, key=lambda one: one.since)
         return question.value
 
-    def _change(self, name: str, method: Callable[..., Any], *given: Any, **named: Any) -> Any:
+    def _change(self, name: str, /, *given: Any, **named: Any) -> Any:
+        method = getattr(self._service, name)
         if not has_request_context():
             return method(*given, **named)
         try:

@@ -7,6 +7,8 @@ from typing import Any
 
 from markupsafe import Markup, escape
 
+from common.domain.formatting import format_size
+from common.domain.timestamps import to_seconds_or_none
 from stage5_ops.console.catalogue import Catalogue
 
 INVISIBLE = re.compile(
@@ -53,7 +55,7 @@ def format_duration(seconds: float | None, words: Catalogue) -> str:
 
 def format_relative_time(stamp: str | None, now: float, words: Catalogue) -> Markup | str:
     """Format an ISO 8601 time relative to now, with the exact time as a tooltip."""
-    then = parse_timestamp(stamp)
+    then = to_seconds_or_none(stamp)
     if not isinstance(stamp, str) or then is None:
         return str(stamp or "–")
     away = format_duration(int(abs(now - then)) if abs(now - then) >= 1 else 0, words)
@@ -80,29 +82,9 @@ def format_time_of_day(then: float) -> Markup:
     )
 
 
-def parse_timestamp(stamp: str | None) -> float | None:
-    """Convert an ISO 8601 time to seconds since 1970, or None if it is missing or invalid."""
-    try:
-        return datetime.fromisoformat(stamp).timestamp() if stamp else None
-    except (ValueError, TypeError):
-        return None
-
-
-def seconds_between(start: str | None, end: str | None) -> float | None:
-    """Return the seconds between two ISO 8601 times, or None if one is missing."""
-    first, last = parse_timestamp(start), parse_timestamp(end)
-    return None if first is None or last is None else last - first
-
-
 def format_bytes(count: float | None) -> str:
     """Format a number of bytes with a unit."""
-    if not isinstance(count, int | float):
-        return "–"
-    for unit in ("B", "KiB", "MiB", "GiB"):
-        if count < 1024 or unit == "GiB":
-            return f"{count:.0f} {unit}" if unit == "B" else f"{count:.1f} {unit}"
-        count /= 1024
-    return ""
+    return format_size(count) if isinstance(count, int | float) else "–"
 
 
 def format_number(value: float | None) -> str:
@@ -115,3 +97,9 @@ def format_number(value: float | None) -> str:
 def format_json(value: Any) -> str:
     """Return any value as JSON text."""
     return json.dumps(value, ensure_ascii=False)
+
+
+def format_code(text: str) -> Markup:
+    """Return a message as HTML, with its `commands` as code. Internal."""
+    escaped = str(escape(show_invisible(text)))
+    return Markup(re.sub("`([^`]+)`", r"<code>\1</code>", escaped))  # noqa: S704

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Literal, get_args
+from typing import Any, Literal, cast, get_args
 
 from flask import Response, request
 from jinja2 import Environment
@@ -10,18 +10,19 @@ from jinja2 import Environment
 from common.domain.errors import DtsError
 from common.process.settings import Settings
 from common.process.tokens import Role, Token
+from common.service.tasks import TaskService
+from dts_client.problems import why_stuck
 from stage4_api.api.access import AccessControl
 from stage4_api.api.routes import Context
 from stage4_api.api.task_watcher import TaskWatcher
 from stage4_api.manager.poller import Poller
-from stage5_ops.console.alarms import Alarm, alarms, late, outage
+from stage5_ops.base.overview import FullOverview
+from stage5_ops.console.alarms import Alarm, banner_alarms, outage
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_versions import PageVersions
 from stage5_ops.console.render_cache import RenderCache
 from stage5_ops.console.sessions import Session, Signer
-from stage5_ops.late_runs.operations import StoreLateRuns
-from stage5_ops.late_runs.overview import NAMED
 
 LIVE = "X-Live"
 """The header of requests by which a page updates itself."""
@@ -41,8 +42,12 @@ class Console:
     marks: PageVersions
     follower: TaskWatcher[Hashable]
     """Waits for a change of a mark."""
-    alerts: Poller | None = None
+    alerts: Poller[Sequence[Mapping[str, str]]] | None = None
     """Reads which alerts fire in Prometheus, if its address is known. It runs beside the server."""
+    runner_alarms: Callable[[TaskService], Sequence[Alarm]] = lambda _: ()
+    """Returns the alarms for a runner, from the service that has only its jobs."""
+    has_logged_out: Callable[[TaskService, Session], bool] = lambda *_: False
+    """Returns whether a token's session was ended by logging out. Raises Unavailable."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,34 +100,35 @@ class PageRequest:
     def page(self, template: str, status: int = 200, **values: Any) -> Response:
         """Render a page in the user's language."""
         now = self.context.clock.time()
-        shown = {"visit": self, "t": self.words, "now": now, "alarms": self._alarms(now), "stale": stale()}
+        seen = self._visible_overview()
+        shown = {"visit": self, "t": self.words, "now": now, "alarms": self._alarms(seen), "stale": stale()}
+        shown["problem_list"] = found = seen.get("problems") if seen else None
+        problems = found["problems"] if found else ()
+        shown |= {"stuck_jobs": why_stuck(problems, "jobs"), "stuck_schedules": why_stuck(problems, "schedules")}
         shown["update"] = LIVE in request.headers
         self.shareable = LIVE in request.headers and bool(values.get("live"))
         text = self.console.pages.get_template(template).render(shown | values)
         return Response(text.encode(errors="replace"), status, content_type="text/html; charset=utf-8")
 
-    def overview(self) -> Mapping[str, Any]:
-        """Return the state of the whole system; see TaskService.overview. Raises Unavailable."""
-        return self.context.service.overview()
+    def overview(self) -> FullOverview:
+        """Return the state of the whole system. Raises Unavailable."""
+        return cast(FullOverview, self.context.service.overview())
 
-    def _alarms(self, now: float) -> Sequence[Alarm]:
+    def _visible_overview(self) -> FullOverview | None:
+        try:
+            return self.overview() if self.may(Role.VIEWER) and not self.unchecked else None
+        except DtsError:
+            # There is no data at all, and the page says so.
+            return None
+
+    def _alarms(self, seen: FullOverview | None) -> Sequence[Alarm]:
         if self.unchecked:
             return [outage(self.unchecked)]
         if not self.may(Role.VIEWER):
             # Alarms tell of agents and of other tasks. A runner learns only of old data and its own late runs.
-            own = self._own_late_runs() if self.role and not stale() else []
-            return [replace(one, runbook="") for one in ([outage("")] if self.role and stale() else own)]
-        try:
-            return alarms(self.overview(), stale(), now)
-        except DtsError:
-            # There is no data at all, and the page says so.
-            return ()
-
-    def _own_late_runs(self) -> list[Alarm]:
-        try:
-            return late(StoreLateRuns.on(self.context.service).late_runs(NAMED))
-        except DtsError:
-            return []
+            own = self.console.runner_alarms(self.context.service) if self.role and not stale() else []
+            return [replace(one, runbook="", kind="") for one in ([outage("")] if self.role and stale() else own)]
+        return banner_alarms(seen, stale()) if seen else ()
 
     def then(self, where: str, *messages: FlashMessage) -> Response:
         """Redirect to another page, which shows the messages."""

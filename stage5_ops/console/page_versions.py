@@ -1,13 +1,14 @@
 """PageVersions: values that change when an open page has to be rendered again. They are much cheaper than the page."""
 
-from collections.abc import Hashable, Mapping, Sequence
-from typing import Any
+from collections.abc import Hashable, Sequence
+from typing import cast
 
 from common.clock import Clock
 from common.domain.audit import AuditQuery
 from common.domain.errors import DtsError
 from common.service.tasks import TaskService
 from stage4_api.api.routes import encode_json
+from stage5_ops.base.overview import FullOverview
 
 SYSTEM_FOR = 2.0
 """How often to check the servers, the leader and the agents, in seconds. It costs more than checking the tasks."""
@@ -37,7 +38,7 @@ class PageVersions:
     def _system(self) -> tuple[Hashable, Hashable]:
         now, (at, system, done) = self._clock.monotonic(), self._last
         if now - at >= SYSTEM_FOR:
-            system, done = encode_json(_parts(self._service.overview())), self._newest_action()
+            system, done = encode_json(_parts(cast(FullOverview, self._service.overview()))), self._newest_action()
             self._last = (now, system, done)
         return system, done
 
@@ -49,10 +50,11 @@ class PageVersions:
             return None
 
 
-def _parts(seen: Mapping[str, Any]) -> Sequence[object]:
-    members = [[one["name"] for one in seen[kind] or ()] for kind in ("schedulers", "managers", "apis")]
+def _parts(seen: FullOverview) -> Sequence[object]:
+    members = [[one["name"] for one in kind or ()] for kind in (seen["schedulers"], seen["managers"], seen["apis"])]
     health = [(one["name"], one["ok"]) for one in seen["health"]]
     agents = [(one["agent"], one["state"], one["holds"]) for one in seen["agents"]]
-    stuck = (seen["unplaceable"] or {}).get("count")
+    stuck = seen["unplaceable"] and seen["unplaceable"]["count"]
     troubles = [stuck, seen.get("unreachable"), seen.get("late"), len(seen["letters"] or ())]
-    return [seen["leader"], members, health, agents, *troubles]
+    problems = seen["problems"] | {"checkedAt": None} if "problems" in seen else None
+    return [seen["leader"], members, health, agents, problems, *troubles]

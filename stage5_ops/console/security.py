@@ -1,16 +1,20 @@
 """Checks each request: its session, the role, and that a POST comes from a page of the console."""
 
 import re
+from dataclasses import replace
 from functools import partial
 from math import ceil
 from urllib.parse import quote, urlsplit
 
 from flask import Request, Response, g, request
 
+from common.domain.errors import Unavailable
 from common.domain.phrases import phrase
 from common.domain.task import MAX_CONTENT
+from common.domain.tracing import caller
 from common.process.tokens import Role, Token
 from stage4_api.api.problems import FORBIDDEN, UNAVAILABLE, Problem
+from stage5_ops.console.caching_service import stale
 from stage5_ops.console.catalogue import Catalogue, language_of, load_catalogue
 from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.sessions import Session, new_session, parse_session
@@ -31,6 +35,8 @@ HEADERS = {
 }
 FORM, TALL_FORM = 262_144, 4 * MAX_CONTENT
 """The largest forms, in bytes. Encoded in a form, a byte can take three."""
+KEPT_FORM = FORM - 8192
+"""The largest form that the login page keeps. It has to fit into the login's own form, which anybody can send."""
 NEW_KEY = "new"
 """A form with this key is not carried out, but shown again with the right key: after a login in another tab."""
 TOLD_FOR = 60
@@ -54,6 +60,7 @@ def authorize_request(console: Console, page: PageRoute) -> PageRequest:
     visit.messages = _messages(console)
     g.visit, g.new_session = visit, kept is None
     _check_session(visit, page)
+    caller.set(replace(caller.get(), admin=visit.role is Role.ADMIN))
     if request.method == "POST":
         _check_post(visit, page)
     return visit
@@ -116,7 +123,8 @@ def login_path() -> str:
 
 def submitted_fields() -> dict[str, str]:
     """Return what the user typed into the form of this request, so that it is not lost if the session has ended."""
-    if request.method != "POST" or not _is_same_origin() or (request.content_length or 0) > FORM:
+    # The sender has no session, and a body without a length could be of any size.
+    if request.method != "POST" or not _is_same_origin() or not 0 < (request.content_length or 0) <= KEPT_FORM:
         return {}
     if not re.fullmatch("/tasks/new|/schedules/new|/new-job|/jobs/[^/]+/(run|edit)", request.path):
         return {}
@@ -135,20 +143,21 @@ def _check_session(visit: PageRequest, page: PageRoute) -> None:
         raise NoSession("login.ended" if _cookie(console, "session") in request.cookies and g.new_session else "")
     try:
         token = _token_of(visit.session, console)
+        logged_out = token is not None and _has_logged_out(visit.session, console)
     except Problem as problem:
         # The store can't be asked now. The session goes on afterwards, and logging out still works.
         visit.unchecked = str(problem.__cause__)
         if role is not None:
             raise
     else:
-        _continue_session(visit, token, page)
+        _continue_session(visit, token, page, logged_out=logged_out)
 
 
-def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute) -> None:
+def _continue_session(visit: PageRequest, token: Token | None, page: PageRoute, *, logged_out: bool) -> None:
     console, role = visit.console, page.role
-    if token is None:
-        # The token was removed or has expired. A new token with the same name does not continue the session.
-        why = "login.ended" if visit.session.secret else "login.over"
+    if token is None or logged_out:
+        # A token that was removed or has expired ends its sessions, also if a new one gets the same name.
+        why = "login.ended" if visit.session.secret or logged_out else "login.over"
         log_in(visit, new_session(console.seal, console.context.clock.time()))
         if role is None:
             return
@@ -170,6 +179,18 @@ def _token_of(session: Session, console: Console) -> Token | None:
             raise
         return None
     return token if proves(token) else None
+
+
+def _has_logged_out(session: Session, console: Console) -> bool:
+    """Raises Problem if no task-manager can check that. Only for reading, its last answer is enough."""
+    try:
+        ended = not session.secret and console.has_logged_out(console.context.service, session)
+        if request.method == "POST" and not ended and (old := stale()):
+            raise Unavailable(old.why)
+    except Unavailable as error:
+        why = phrase("access.unchecked", "the token can't be checked now: {}. Nothing was done", str(error))
+        raise Problem(UNAVAILABLE, why) from error
+    return ended
 
 
 def _check_post(visit: PageRequest, page: PageRoute) -> None:

@@ -1,8 +1,8 @@
 """Sessions in signed cookies, which all APIs of a system accept.
 
-After a login with a token, the server stores nothing. The cookie contains the token's name and an expiry time, but
-neither the token nor its hash. The session ends when the token is removed or revoked. After a login with OpenID
-Connect, the cookie has the secret of a session in the store; see stage5_ops.login.
+After a login with a token, the cookie contains the token's name and an expiry time, but neither the token nor its hash.
+The session ends when the token is removed or revoked, or when the store records a logout. After a login with OpenID
+Connect, the cookie has the secret of a session in the store; see stage5_ops.access.login.
 """
 
 import base64

@@ -6,16 +6,15 @@ from typing import Any
 from markupsafe import Markup
 
 from common.domain.terminal import LineRenderer
+from common.domain.timestamps import seconds_between, to_seconds_or_none
 from stage5_ops.console.catalogue import Catalogue
-from stage5_ops.console.formats import (
-    escape_character,
-    format_duration,
-    format_elapsed,
-    parse_timestamp,
-    seconds_between,
-    show_invisible,
-)
+from stage5_ops.console.formats import escape_character, format_duration, format_elapsed, show_invisible
 from stage5_ops.console.translation import translated
+
+
+def shown_with(status: str, warnings: Sequence[object] | bool | None) -> str:
+    """Return the name of a status in texts and styles, where a success with warnings has its own."""
+    return "WARNINGS" if warnings and status == "SUCCESS" else status
 
 
 def headline(task: Mapping[str, Any], attempts: Sequence[Mapping[str, Any]], now: float, words: Catalogue) -> Markup:
@@ -26,19 +25,20 @@ def headline(task: Mapping[str, Any], attempts: Sequence[Mapping[str, Any]], now
         return text.format_map({name: show_invisible(one) for name, one in values.items()})
 
     last = attempts[-1] if attempts else {}
-    how = say(f"headline.{task['status']}", reason=reason(task, words), agent=task["agent"] or "–")
+    shown = shown_with(task["status"], task.get("warnings"))
+    how = say(f"headline.{shown}", reason=reason(task, words), agent=task["agent"] or "–")
     if task["status"] == "PENDING":
         after = say("headline.after", reason=reason(task, words)) if task["reason"] else ""
         why = say("headline.why", why=translated(task["waiting"], words)) if task["waiting"] else ""
         return (
-            say("headline.waits", how=how, took=format_elapsed(parse_timestamp(task["updatedAt"]), now, words))
+            say("headline.waits", how=how, took=format_elapsed(to_seconds_or_none(task["updatedAt"]), now, words))
             + after
             + why
         )
     if task["status"] in ("SCHEDULED", "DISPATCHED") or not last.get("startedAt"):
         return how
     if task["status"] == "RUNNING" or not last["endedAt"]:
-        took: str = format_elapsed(parse_timestamp(last["startedAt"]), now, words)
+        took: str = format_elapsed(to_seconds_or_none(last["startedAt"]), now, words)
     else:
         took = format_duration(seconds_between(last["startedAt"], last["endedAt"]), words)
     ran = "headline.runs" if task["status"] == "RUNNING" else "headline.ran"
@@ -61,9 +61,10 @@ def reason(said: Mapping[str, Any], words: Catalogue) -> str:
 
 
 def detail(task: Mapping[str, Any]) -> str:
-    """Return the error message of a task, unless it only repeats the exit code."""
+    """Return the error message of a task, unless it only repeats the exit code or a warning."""
     error = task["error"] or ""
-    return "" if error == f"exit code {task['exitCode']}" else error
+    repeated = [f"exit code {task['exitCode']}", *(f"warning: {one['message']}" for one in task.get("warnings", ()))]
+    return "" if error in repeated else error
 
 
 def last_line(task: Mapping[str, Any]) -> str:

@@ -2,18 +2,27 @@
 
 from collections.abc import Mapping
 from functools import cache
+from typing import TYPE_CHECKING
 
 from common.domain.phrases import Phrase
 from common.process.catalogue import read_catalogue
-from stage5_ops.console.catalogue import Catalogue
+
+if TYPE_CHECKING:
+    # Task-managers translate notifications, and need no web framework.
+    from stage5_ops.console.catalogue import Catalogue
 
 
-def translated(text: str, words: Catalogue) -> str:
+def translated(text: str, words: "Catalogue") -> str:
     """Return a message in the user's language. Plain text, and messages with an unknown id, stay as they are."""
-    messages = load_messages(words.language)
+    return in_language(text, words.language)
+
+
+def in_language(text: str, language: str) -> str:
+    """Like `translated`, with the tag of a language. Internal."""
+    messages = load_messages(language)
     if not isinstance(text, Phrase) or text.id not in messages:
         return text
-    version, values = messages[text.id], [translated(one, words) for one in text.values]
+    version, values = messages[text.id], [in_language(one, language) for one in text.values]
     try:
         return version.join(values) if text.id == "list" else version.format(*values)
     except (IndexError, TypeError, ValueError):

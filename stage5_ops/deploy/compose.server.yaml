@@ -8,7 +8,8 @@
 # The console is at http://127.0.0.1:8080. `docker compose down` keeps the data; with --volumes it deletes them.
 #
 # Tasks run in this container as the server's user, so they can read its data. To keep them apart, add --no-agent, and
-# let other machines join, through a proxy with HTTPS in front of this port: see docs/agents.md.
+# let other machines join, through a proxy with HTTPS in front of this port: see docs/agents.md. With
+# `--untrusted refuse`, only the tasks of admins run here. The image has no bubblewrap for the sandbox.
 name: dts-server
 
 services:

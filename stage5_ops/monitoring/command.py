@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import click
 
 from dts_tools.cli.errors import CommandError
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.views.cluster import signals_as_interrupt, spinner, translating_errors
-from dts_tools.cli.views.console import print_line, print_note
+from dts_tools.output.console import print_line, print_note
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from dts_client.login import Login

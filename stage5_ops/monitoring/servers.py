@@ -9,10 +9,10 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.error import URLError
-from urllib.request import urlopen
 
 from dts_tools.lab.cluster.launch import log_tail
 from dts_tools.lab.errors import StartFailed
+from dts_tools.lab.http import open_url
 from dts_tools.lab.ports import LOOPBACK, free_ports, is_free
 from dts_tools.lab.until import WaitTimeout, until
 from stage5_ops.monitoring.configuration import ALERTMANAGER, PROMETHEUS, MonitoringAddresses, write
@@ -124,7 +124,7 @@ def _ready(process: "subprocess.Popen[bytes]", port: int) -> bool:
 
     def answers() -> bool:
         try:
-            with urlopen(f"http://{LOOPBACK}:{port}/-/ready", timeout=2) as answer:
+            with open_url(f"http://{LOOPBACK}:{port}/-/ready", timeout=2) as answer:
                 return bool(answer.status == 200)
         except (URLError, OSError):
             return False

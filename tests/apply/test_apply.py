@@ -12,15 +12,10 @@ import urllib3
 from dts_client import Client
 from dts_client.http import Refused
 from dts_tools.lab.until import until
-from stage5_ops.apply.keys import lock_key
+from stage5_ops.automation.apply.keys import lock_key
+from stage5_ops.automation.apply.operations import REFERENCE
+from stage5_ops.automation.jobs.references.checks import BrokenReference
 from tests.joined.servers import Site
-
-
-@pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    home = tmp_path_factory.mktemp("site")
-    with Site(home, {"DTS_FAILPOINT": f"@{home / 'failpoint'}"}) as started:
-        yield started.start()
 
 
 @pytest.fixture
@@ -120,6 +115,25 @@ def test_all_checks_of_the_server_come_before_the_first_change(site: Site, clien
         assert "only an admin" in errors(operator, tmp_path / "b.yaml")[0]
 
 
+def test_a_change_that_would_break_a_schedule_is_reported_with_the_way_out(site: Site, client: Client) -> None:
+    schedule = "---\nscheduleId: r-daily\nevery: 1d\njob: r\n"
+    post(site, "r", job("r") + schedule)
+    (error,) = post(site, "r", job("r", more="params: {size: {type: integer}}\n")).json()["errors"]
+    assert error["file"] == "a"
+    assert error["message"].endswith("Change or delete it first, for example with --prune")
+
+    (error,) = post(site, "r", schedule, prune=True).json()["errors"]
+    assert error["message"] == (
+        "schedule r-daily: it could not run any more (it names the job 'r'). Change or delete it first"
+    )
+    assert list(commands(client, "r")) == ["r"]
+
+
+def test_a_broken_reference_from_a_task_manager_of_0_5_0_names_its_objects() -> None:
+    message = "schedule 'daily': it could not run any more (it names the job 'r'). Change or delete it first"
+    assert REFERENCE.read(message) == BrokenReference(message, "schedule", "daily", ["r"])
+
+
 def test_a_file_that_is_unreadable_causes_no_errors_in_others(client: Client, tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text("scheduleId: u-daily\nevery: 1d\njob: u\n")
     (tmp_path / "b.yaml").write_text("jobId: u\ntask: [\n")
@@ -179,17 +193,18 @@ def test_two_at_once_never_leave_a_mixture(site: Site, client: Client) -> None:
 
 
 @pytest.mark.long
-def test_an_apply_that_is_killed_is_completed_by_the_next(site: Site, client: Client, tmp_path: Path) -> None:
+def test_an_apply_that_is_killed_is_completed_by_the_next(own_site: Site, tmp_path: Path) -> None:
     text = job("f-a") + "---\nscheduleId: f-daily\nevery: 1d\njob: f-a\n"
-    (site.home / "failpoint").write_text(f"apply-step-done:kill:{tmp_path / 'pid'}")
-    assert post(site, "f", text).json()["code"] == "UNANSWERED"
-    until(lambda: site.request("GET", "/api/v1/jobs").status == 200, within=60)
-    assert len(commands(client, "f-")) == 1
+    (own_site.server.home / "failpoint").write_text(f"apply-step-done:kill:{tmp_path / 'pid'}")
+    assert post(own_site, "f", text).json()["code"] == "UNANSWERED"
+    until(lambda: own_site.request("GET", "/api/v1/jobs").status == 200, within=60)
+    with own_site.client() as client:
+        assert len(commands(client, "f-")) == 1
 
-    with site.store() as store:
+    with own_site.store() as store:
         # The task-api could not release the lock; that the next one waits for it needs no 15 s.
         store.redis.pexpire(lock_key(store.keys), 1000)
-    assert done(post(site, "f", text).json()) == ["create schedule f-daily"]
+    assert done(post(own_site, "f", text).json()) == ["create schedule f-daily"]
 
 
 @pytest.mark.long

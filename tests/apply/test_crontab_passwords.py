@@ -9,11 +9,10 @@ import pytest
 from click.testing import CliRunner
 
 from common.domain.passwords import is_password
-from common.domain.schedules.crontab import parse_crontab
-from common.domain.schedules.crontab_passwords import Passwords
 from dts_tools.cli.commands.schedule_import import import_crontab
+from dts_tools.crontab.parsing import parse_crontab
+from dts_tools.crontab.passwords import Passwords
 from tests.joined.servers import Site
-from tests.server.running import PROGRAM
 
 
 def test_names_and_urls_show_what_is_a_password() -> None:
@@ -49,7 +48,7 @@ def test_a_dry_run_hides_passwords_from_a_terminal_but_not_from_a_program(
 ) -> None:
     crontab = tmp_path / "crontab"
     crontab.write_text("PGPASSWORD=hunter2\n@daily dump\n")
-    monkeypatch.setattr("dts_tools.cli.views.console.on_terminal", lambda: terminal)
+    monkeypatch.setattr("dts_tools.cli.commands.schedule_passwords.on_terminal", lambda: terminal)
 
     shown = CliRunner().invoke(import_crontab, [str(crontab), "--user", "--dry-run"])
 
@@ -59,29 +58,20 @@ def test_a_dry_run_hides_passwords_from_a_terminal_but_not_from_a_program(
 
 
 @pytest.mark.long
-def test_the_printed_commands_turn_passwords_into_secrets(tmp_path: Path) -> None:
+def test_the_printed_commands_turn_passwords_into_secrets(own_site: Site, tmp_path: Path) -> None:
     crontab = tmp_path / "my crontab"
     crontab.write_text(
         "PGPASSWORD=hunter2a\n@daily dump\nPGPASSWORD=hunter2b\n@hourly curl https://u:hunter2c@example.com\n"
     )
-    with Site(tmp_path) as site:
-        site.start()
-        imported = site.dts("schedule", "import", crontab, "--user", "--source", "db1")
-        assert "hunter2" not in imported.stdout + imported.stderr
-        commands = [
-            shlex.split(line, comments=True) for line in imported.stderr.splitlines() if line.startswith("  dts ")
-        ]
-        assert len(commands) == 4
+    imported = own_site.server.succeeds("schedule", "import", crontab, "--user", "--source", "db1")
+    assert "hunter2" not in imported
 
-        for _, *words in commands:
-            ran = subprocess.run(
-                [PROGRAM, *words], input="a value", env=site.server.env, capture_output=True, text=True, check=False
-            )
-            assert ran.returncode == 0, ran.stderr
+    commands = [shlex.split(line, comments=True) for line in imported.splitlines() if line.startswith("  dts ")]
+    assert len(commands) == 4
+    for _, *words in commands:
+        own_site.server.succeeds(*words, given="a value")
 
-        listed = site.request("GET", "/api/v1/schedules")
-        assert b"hunter2" not in listed.data
-        assert [one["task"]["secrets"]["PGPASSWORD"] for one in listed.json()["schedules"]] == [
-            "db1-pgpassword.2",
-            "db1-pgpassword",
-        ]
+    listed = own_site.request("GET", "/api/v1/schedules")
+    assert b"hunter2" not in listed.data
+    secrets = [one["task"]["secrets"]["PGPASSWORD"] for one in listed.json()["schedules"]]
+    assert secrets == ["db1-pgpassword.2", "db1-pgpassword"]

@@ -11,11 +11,11 @@ from jsonschema_rs import Draft7Validator
 
 from dts_client.apply_files import files_document
 from dts_client.errors import Rejected
-from stage5_ops.apply.diff import changed_fields
-from stage5_ops.apply.models import AppliedFile
-from stage5_ops.apply.reader import read_files
-from stage5_ops.apply.schema import file_schema
-from stage5_ops.apply.sources import Source
+from stage5_ops.automation.apply.diff import changed_fields
+from stage5_ops.automation.apply.models import AppliedFile
+from stage5_ops.automation.apply.reader import read_files
+from stage5_ops.automation.apply.schema import file_schema
+from stage5_ops.automation.apply.sources import Source
 
 JOB = "jobId: a\ntask: {content: 'true'}\n"
 EXAMPLES = Path(__file__).parents[2] / "examples"
@@ -90,6 +90,25 @@ def test_clones_and_work_trees_share_a_source_and_other_repositories_do_not(tmp_
     assert one == clone == tree != two
     with pytest.raises(Rejected, match="apply each by itself"):
         files_document([tmp_path / "one/ops", tmp_path / "two/ops"], None)
+
+
+@pytest.mark.parametrize(("folder", "given"), [(".", "current"), (".", "current/a.yaml"), ("current", ".")])
+def test_a_link_to_the_current_release_stays_one_source(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folder: str, given: str
+) -> None:
+    for release in ("1", "2"):
+        (tmp_path / release).mkdir()
+        (tmp_path / release / "a.yaml").write_text(JOB)
+        (tmp_path / "current").unlink(missing_ok=True)
+        (tmp_path / "current").symlink_to(release)
+        monkeypatch.chdir(tmp_path / folder)
+        monkeypatch.setenv("PWD", str(tmp_path / folder))
+
+        found = files_document([given], None)
+
+        assert f"/{found['files'][0]['path']}" == f"{tmp_path}/current/a.yaml"
+        # Version 0.5.0 recorded the real path.
+        assert all(Source("s", found["paths"]).owns(f"s/{tmp_path}/{one}/a.yaml") for one in ("current", release))
 
 
 def test_a_part_of_a_source_owns_only_its_own_files() -> None:

@@ -16,9 +16,9 @@ from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.process.settings import Settings
 from common.process.tokens import Role, append_token, new_token
 from common.store.attempts import Assignment
-from stage5_ops.approvals.operations import StoreApprovals
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.automation.approvals.operations import StoreApprovals
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import BOOT, Browser, ConsoleApp, ConsoleBackend
 from tests.store.invariants import assert_consistent
 
@@ -133,9 +133,7 @@ class Team:
 
 
 @pytest.fixture
-def team(store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Team]:
-    for limit in ("WITHIN", "IN_TROUBLE"):
-        monkeypatch.setattr(f"stage5_ops.console.caching_service.{limit}", 60.0)
+def team(store: Store, tmp_path: Path) -> Iterator[Team]:
     with ExitStack() as cleanup:
         found = Team(store, tmp_path)
         cleanup.callback(found.api.close)

@@ -12,7 +12,7 @@ import pytest
 
 from common.service.client import Client
 from dts_tools.cli.connection import Backend, Connection
-from stage5_ops.approvals.routes import ApprovalPage, ApprovalRequest
+from stage5_ops.automation.approvals.routes import ApprovalPage, ApprovalRequest
 from tests.approvals.conftest import ANN, DEPLOY, Store, Team, steps
 from tests.cli.conftest import Dts, SteppedClock, skip_waits_at_the_api
 

@@ -14,8 +14,8 @@ from common.store.keys import Keys
 from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.lab.until import until
-from stage5_ops.approvals.operations import StoreApprovals
-from stage5_ops.archive.opening import Archive
+from stage5_ops.automation.approvals.operations import StoreApprovals
+from stage5_ops.history.archive.opening import Archive
 from tests.approvals.conftest import ANN, BOB, CAT, Store, steps
 from tests.archive.moving.world import STUB_LEAVES, World
 from tests.backup.helpers import dts
@@ -23,7 +23,7 @@ from tests.conftest import OwnRedis
 from tests.house.pages import ROOT
 from tests.joined.servers import Site
 from tests.notifications.receiver import receiving
-from tests.server.running import PROGRAM
+from tests.stage5.processes import PROGRAM
 
 
 def test_an_archived_run_shows_its_approval_and_needs_a_new_one(redis: Redis, local_archive: Archive) -> None:

@@ -17,8 +17,8 @@ from common.domain.workflows.workflow import Workflow
 from dts_tools.doctor.history.approvals import check_approvals
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.task_data import TaskInspector
-from stage5_ops.jobs.model import Job
-from stage5_ops.login.identity import person_name
+from stage5_ops.access.login.identity import person_name
+from stage5_ops.automation.jobs.model import Job
 from tests.approvals.conftest import ANN, BOB, CAT, DEPLOY, Store, steps
 from tests.stage5.console.conftest import BOOT
 
@@ -234,7 +234,7 @@ def test_a_scheduler_that_does_not_know_approvals_prevents_such_a_job(redis: Any
         ({"approval": {"within": "31d"}}, "approval.within: must be a duration"),
         ({"approval": {"role": "viewer"}}, "approval.role: .*operator"),
         ({"approval": {"rol": "admin"}}, "did you mean 'role'"),
-        ({"approval": True}, "approval: "),
+        ({"approval": "admin"}, "approval: write true"),
         ({"task": {"content": "x", "approval": {"role": "admin"}}}, "write it beside `task`"),
         ({"task": {"content": "x", "approval": {}}}, "write it at the top of a job"),
     ],

@@ -4,12 +4,11 @@ import json
 
 import pytest
 
-from common.domain.errors import InvalidWorkflow
 from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.workflows.workflow import Workflow
-from stage5_ops.jobs.model import Job
-from stage5_ops.notifications.audience import find_subject
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.notifications.audience import find_subject
 from tests.approvals.conftest import ANN, BOB, CAT, DEPLOY, Store, steps
 from tests.schedules.conftest import ScheduleHarness, harness
 
@@ -140,8 +139,8 @@ def test_a_job_without_approval_waits_inside_one_that_has_it(store: Store, *, wh
     run = store.start(store.put("outer", workflow=steps(a=named), **({"approval": {}} if whole else {})))
     (task,) = store.approvals.approval(run)["request"]["tasks"]
     assert (store.ready(), task["jobId"], task["content"]) == ([], "plain", "./plain")
-    with pytest.raises(InvalidWorkflow, match="dts run outer"):
-        store.service.repeat_workflow(run, ANN)
+    copy = store.service.repeat_workflow(run, ANN)
+    assert (store.ready(), store.approvals.approval(copy)["request"]["state"]) == ([], "waiting")
 
 
 @pytest.fixture

@@ -5,6 +5,7 @@ import os
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -15,25 +16,27 @@ from common.clock import SystemClock
 from common.contracts import Cancellation, Output
 from common.domain.errors import Unavailable
 from common.domain.result import Result, TerminationProof, success
+from common.domain.stage5.secret_values import SecretValues
 from common.domain.task import Submission, Task
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.service.store_service import StoreService
 from dts_client import Client
+from dts_client.status import warning_documents
 from stage4_api.api.app import create_app
 from stage4_api.api.server import ApiServer
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.reading.store import ArchivedStore
-from stage5_ops.artifacts.agent.directories import ArtifactDirectories
-from stage5_ops.artifacts.agent.executor import ArtifactsExecutor
-from stage5_ops.artifacts.agent.needs import NeededArtifacts
-from stage5_ops.artifacts.agent.server import KnownLimits
-from stage5_ops.artifacts.agent.spool import ArtifactSpool
-from stage5_ops.artifacts.agent.uploader import Uploader
-from stage5_ops.artifacts.manager.store import SETTINGS
-from stage5_ops.console.blueprint import add_to
-from stage5_ops.gateway.endpoints import Endpoints
-from stage5_ops.gateway.protocol import A, Call, Q
+from stage5_ops.agents.artifacts.directories import ArtifactDirectories
+from stage5_ops.agents.artifacts.executor import ArtifactsExecutor
+from stage5_ops.agents.artifacts.needs import NeededArtifacts
+from stage5_ops.agents.artifacts.server import KnownLimits
+from stage5_ops.agents.artifacts.spool import ArtifactSpool
+from stage5_ops.agents.artifacts.uploader import Uploader
+from stage5_ops.agents.gateway.endpoints import Endpoints
+from stage5_ops.base.agent_api.protocol import A, Call, Q
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.store import ArchivedStore
+from stage5_ops.history.artifacts.manager.store import SETTINGS
+from stage5_ops.system.pages.blueprint import add_to
 from tests.gateway.rig import Agent, Document, Rig
 
 CLOCK = SystemClock()
@@ -117,13 +120,17 @@ class Machine:
         self.sent.append(call.name)
         return call.answer.model_validate_json(json.dumps(self.agent.send(call.name, request.encode())))
 
-    def ran(self, task_id: str, leave: Leave, *, fails: bool = False, **fields: Any) -> Result:
+    def ran(
+        self, task_id: str, leave: Leave, *, fails: bool = False, secrets: dict[str, str] | None = None, **fields: Any
+    ) -> Result:
         """Run an attempt and report its end. Nothing is uploaded yet."""
         attempt, self._leave = self.agent.running(task_id, **fields), leave
         executor = ArtifactsExecutor(self, lambda _: self.owner, self.directories, self.spool, self.limits)
-        result = executor.run(self.system.task(task_id), self, None)  # type: ignore[arg-type]
+        task = replace(self.system.task(task_id), secret_values=SecretValues(secrets))
+        result = executor.run(task, self, None)  # type: ignore[arg-type]
         end = {"status": "FAILED", "reason": "EXIT_CODE"} if fails else {}
-        assert self.agent.end(attempt, hasArtifacts=result.has_artifacts, **end) == "OK"
+        warnings = warning_documents(result.warnings)
+        assert self.agent.end(attempt, hasArtifacts=result.has_artifacts, warnings=warnings, **end) == "OK"
         return result
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:

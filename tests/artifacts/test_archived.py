@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from dts_tools.lab.until import until
-from stage5_ops.archive.moving.mover import Mover, Timing
-from stage5_ops.archive.opening import Archive
+from stage5_ops.history.archive.moving.mover import Mover, Timing
+from stage5_ops.history.archive.opening import Archive
 from tests.artifacts.conftest import MakeSystem, System, files
 from tests.artifacts.test_transfers import LARGE
 

@@ -6,8 +6,8 @@ from contextlib import chdir
 from pathlib import Path
 
 from dts_tools.lab.errors import MissingServer
-from stage5_ops.archive.opening import Archive
-from stage5_ops.artifacts.paths import fit_together, is_path
+from stage5_ops.base.agent_api.artifact_paths import fit_together, is_path
+from stage5_ops.history.archive.opening import Archive
 from tests.artifacts.conftest import MakeSystem, System, files
 from tests.conftest import skip_or_fail
 
@@ -138,10 +138,21 @@ def test_a_full_spool_is_reported_and_has_room_again_after_the_upload(system: Sy
     assert not machine.ran("c", files(b=b"12345678")).error
 
 
+def test_a_file_with_a_secret_is_kept_and_the_run_has_a_warning(system: System) -> None:
+    machine, secrets = system.machine(), {"db": "Blue$ky!27@home"}
+    leave = files(a=b"." * 65_530 + b"Blue%24ky!27%40home", b=b"Blue$ky", c=b"!27@home", d=b"Blue$ky!27@home")
+    machine.ran("a", leave, secrets=secrets)
+    machine.upload()
+    (warning,) = system.task("a").warnings
+    assert (warning.kind, warning.message.rpartition(": ")[2]) == ("secret-in-artifact", "a, d")
+    assert kept_and_skipped(system, "a") == (list("abcd"), {})
+
+
 def test_a_spool_that_cannot_be_written_does_not_fail_the_task(system: System) -> None:
     machine = system.machine()
     machine.home.mkdir()
     (machine.home / "spool").touch()
     result = machine.ran("a", files(a=b"1"))
     assert (result.status, result.has_artifacts) == ("SUCCESS", False)
+    assert [warning.kind for warning in result.warnings] == ["artifact-dropped"]
     assert "can't write to its spool" in result.error

@@ -13,8 +13,8 @@ from common.domain.workflows.workflow import Workflow
 from dts_client import Rejected, Unavailable
 from dts_client.artifacts import save_files
 from dts_client.http import Document, Refused
-from stage5_ops.artifacts.operations import StoreArtifacts
-from stage5_ops.runners.service import RunnerService
+from stage5_ops.history.artifacts.operations import StoreArtifacts
+from stage5_ops.system.runners.service import RunnerService
 from tests.artifacts.conftest import System, files, tree
 from tests.artifacts.test_transfers import LARGE
 
@@ -141,3 +141,15 @@ def test_the_client_replaces_a_file_only_if_asked_and_skips_equal_ones(tmp_path:
     assert tree(tmp_path) == {"same": b"new", "other": b"old"}
     assert Source("added", "other", "same").save(tmp_path, overwrite=True).sent == ["added", "other"]
     assert tree(tmp_path) == dict.fromkeys(("added", "other", "same"), b"new")
+
+
+def test_the_client_takes_a_task_in_place_of_its_id(system: System) -> None:
+    machine, client = system.machine(), system.serve()
+    machine.ran("a", files(out=b"1"))
+    machine.upload()
+    task = client.task("a")
+    for name in ("get", "wait", "result_of", "log", "history", "artifacts", "cancel", "retry"):
+        assert getattr(client, name)(task) == getattr(client, name)("a")
+    assert client.cancel([task]) == client.cancel(["a"])
+    with pytest.raises(TypeError, match="a task or its id, not int"):
+        client.wait(17)  # type: ignore[arg-type]

@@ -1,7 +1,6 @@
 """Files from the task to the download, with real servers and agents."""
 
 import json
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -10,6 +9,7 @@ from dts_client import Client
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import until
+from tests import patience
 from tests.archives import local_variables
 from tests.artifacts.conftest import tree
 from tests.joined.servers import Site
@@ -21,13 +21,8 @@ SHELL = 'cd "$TASK_ARTIFACTS"; mkdir eu; echo 1 > eu/报告.csv; head -c 2000000
 PYTHON = "import os; open(os.environ['TASK_ARTIFACTS'] + '/python', 'w').write('2'); raise SystemExit(3)"
 
 
-@pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("site"), local_variables(tmp_path_factory.mktemp("archive"))) as started:
-        yield started.start()
-
-
-def test_files_go_from_one_joined_machine_to_another_and_to_the_command(site: Site, tmp_path: Path) -> None:
+def test_files_go_from_one_joined_machine_to_another_and_to_the_command(own_site: Site, tmp_path: Path) -> None:
+    site = own_site
     # As root, the tasks of the first one run as a user without rights.
     site.join("db1", "role=db", env={"DTS_TASK_USER": "", "DTS_USERS": ""})
     site.join("web1", "role=web")
@@ -55,7 +50,8 @@ def test_files_go_from_one_joined_machine_to_another_and_to_the_command(site: Si
     assert site.dts("artifacts", "none").returncode == 3
 
 
-def test_files_outlast_an_outage_of_the_server_and_a_crash_of_their_agent(site: Site, tmp_path: Path) -> None:
+def test_files_outlast_an_outage_of_the_server_and_a_crash_of_their_agent(own_site: Site, tmp_path: Path) -> None:
+    site = own_site
     agent, go = site.join("db2", "role=late"), tmp_path / "go"
     with site.client() as client:
         wait = f"echo 1 > $TASK_ARTIFACTS/out; touch {go}; until rm {go}.now 2> /dev/null; do sleep 0.05; done"
@@ -65,7 +61,7 @@ def test_files_outlast_an_outage_of_the_server_and_a_crash_of_their_agent(site: 
         go.with_suffix(".now").touch()
         until(lambda: any(b"has_artifacts" in one for one in tree(agent.data / "spool").values()), within=60)
         agent.kill()
-        site.start()
+        site.start().end_lease(agent)
         agent.run()
         assert client.wait("late", 120).attempt == 1
         client.download_artifacts("late", tmp_path / "out")
@@ -75,11 +71,15 @@ def test_files_outlast_an_outage_of_the_server_and_a_crash_of_their_agent(site: 
 
 def test_direct_agents_upload_through_a_manager_that_is_killed_meanwhile(tmp_path: Path) -> None:
     killed = tmp_path / "killed"
-    env = local_variables(tmp_path) | {"DTS_FAILPOINT": f"artifact-piece-written:kill:{killed}"}
+    env = patience.SETTINGS | local_variables(tmp_path) | {"DTS_FAILPOINT": f"artifact-piece-written:kill:{killed}"}
+    # The other manager may have to wait for the end of the killed one's session.
+    env["DTS_SESSION"] = "10"
     sizes = RoleCounts(agents=1, schedulers=1, managers=2, apis=1)
     with Cluster.owned(tmp_path / "cluster", stage("5"), sizes=sizes, env=env) as cluster:
         known = cluster.environment
         with Client(known["DTS_API_URL"], known.get("DTS_API_TOKEN", "")) as client:
             client.submit(f"{SHELL}; sha256sum large", task_id="a")
             second = client.run("cd $TASK_NEEDS/a/artifacts; sha256sum large", needs=["a"])
-            assert (client.log(second.task_id), killed.exists()) == (client.log("a"), True)
+            assert (second.status, killed.exists()) == ("SUCCESS", True), second
+            # Output has a way of its own on the bus, and can arrive after the end.
+            until(lambda: "" != client.log(second.task_id) == client.log("a"), within=60)

@@ -3,12 +3,17 @@
 import hashlib
 import random
 from base64 import b64encode
+from types import SimpleNamespace
+from typing import cast
 
 import pytest
 
+from common.clock import Clock
 from common.domain.errors import Unavailable
-from stage5_ops.archive.opening import Archive
-from stage5_ops.artifacts.protocol import PIECE
+from stage5_ops.automation.notifications.store import NotificationStore
+from stage5_ops.base.agent_api.artifact_protocol import PIECE
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.artifacts.manager.lost_uploads import LostUploadScan
 from tests.artifacts.conftest import MakeSystem, System, files
 from tests.gateway.rig import Document
 
@@ -86,7 +91,7 @@ def test_a_damaged_spool_file_holds_up_no_other(system: System) -> None:
 def test_the_wait_for_a_machine_that_is_gone_ends_and_late_files_are_still_taken(
     make_system: MakeSystem, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stage5_ops.artifacts.agent.needs.RECONNECT", 0)
+    monkeypatch.setattr("stage5_ops.agents.artifacts.needs.RECONNECT", 0)
     system = make_system(local_archive)
     gone = system.machine("db1")
     gone.ran("a", files(a=b"1", large=LARGE))
@@ -105,6 +110,28 @@ def test_the_wait_for_a_machine_that_is_gone_ends_and_late_files_are_still_taken
     assert [one["state"] for one in system.listed("a")["files"]] == ["complete", "lost"]
     gone.upload()
     assert system.listed("a")["state"] == "complete"
+
+
+def test_a_success_whose_files_do_not_arrive_gets_one_warning(system: System) -> None:
+    machine, clock = system.machine("db1"), SimpleNamespace(monotonic=lambda: 0)
+    scan = LostUploadScan(system.store, 240, cast(Clock, clock))
+
+    def warned() -> list[str]:
+        scan.step()
+        tasks = filter(None, map(system.store.get, ("whole", "lost", "slow")))
+        return [task.task_id for task in tasks for warning in task.warnings if "db1 stopped sending" in warning.message]
+
+    machine.ran("whole", files(a=b"1"))
+    machine.upload()
+    for task_id in ("lost", "slow"):
+        machine.ran(task_id, files(a=b"1"))
+        system.redis.zadd("archive:uploads", {task_id: 0}, xx=True)
+    system.age("lost", 241)
+    assert warned() == [], "the server has only just started"
+    clock.monotonic = lambda: 241
+    assert warned() == warned() == ["lost"]
+    assert str(NotificationStore(system.store).notable(10)).count("db1 stopped sending") == 1
+    assert system.redis.zrange("archive:uploads", 0, -1) == ["slow"]
 
 
 def test_after_an_outage_a_task_gives_the_uploading_agent_time_to_come_back(system: System) -> None:
@@ -185,3 +212,31 @@ def test_the_server_enforces_its_limits_on_an_agent_that_ignores_them(
     assert agent.ask("artifacts/piece", **attempt, **piece(b"1234")) == {"answer": "DONE", "offset": 2}
     assert [(one["path"], one["reason"]) for one in system.listed("a")["skipped"]] == [("b", reason)]
     assert [one.size for one in local_archive.objects.list() if one.name.endswith("-1-0")] == [2]
+    agent.end(attempt)
+    assert [warning.kind for warning in system.task("a").warnings] == ["artifact-dropped"]
+
+
+@pytest.mark.parametrize(("wanted", "given"), [("", ["his", "hers"]), ("trusted", ["his"]), ("none", [])])
+def test_a_joined_agent_gets_no_output_value_or_file_that_is_withheld(
+    system: System, wanted: str, given: list[str]
+) -> None:
+    """tests/trust shows which steps get which `input`."""
+    machine, agent = system.machine("db1"), system.agent("db2")
+    for need in ("his", "hers"):
+        machine.ran(need, files(a=b"1"))
+        system.redis.hset(f"task:{need}", "returned", "1")
+    machine.upload()
+    system.redis.hdel("task:hers", "trusted")
+    attempt = agent.running("ship")
+    system.redis.hset("task:ship", mapping={"needs": '["his", "hers"]', "input": wanted})
+
+    needs = agent.ask("needs", **attempt)["needs"]
+
+    assert [one["status"] for one in needs] == ["SUCCESS", "SUCCESS"]
+    for result in ("hasOutput", "returnedJson"):
+        assert [one["taskId"] for one in needs if one[result]] == given
+    assert [one["taskId"] for one in agent.ask("needs/artifacts", **attempt)["needs"]] == given
+    for need in {"his", "hers"}.difference(given):
+        assert agent.refused("needs/artifacts/piece", **attempt, need=need, needAttempt=1, offset=0).startswith(
+            "NOT_YOURS"
+        )

@@ -5,9 +5,9 @@ from redis import Redis
 from common.domain.result import Result, success
 from common.store.keys import Keys
 from common.store.leases import Leases
-from stage5_ops.archive.moving.mover import Mover, Timing
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.reading.store import ArchivedStore
+from stage5_ops.history.archive.moving.mover import Mover, Timing
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.store import ArchivedStore
 from tests.store.task_driver import TaskDriver
 
 

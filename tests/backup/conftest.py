@@ -16,7 +16,7 @@ def _own_folder(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     for name in [name for name in os.environ if name.startswith("DTS_")]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("DTS_HOME", str(tmp_path / "home"))
-    monkeypatch.setattr("stage5_ops.server.data_directory.default_path", lambda: tmp_path / "default")
+    monkeypatch.setattr("stage5_ops.base.data_directory.default_path", lambda: tmp_path / "default")
 
 
 @pytest.fixture

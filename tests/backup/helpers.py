@@ -10,7 +10,7 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.cli.root import root
-from stage5_ops.backup.commands import resume
+from stage5_ops.hosting.backup.commands import resume
 from tests.store.task_driver import TaskDriver
 
 _READ = {

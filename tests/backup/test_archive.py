@@ -13,12 +13,14 @@ import pytest
 from common.domain.errors import Unavailable
 from common.domain.result import Reason, failure
 from common.domain.status import Status
-from stage5_ops.archive.objects import task_prefix
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.reading.store import ArchivedStore
-from stage5_ops.archive.sql.database import ArchiveDatabase
-from stage5_ops.backup import snapshot
-from stage5_ops.backup.archive.saving import ArchiveBackup
+from stage5_ops.history.archive.objects import task_prefix
+from stage5_ops.history.archive.objects.folder import FolderStore
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.store import ArchivedStore
+from stage5_ops.history.archive.sql.database import ArchiveDatabase
+from stage5_ops.history.artifacts.manager.store import ArtifactStore
+from stage5_ops.hosting.backup import snapshot
+from stage5_ops.hosting.backup.archive.saving import ArchiveBackup
 from tests.archives import local_variables, opened
 from tests.backup.archived import ArchivedSystem
 from tests.backup.helpers import contents, dts, dts_json
@@ -155,7 +157,7 @@ def test_an_interrupted_restore_empties_only_the_archive_that_it_has_begun(
     dts("backup", file, "--redis-url", source.url)
     new = local_variables(tmp_path / "new")
     with monkeypatch.context() as broken:
-        broken.setattr("stage5_ops.backup.restoring.store_waiting_updates", away)
+        broken.setattr("stage5_ops.hosting.backup.restoring.store_waiting_updates", away)
         # The store now has the id of the old archive.
         dts("restore", file, "--without-archive", "--redis-url", target.url, code=5)
         assert "has data already" in dts("restore", file, "--redis-url", target.url, code=4)
@@ -182,7 +184,9 @@ def test_lost_output_is_named_and_a_damaged_backup_writes_nothing(
     source: RedisProcess, target: RedisProcess, file: Path, tmp_path: Path, use: Use
 ) -> None:
     shutil.rmtree(tmp_path / "old" / "files")
-    assert "the archive lacked output of 1 task: long" in dts("backup", file, "--redis-url", source.url)
+    assert "the archive lacked output or files of 1 task: long" in dts(
+        "backup", file, "--redis-url", source.url, code=1
+    )
     use(local_variables(tmp_path / "new"))
     whole = file.read_bytes()
     file.write_bytes(whole.replace(b"archive/objects.tar", b"archive/objects.taz", 1))
@@ -190,3 +194,29 @@ def test_lost_output_is_named_and_a_damaged_backup_writes_nothing(
     assert not (tmp_path / "new").exists()
     file.write_bytes(whole)
     assert dts_json("restore", file, "--redis-url", target.url)["archive"]["missingOutput"] == ["long"]
+
+
+def test_a_backup_that_lacks_an_artifact_fails_unless_that_is_allowed(
+    old: ArchivedSystem, source: RedisProcess, file: Path
+) -> None:
+    old.end("report", "")
+    files = ArtifactStore(old.store)
+    task = files.task("report")
+    assert task
+    old.archive.objects.put_many({task.object_name(1, "list"): b"{}", task.object_name(1, 0): b"abc"})
+    files.note(task, 1, 3, 3)
+    old.mover.settle()
+    command = ("backup", file, "--force", "--redis-url", source.url)
+    dts(*command)
+    old.archive.objects.delete([task.object_name(1, 0)])
+    assert "files of 1 task: report" in dts(*command, code=1)
+    dts(*command, "--allow-missing")
+
+
+@pytest.mark.usefixtures("old")
+def test_a_store_that_lists_nothing_gives_no_backup(
+    source: RedisProcess, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(FolderStore, "list", lambda *_: iter(()))
+    assert "does not list them" in dts("backup", file, "--redis-url", source.url, code=5)
+    assert not file.exists()

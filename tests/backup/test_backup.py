@@ -17,11 +17,11 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
-from stage5_ops.backup import snapshot
-from stage5_ops.backup.errors import BackupError, TargetInUse
-from stage5_ops.backup.records import ITEMS, PART
-from stage5_ops.backup.saving import save
-from stage5_ops.server.data_directory import DataDirectory
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.hosting.backup import paused, snapshot
+from stage5_ops.hosting.backup.errors import BackupError, TargetInUse
+from stage5_ops.hosting.backup.records import ITEMS, PART
+from stage5_ops.hosting.backup.saving import save
 from tests.backup.conftest import AT_ONCE
 from tests.backup.helpers import contents, driver_on, dts, dts_json
 from tests.conftest import OwnRedis
@@ -30,6 +30,7 @@ from tests.sentinels import sentinel_group
 from tests.servers import RedisProcess
 
 OF_THE_RESTORE = {"restore:hold", "leader:epoch", "leader:epoch:current", "audit"}
+HOSTED = [word for name in ("SYNC", "PSYNC", "REPLCONF", "BGSAVE") for word in ("--rename-command", name, "")]
 
 
 def fill(redis: Redis) -> None:
@@ -133,12 +134,43 @@ def test_a_server_that_writes_its_snapshot_to_disk_first_can_be_backed_up(own_re
     assert (saved["snapshot"], saved["tasks"]) == (True, 1)
 
 
+@pytest.mark.parametrize("own_redis", ["real", "embedded"], indirect=True)
+def test_a_redis_without_sync_is_copied_in_one_step(own_redis: OwnRedis, target: RedisProcess, file: Path) -> None:
+    url = own_redis(*HOSTED).url.replace("/0", "/3")
+    with connect(url) as redis:
+        fill(redis)
+        assert "Check DTS_NAMESPACE" in dts("backup", file, "--redis-url", url, namespace="wrong:", code=2)
+        assert "its other clients waited" in dts("backup", file, "--redis-url", url)
+        dts("restore", file, "--redis-url", target.url)
+        assert_same_data(redis, target.client())
+
+
+def test_a_large_redis_without_sync_is_not_paused(
+    own_redis: OwnRedis, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    redis = own_redis(*HOSTED).client()
+    driver_on(redis).submit()
+    monkeypatch.setattr(paused, "MAX_KEYS", 1)
+    with pytest.raises(BackupError, match=r"too large to copy in one step.*Export a snapshot") as raised:
+        save(TaskStore(redis), file, lambda _: redis.hincrby("reports:refused", "SAME"))
+    assert "+sync" not in str(raised.value)
+
+
+def test_a_copy_that_takes_too_long_is_ended(own_redis: OwnRedis, monkeypatch: pytest.MonkeyPatch) -> None:
+    redis = own_redis("--busy-reply-threshold", "10").client()
+    monkeypatch.setattr(paused, "SCRIPT", "while true do end")
+    monkeypatch.setattr(paused, "KILL_AFTER", 0.1)
+    with pytest.raises(BackupError, match="killed"):
+        list(paused.dump_in_one_step(redis, "*"))
+    assert redis.ping()
+
+
 def test_a_redis_without_snapshots_is_read_only_while_nothing_changes(
     source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:
     redis = source.client()
     fill(redis)
-    redis.execute_command("ACL", "SETUSER", "default", "-sync")  # type: ignore[no-untyped-call]
+    redis.execute_command("ACL", "SETUSER", "default", "-sync", "-dump")  # type: ignore[no-untyped-call]
     with pytest.raises(BackupError, match=r"needs \+sync \+replconf.*Or stop everything that writes"):
         save(TaskStore(redis), file, lambda _: redis.hincrby("reports:refused", "SAME"))
     assert list(file.parent.iterdir()) == []
@@ -197,7 +229,9 @@ def test_secret_keys_are_left_out_unless_asked_for(file: Path, tmp_path: Path) -
     old.create()
     old.keys.mkdir()
     (old.keys / "rpc-secret").write_text("s3cret")
-    assert "are left out; --with-keys includes them" in dts("backup", file, "--data", old.path)
+    printed = dts("backup", file, "--data", old.path)
+    assert "are left out; --with-keys includes them" in printed
+    assert "must join again" in printed
     with zipfile.ZipFile(file) as archive:
         assert archive.namelist() == ["store.jsonl", "manifest.json"]
     assert "contains the secret keys" in dts("backup", file, "--data", old.path, "--with-keys", "--force")
@@ -209,7 +243,9 @@ def test_secret_keys_are_left_out_unless_asked_for(file: Path, tmp_path: Path) -
     assert (old.keys / "rpc-secret").read_text() == "newer"
 
 
-def test_a_backup_is_of_one_moment(source: RedisProcess, target: RedisProcess, file: Path) -> None:
+@pytest.mark.parametrize("options", [AT_ONCE, HOSTED], ids=["with SYNC", "without SYNC"])
+def test_a_backup_is_of_one_moment(options: list[str], own_redis: OwnRedis, target: RedisProcess, file: Path) -> None:
+    source = own_redis(*options)
     driver, done = driver_on(source.client()), threading.Event()
     driver.reach(Status.SUCCESS)
 

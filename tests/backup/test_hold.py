@@ -13,7 +13,7 @@ from common.service.store_service import StoreService
 from common.store.attempts import Assignment
 from common.store.scheduling import ScheduleChange
 from common.store.tasks import TaskStore
-from stage5_ops.notifications.store import NotificationStore, Outcome, notification
+from stage5_ops.automation.notifications.store import NotificationStore, Outcome, notification
 from tests.backup.helpers import driver_on, dts, dts_json
 from tests.servers import RedisProcess
 from tests.store.task_driver import AGENT, BOOT

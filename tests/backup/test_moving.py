@@ -24,12 +24,6 @@ head -c 700000 /dev/urandom >"$TASK_ARTIFACTS/report.bin"
 """
 
 
-def succeeds(site: Site, *words: str | Path, given: str = "") -> str:
-    done = site.server.run(*words, given=given)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
 def answers(site: Site, task_ids: list[str]) -> dict[str, Any]:
     parts = ("", "/history", "/log", "/artifacts")
     paths = [f"tasks/{task_id}{part}" for task_id in task_ids for part in parts]
@@ -42,7 +36,7 @@ def answers(site: Site, task_ids: list[str]) -> dict[str, Any]:
 
 
 def fill(site: Site, client: Client) -> list[str]:
-    succeeds(site, "secret", "set", "shop", "--job", "report", given=VALUE)
+    site.server.succeeds("secret", "set", "shop", "--job", "report", given=VALUE)
     runs = []
     for comment in ("# first", "# second"):
         client.put_job("report", task={"content": REPORT + comment, "secrets": {"KEY": "shop"}})
@@ -57,7 +51,7 @@ def fill(site: Site, client: Client) -> list[str]:
 def test_history_files_jobs_secrets_and_agents_move_with_a_backup_under_load(
     tmp_path: Path, file: Path, target: RedisProcess, server_address: Callable[[str], str]
 ) -> None:
-    short, stop, confirmed = {"DTS_RETENTION": "1", "DTS_JOINED_LEASE": "15"}, threading.Event(), list[str]()
+    short, stop, confirmed = {"DTS_RETENTION": "1"}, threading.Event(), list[str]()
     with Site(tmp_path / "old", short) as old, on_shared_servers(server_address) as archive:
         old.start()
         agent = old.join("db1")
@@ -73,27 +67,20 @@ def test_history_files_jobs_secrets_and_agents_move_with_a_backup_under_load(
             try:
                 until(lambda: confirmed and old.server.is_stub(confirmed[0]), within=60)
                 earlier = list(confirmed)
-                succeeds(old, "backup", file, "--data", old.server.data, "--with-keys")
+                old.server.succeeds("backup", file, "--data", old.server.data, "--with-keys")
             finally:
                 stop.set()
             loading.result()
         agent.stop()
         old.server.kill()
         with Site(tmp_path / "new", {**short, **archive, "DTS_REDIS_URL": target.url}) as new:
-            succeeds(new, "restore", file)
-            succeeds(
-                new,
-                "server",
-                "keys",
-                "import",
-                "--data",
-                new.server.data,
-                given=succeeds(old, "server", "keys", "export", "--data", old.server.data),
-            )
+            new.server.succeeds("restore", file)
+            keys = old.dts("server", "keys", "export", "--data", old.server.data).stdout
+            new.server.succeeds("server", "keys", "import", "--data", new.server.data, given=keys)
             new.start("--listen", old.url.removeprefix("http://"))
             assert answers(new, task_ids) == before
             assert before["grep"] == 2
-            succeeds(new, "server", "resume")
+            new.server.succeeds("server", "resume")
             new.wait_for(agent.run())
             with new.client() as client:
                 assert [client.log(task_id) for task_id in earlier] == [f"{at}\n" for at in range(len(earlier))]
@@ -102,4 +89,4 @@ def test_history_files_jobs_secrets_and_agents_move_with_a_backup_under_load(
                 task = client.task(client.wait_for_run(client.run_job("report"), 60).run_id)
                 assert (task.status, task.agent) == (Status.SUCCESS, "db1")
                 assert client.log(task.task_id).splitlines()[1] == str(len(VALUE))
-            assert "archive id" in succeeds(new, "doctor", "--data", new.server.data)
+            assert "archive id" in new.server.succeeds("doctor", "--data", new.server.data)

@@ -11,14 +11,14 @@ from common.domain.errors import BadSetting
 from common.domain.messages import LogUpdate, StatusUpdate
 from common.domain.result import success
 from common.domain.status import Status
-from common.process.announcer import FeatureAnnouncer
-from common.process.resources import Resources
 from common.process.settings import Settings
+from common.startup.announcer import FeatureAnnouncer
+from common.startup.resources import Resources
 from common.store.tasks import TaskStore
-from stage5_ops.backup import file as backup_file
-from stage5_ops.backup.errors import BackupError, BadBackup
-from stage5_ops.backup.file import open_backup
-from stage5_ops.backup.restoring import BATCH, Restore
+from stage5_ops.hosting.backup import file as backup_file
+from stage5_ops.hosting.backup.errors import BackupError, BadBackup
+from stage5_ops.hosting.backup.file import open_backup
+from stage5_ops.hosting.backup.restoring import BATCH, Restore
 from tests.backup.helpers import contents, driver_on, dts, dts_json
 from tests.servers import RedisProcess
 from tests.store.task_driver import AGENT, BOOT

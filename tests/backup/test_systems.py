@@ -26,7 +26,9 @@ MEMBERS = ("manager-1", "scheduler-1", "api-1", "agent-1")
 
 def system_on(redis: RedisProcess, folder: Path, stack: ExitStack, more: dict[str, str] | None = None) -> Roles:
     folder.mkdir()
-    return stack.enter_context(roles(folder, SETTINGS | (more or {}) | {"DTS_REDIS_URL": redis.url}))
+    return stack.enter_context(
+        roles(folder, SETTINGS | (more or {}) | {"DTS_REDIS_URL": redis.url, "DTS_RPC_TIMEOUT": "60"})
+    )
 
 
 def succeeds(system: Roles, *words: object) -> str:
@@ -35,14 +37,13 @@ def succeeds(system: Roles, *words: object) -> str:
     return done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("release", ["this release", "0.2.0"])
-def test_a_busy_system_on_redis_goes_on_with_zookeeper_and_kafka(
-    release: str, own_redis: OwnRedis, server_address: AddressOf, file: Path, tmp_path: Path
+def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
+    own_redis: OwnRedis, server_address: AddressOf, file: Path, tmp_path: Path
 ) -> None:
     source, target = own_redis(*AT_ONCE), own_redis()
     with ExitStack() as stack:
         old = system_on(source, tmp_path / "old", stack)
-        old.start(*MEMBERS, source=unpack(release, tmp_path) if release == "0.2.0" else None)
+        old.start(*MEMBERS, source=unpack("0.2.0", tmp_path))
         until(lambda: old.ask("GET", "/agents")[0] == 200, WITHIN)
         assert old.ask("PUT", "/schedules/often", {"every": "2s", "task": {"content": "true"}})[0] == 201
         once = f"test -e {file} || sleep 600"

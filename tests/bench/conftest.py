@@ -5,6 +5,7 @@ import json
 import os
 import tempfile
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,7 @@ import pytest
 from click.testing import CliRunner
 
 from dts_tools.bench.measurements import Measurement, Series
+from dts_tools.bench.server import start_server
 from dts_tools.cli.root import root
 
 
@@ -36,7 +38,10 @@ def bench_run(binary_of: Callable[[str], Path], tmp_path_factory: pytest.TempPat
         # The fixture sets all variables itself, whatever the environment has.
         patch.setenv("DTS_REDIS_URL", "redis://127.0.0.1:1/0")
         patch.setenv("DTS_SLOTS", "none")
-        ended = CliRunner().invoke(root, words)
+        # Each section would start a server, which takes longer than its two tasks.
+        with start_server() as server:
+            patch.setattr("dts_tools.bench.server_speed.start_server", lambda: nullcontext(server))
+            ended = CliRunner().invoke(root, words)
         assert os.environ["DTS_SLOTS"] == "none"
     assert ended.exit_code == 0, ended.output
     return BenchRun(json.loads(ended.stdout), report.read_text(), folder)

@@ -7,7 +7,7 @@ import pytest
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import parse_time
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from stage5_ops.calendars.operations import StoreCalendars
+from stage5_ops.automation.calendars.operations import StoreCalendars
 from tests.schedules.conftest import ScheduleHarness, harness
 
 __all__ = ["harness"]

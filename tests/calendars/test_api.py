@@ -1,5 +1,6 @@
 """Calendars in the REST API, and in `dts apply`."""
 
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from tests.jobs.conftest import api, backend, make_api
@@ -89,6 +90,15 @@ def test_apply_changes_nothing_if_a_schedule_would_lose_its_calendar(api: ApiCli
     (used,) = apply(api, "calendarId: plain", prune=True).json["errors"]
     assert "cn can't be deleted: these schedules use it: by-hand" in used["message"]
     assert api("GET", "/api/v1/calendars/plain").status == 404
+
+
+def test_apply_warns_if_a_changed_calendar_repeats_a_run(api: ApiClient) -> None:
+    past, calendar = datetime.now(UTC).date() - timedelta(days=2), "calendarId: cn\nweekend: []\n"
+    times = f"cron: 0 9 {past.day} * *, calendar: cn, onDayOff: next"
+    job = f"jobId: pay\ntask: {{content: pay}}\nschedule: {{{times}}}"
+    assert apply(api, job, calendar).json["warnings"] == []
+    (warning,) = apply(api, job, f"{calendar}holidays: [{past}/{past + timedelta(days=5)}]").json["warnings"]
+    assert warning.startswith(f"job pay: the run of {past} was due on {past}, and now runs again")
 
 
 def test_apply_warns_of_an_expired_calendar(api: ApiClient) -> None:

@@ -1,5 +1,6 @@
 """Importing a country. The years are those that every supported release of `holidays` knows, or follow from it."""
 
+import re
 import sys
 from datetime import date
 
@@ -7,8 +8,9 @@ import holidays
 import pytest
 
 from common.domain.errors import InvalidCalendar
-from stage5_ops.calendars.countries import Country, import_country, renewed
-from stage5_ops.calendars.editing import marked
+from stage5_ops.automation.calendars.editing import marked
+from stage5_ops.automation.calendars.sources.countries import Country, import_country
+from stage5_ops.automation.calendars.sources.imported import renewed
 
 CHINA = Country("cn")
 
@@ -30,7 +32,7 @@ def test_china_is_valid_only_for_the_years_whose_swapped_days_the_package_knows(
 
 
 def test_other_countries_are_valid_until_the_end_of_the_next_year_or_as_given() -> None:
-    bavaria = import_country(Country("Germany", "by", "en_US"), 2024)
+    bavaria = import_country(Country("Germany", "by", "en_US", ("catholic",)), 2024)
     assert (bavaria.calendar.valid_until, bavaria.notes) == ("2025-12-31", [])
     assert bavaria.calendar.name_of(date(2025, 1, 6)) == "Epiphany"
     longer = import_country(Country("DE"), 2024, date(2030, 6, 30)).calendar
@@ -42,17 +44,61 @@ def test_a_country_brings_its_weekend_and_says_which_holidays_are_estimates() ->
     assert (imported.calendar.weekend, "are estimates" in imported.notes[0]) == (["FRI", "SAT"], True)
 
 
+@pytest.mark.parametrize(
+    ("whole", "day", "note"),
+    [
+        (Country("GB", "England"), date(2025, 4, 21), "Easter Monday.* add --subdivision with one of ENG, NIR"),
+        (Country("JP", categories=("Bank",)), date(2025, 1, 2), "add --category bank"),
+        (Country("BR", categories=("optional",)), date(2025, 3, 4), "Carnaval.* add --category optional"),
+    ],
+)
+def test_a_note_names_days_that_are_left_out_and_the_option_that_adds_them(
+    whole: Country, day: date, note: str
+) -> None:
+    for country, left_out in ((Country(whole.code), True), (whole, False)):
+        imported = import_country(country, 2024)
+        assert imported.calendar.is_working_day(day) is left_out
+        assert bool(re.search(note, "\n".join(imported.notes))) is left_out
+        assert imported.calendar.kind_of(date(2025, 1, 1)) == "holiday"
+
+
+def test_a_country_that_stopped_swapping_is_not_expired_and_has_all_days_of_the_package() -> None:
+    taiwan = import_country(Country("TW"), 2026).calendar
+    assert str(taiwan.valid_until) >= "2026-12-31"
+    assert not any(map(taiwan.is_working_day, holidays.country_holidays("TW", years=(2026, 2027))))
+
+
+def test_a_subdivision_can_have_its_own_weekend() -> None:
+    assert import_country(Country("MY", "02"), 2025).calendar.weekend == ["FRI", "SAT"]
+
+
+def test_an_exchange_has_its_own_holidays_and_never_opens_on_a_weekend() -> None:
+    nyse = import_country(Country("nyse", is_exchange=True), 2024).calendar
+    assert (nyse.name_of(date(2025, 4, 18)), nyse.is_working_day(date(2025, 11, 11))) == ("Good Friday", True)
+    # The lowest release of the package lacks these.
+    for code in {"XSHG", "XTAI"}.intersection(holidays.list_supported_financial()):
+        imported = import_country(Country(code, is_exchange=True), 2026)
+        assert (imported.calendar.workdays, "swapped days" in imported.notes[0]) == ([], True)
+
+
 def test_a_later_import_keeps_added_days_and_names_those_that_it_changes() -> None:
     old = marked(import_country(Country("DE"), 2024).calendar, [date(2026, 7, 1)], "holiday", "Company day")
     new = renewed(marked(old, [date(2025, 5, 1)], "workday"), import_country(Country("DE"), 2025))
     assert (new.calendar.valid_until, new.calendar.name_of(date(2026, 7, 1))) == ("2026-12-31", "Company day")
     assert new.calendar.kind_of(date(2023, 5, 1)) == new.calendar.kind_of(date(2025, 5, 1)) == "holiday"
-    assert ("stay: 2026-07-01." in new.notes[0], new.notes[1].endswith("day off: 2025-05-01")) == (True, True)
+    assert ("stay: 2026-07-01." in new.notes[-3], new.notes[-1].endswith("day off: 2025-05-01")) == (True, True)
 
 
 @pytest.mark.parametrize(
     ("country", "error"),
-    [(Country("Chinna"), "like CN for China"), (Country("DE", "XX"), "DE has BB"), (Country("CN", None, "x"), "en_US")],
+    [
+        (Country("Chinna"), "like CN for China"),
+        (Country("DE", "XX"), "DE has BB"),
+        (Country("CN", None, "x"), "en_US"),
+        (Country("nyse"), "Write --exchange NYSE"),
+        (Country("US", is_exchange=True), "XNYS"),
+        (Country("TW", categories=("workday",)), "TW are in government, "),
+    ],
 )
 def test_an_unknown_place_or_language_is_refused_with_the_known_ones(country: Country, error: str) -> None:
     with pytest.raises(InvalidCalendar, match=error):

@@ -9,9 +9,9 @@ from common.domain.errors import InvalidCalendar, InvalidSchedule
 from common.domain.schedules.schedule import Timetable
 from common.domain.schedules.timing import parse_time
 from common.service.schedule_documents import preview_document
-from stage5_ops.calendars.editing import marked, parse_days
-from stage5_ops.calendars.model import Calendar
-from stage5_ops.calendars.working_days import WorkingDays
+from stage5_ops.automation.calendars.editing import marked, parse_days
+from stage5_ops.automation.calendars.model import Calendar
+from stage5_ops.automation.calendars.working_days import WorkingDays
 from tests.calendars.conftest import CHINA
 
 

@@ -1,49 +1,42 @@
-"""The console, `dts doctor` and the metrics warn before a calendar in use expires."""
+"""`dts doctor` and the metrics warn before a calendar in use expires."""
 
 import pytest
 from prometheus_client import CollectorRegistry
 
 from common.process.settings import Settings
-from dts_tools.doctor.verdicts import bad, ok, warn
-from stage5_ops.calendars.doctor import checks
-from stage5_ops.calendars.metrics import CalendarMetrics
-from stage5_ops.console.alarms import alarms
+from stage5_ops.automation.calendars.doctor import checks
+from stage5_ops.automation.calendars.metrics import CalendarMetrics
+from stage5_ops.system.problems.doctor import checks as problem_checks
 from tests.calendars.conftest import System
-
-VERDICTS = {"ok": ok("", "").verdict, "warn": warn("", "", "-").verdict, "bad": bad("", "", "-").verdict}
-
-
-def banners(system: System) -> list[str]:
-    return [one.name for one in alarms(system.service.overview(), None, system.leader.now)]
 
 
 @pytest.mark.parametrize(
-    ("until", "days", "banner", "verdict"),
+    ("until", "days", "verdicts"),
     [
-        ("2027-10-25", 31, [], "ok"),
-        ("2027-10-24", 30, ["calendar-expires"], "warn"),
-        ("2027-09-24", 0, ["calendar-expires"], "warn"),
-        ("2027-09-23", -1, ["calendar-expired"], "bad"),
+        ("2027-10-25", 31, []),
+        ("2027-10-24", 30, ["warn"]),
+        ("2027-09-24", 0, ["warn"]),
+        ("2027-09-23", -1, ["bad"]),
     ],
 )
 def test_a_calendar_is_reported_while_a_schedule_uses_it(
-    system: System, until: str, days: int, banner: list[str], verdict: str
+    system: System, until: str, days: int, verdicts: list[str]
 ) -> None:
     registry = CollectorRegistry()
     metrics = CalendarMetrics(registry, system.store)
 
     def seen() -> tuple[object, ...]:
         metrics.read()
-        verdicts = [one.verdict for one in checks(system.store, Settings.load({}))]
-        return registry.get_sample_value("dts_calendar_days_left", {"calendar": "cn"}), banners(system), verdicts
+        found = [one.verdict for one in problem_checks(system.store, Settings.load({}))]
+        return registry.get_sample_value("dts_calendar_days_left", {"calendar": "cn"}), found
 
     system.put_calendar(validUntil=until)
     system.put_schedule()
-    assert seen() == (days, banner, [VERDICTS[verdict]])
+    assert seen() == (days, verdicts)
     system.scan("09-24T09:00")
     assert system.outcomes() == ["fired 09-24T09:00"]
     system.service.delete_schedule("job", "ann")
-    assert seen() == (None, [], [])
+    assert seen() == (None, [])
 
 
 def test_the_doctor_names_a_schedule_that_leaves_out_a_working_saturday(system: System) -> None:

@@ -10,9 +10,9 @@ from common.domain.schedules.files import schedule_from_document
 from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.versions import CALENDAR, FEATURES, STAGE_5_FEATURES
-from common.service.calendars import with_calendar
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
+from common.service.stage5 import with_calendar
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.calendars.conftest import CHINA, DAILY, System
 from tests.schedules.conftest import ScheduleHarness
 

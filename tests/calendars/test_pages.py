@@ -2,14 +2,16 @@
 
 import html
 import re
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
 
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from stage5_ops.calendars.model import Calendar
-from stage5_ops.calendars.operations import StoreCalendars
-from stage5_ops.calendars.store import CalendarStore
+from dts_tools.lab.until import until
+from stage5_ops.automation.calendars.model import Calendar
+from stage5_ops.automation.calendars.operations import StoreCalendars
+from stage5_ops.automation.calendars.store import CalendarStore
 from tests.stage5.console.conftest import Browser, ConsoleBackend, backend, browser, make_api
 
 __all__ = ["backend", "browser", "make_api"]
@@ -19,8 +21,7 @@ FORM = {"cron": "0 9 * * *", "calendar": "cn", "from": "2150-01-01T00:00Z"}
 
 
 @pytest.fixture(autouse=True)
-def _calendar(backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.console.caching_service.WITHIN", 60.0)
+def _calendar(backend: ConsoleBackend) -> None:
     backend.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
     StoreCalendars.on(backend.service).put_calendar("cn", DAYS, "ann")
 
@@ -69,9 +70,27 @@ def test_the_form_of_a_schedule_previews_stores_and_keeps_the_calendar(
     assert "these schedules use it: s" in browser.post("/calendars/cn/delete").text
 
 
+def test_the_form_of_a_schedule_previews_stores_and_keeps_the_rule_for_days_off(browser: Browser) -> None:
+    path = "/schedules/preview?cron=0+9+1+*+*&calendar=cn&onDayOff=next&from=2150-01-01T00:00Z"
+    assert "周末；改到 2150-02-02 运行" in browser.get(path, **{"Accept-Language": "zh-CN"}).text
+    saved = browser.followed(browser.post("/schedules/new", scheduleId="s", content="x", onDayOff="next", **FORM))
+    assert "run on the next working day" in saved.text
+    assert '<option value="next" selected>' in browser.get("/schedules/s/edit").text
+
+
+def test_a_change_that_repeats_a_run_is_saved_with_a_note(browser: Browser) -> None:
+    past = datetime.now(UTC).date() - timedelta(days=5)
+    browser.post(
+        "/schedules/new", scheduleId="s", content="x", onDayOff="next", calendar="cn", cron=f"0 9 {past.day} * *"
+    )
+    saved = browser.post("/calendars/cn", first=str(past), last=str(past + timedelta(days=9)), mark="holiday")
+    assert "repeats a run" in browser.followed(saved).text
+
+
 def test_an_expired_calendar_has_a_banner_with_its_runbook(browser: Browser, backend: ConsoleBackend) -> None:
     StoreCalendars.on(backend.service).put_calendar("cn", {"validUntil": "2020-01-01"}, "ann")
     browser.post("/schedules/new", scheduleId="s", content="x", **FORM)
-    page = browser.get("/calendars").text
-    assert ("The calendar cn expired after 2020-01-01." in page, "/runbooks/calendarexpires" in page) == (True, True)
+    backend.service.find_problems(backend.store)
+    until(lambda: "The calendar cn expired after 2020-01-01" in browser.get("/calendars").text)
+    assert "/troubleshooting/calendar-expires" in browser.get("/calendars").text
     assert browser.get("/runbooks/calendarexpires").status == 200

@@ -3,16 +3,17 @@
 import json
 import re
 import shlex
-from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
 from dts_tools.lab.until import until
+from tests.calendars.test_ics import ics
 from tests.house.pages import ROOT
-from tests.house.shell import Shell, commands_in
+from tests.house.shell import commands_in
 from tests.joined.servers import Site
+from tests.stage5.processes import open_shell
 
 pytestmark = pytest.mark.long
 
@@ -20,16 +21,8 @@ LAST_OF_DECEMBER = "--timezone Europe/Berlin --calendar office --workday -1 --af
 MANUAL = (ROOT / "docs" / "calendars.md").read_text()
 
 
-@pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("site")) as started:
-        yield started.start()
-
-
 def dts(site: Site, line: str, code: int = 0) -> str:
-    done = site.dts(*shlex.split(line.removeprefix("dts ")))
-    assert done.returncode == code, done.stdout + done.stderr
-    return done.stdout + done.stderr
+    return site.server.succeeds(*shlex.split(line.removeprefix("dts ")), code=code)
 
 
 def test_a_schedule_begins_to_fire_when_today_becomes_a_working_day(site: Site) -> None:
@@ -62,11 +55,27 @@ def test_the_commands_of_the_manual_work_as_typed(site: Site, tmp_path: Path) ->
     site.dts("apply", ROOT / "examples" / "payroll.yaml", "--source", "examples").check_returncode()
     assert "2027-12-23T15:00:00Z" in dts(site, "schedule next '0 16 * * *' " + LAST_OF_DECEMBER)
     assert "comes from examples" in dts(site, "calendar set office --holiday 2027-03-01", 4)
-    with Shell(tmp_path, site.server.env | {"COLUMNS": "200"}, []) as shell:
+    with open_shell(tmp_path, site.server.env | {"COLUMNS": "200"}) as shell:
         (typed,) = commands_in(MANUAL)
         assert typed.fits(seen := shell.run(typed.command)), seen
         picture = shell.run("dts calendar show office --month 2027-12")
     assert re.search(r"13  14  15  16  17  18\+ 19\.\s+20  21  22  23  24\* 25\*", picture), picture
+
+
+def test_an_ics_file_is_imported_as_apply_advises_and_moves_a_run(site: Site, tmp_path: Path) -> None:
+    file, year = tmp_path / "days.ics", datetime.now(UTC).year + 1
+    file.write_text(ics(f"SUMMARY:Closed DTSTART:{year}0315 DTEND:{year}0318"))
+    assert "`dts calendar import NAME --file FILE`" in dts(site, f"apply {file} --source days", 2)
+    assert "can't be used with --file" in dts(site, f"calendar import shop --file {file} --category bank", 2)
+    assert "shop\tcreated" in dts(site, f"calendar import shop --file {file} --weekend ''")
+    assert "shop\tunchanged" in dts(site, f"calendar import shop --file {file}")
+    rule = "'0 9 15 3 *' --calendar shop --on-day-off next"
+    assert f"{year}-03-18T09:00:00Z" in dts(site, f"schedule next {rule}")
+    dts(site, f"schedule add rent --cron {rule} true")
+    shown = dts(site, "schedule show rent")
+    assert "or the next working day of shop" in shown
+    assert f"holiday: Closed; moved to {year}-03-18" in shown
+    dts(site, "schedule delete rent")
 
 
 def test_a_printed_calendar_can_be_applied(site: Site, tmp_path: Path) -> None:

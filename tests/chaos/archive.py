@@ -14,7 +14,7 @@ from common.domain.status import Status
 from common.store.tasks import TaskStore
 from dts_client import Client
 from dts_tools.lab.until import WaitTimeout, until
-from stage5_ops.archive.backlog import read_backlog
+from stage5_ops.history.archive.backlog import read_backlog
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import PRINT, Load, answered
 from tests.stage1.journal import Journal

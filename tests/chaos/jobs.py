@@ -12,7 +12,7 @@ from dts_client import Client
 from dts_tools.doctor.history.days_off import check_days_off
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.schedule_times import check_schedule_times, read_schedules
-from stage5_ops.secrets.key_file import add_keys, new_key
+from stage5_ops.access.secrets.key_file import add_keys, new_key
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import WAIT_TIMEOUT, answered
 from tests.stage1.journal import Journal

@@ -2,7 +2,6 @@
 
 import json
 import random
-import subprocess
 import threading
 import time
 from collections.abc import Callable, Mapping
@@ -19,15 +18,19 @@ from dts_tools.lab.errors import LabError
 from dts_tools.lab.until import until
 from tests.chaos.faults import AT_ONCE, FOR_LONG, WITHIN, FaultInjector, FaultKind, InjectedFault
 from tests.chaos.load import Load
+from tests.chaos.messages.on_call import OnCall
+from tests.chaos.messages.rule import Absence
 from tests.chaos.proxy import ReverseProxy
 from tests.chaos.witnesses import Witness
 from tests.joined.servers import JoinedAgent
-from tests.server.running import PROGRAM
 from tests.stage1.journal import Journal
+from tests.stage5.processes import run_dts
 
 JOINED = "joined"
+REFUSING_SEAT = "1"
+"""Its agent joins with `--untrusted refuse`, and restarts without that option."""
 SEVERAL_LEASES = (2.0, 3.5)
-HARMLESS = ("cut off", "gets 502", "loses connections", "without APIs")
+HARMLESS = ("cut off", "away for long", "gets 502", "loses connections", "without APIs")
 """Faults that end no process of the agent."""
 REFUSED, UNAVAILABLE = 4, 5
 """Exit codes of `dts`. `dts agent lost` is refused until the lease has ended."""
@@ -52,6 +55,8 @@ class Setting:
     folder: Path
     journal: Journal
     lease: float
+    on_call: OnCall | None
+    """Only in stage 5."""
 
 
 class JoinedFaults:
@@ -69,6 +74,7 @@ class JoinedFaults:
             "freeze": self._freeze,
             "without power": self._cut_power,
             "cut off": self._cut_off,
+            "away for long": self._keep_away,
             "gets 502": self._answer_502,
             "loses connections": self._cut_connections,
             "without APIs": self._kill_apis,
@@ -131,6 +137,16 @@ class JoinedFaults:
         self._pass(SEVERAL_LEASES)
         seat.proxy.mend()
 
+    def _keep_away(self, seat: Seat) -> None:
+        """Cut off the only agent that can run a schedule, until a person is told."""
+        on_call = self._setting.on_call
+        assert on_call
+        with on_call.schedule_for({"seat": seat.label}) as schedule:
+            seat.proxy.cut()
+            begun = time.time()
+            on_call.wait_for(Absence(seat.agent.name, begun, begun + self._setting.lease, [schedule]))
+            seat.proxy.mend()
+
     def _answer_502(self, seat: Seat) -> None:
         seat.proxy.fault = "502"
         self._pass((0.3, 2.5))
@@ -175,7 +191,8 @@ class JoinedFaults:
         env = {name: cluster.environment.get(name, "") for name in AGENT_SETTINGS}
         agent = self._cleanup.enter_context(JoinedAgent(name, self._setting.folder / name, env))
         made = self._dts("agent", "token", "--json", f"--label=seat={label}", "--url", proxy.url)
-        return Seat(label, proxy, agent.join(proxy.url, json.loads(made)["token"]))
+        options = ["--untrusted", "refuse"] if label == REFUSING_SEAT else []
+        return Seat(label, proxy, agent.join(proxy.url, json.loads(made)["token"], *options))
 
     def _witness(self, seat: Seat, kind: FaultKind) -> Witness:
         name = f"witness-{len(self.witnesses) + 1}"
@@ -201,7 +218,7 @@ class JoinedFaults:
         env = {"DTS_API_URL": apis, "DTS_API_TOKEN": self._setting.cluster.environment["DTS_API_TOKEN"]}
         over = time.monotonic() + WITHIN
         while True:
-            done = subprocess.run([PROGRAM, *words], env=env, capture_output=True, text=True, check=False)
+            done = run_dts(words, env, Path.cwd())
             if not done.returncode:
                 return done.stdout
             if done.returncode not in (REFUSED, UNAVAILABLE) or time.monotonic() > over:

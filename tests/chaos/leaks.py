@@ -8,8 +8,8 @@ from pathlib import Path
 from kafka import TopicPartition
 from redis import Redis
 
+from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
 from common.store.tasks import TaskStore
-from common.transports.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
 from common.transports.kafka.client import KafkaConnections, end_offsets
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.lab.until import until

@@ -25,9 +25,14 @@ from tests.stage1.journal import Journal
 
 HURT = ("redis frozen", "redis killed", "zookeeper frozen", "leader frozen", "agent killed")
 """The faults that no other test injects into a whole system under load."""
+SMALL = (
+    *("--profile", "embedded", "--archive", "none", "--seed", "1", "--rate", "3"),
+    *("--joined", "1", "--agents", "2", "--schedulers", "1", "--managers", "1", "--apis", "1"),
+)
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     binary_of: Callable[[str], Path], plain_topics: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -35,24 +40,35 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     words = ["--faults", str(len(HURT)), "--minutes", "3", "--every", "2..3", "--rate", "10", "--agents", "2"]
     words += ["--joined", "0", "--archive", "local"]
     with stage_on_shared_servers(plain_topics, "5", own="zookeeper", plain=True) as spec:
-        monkeypatch.setattr("tests.chaos.__main__.stage", lambda _: spec)
+        monkeypatch.setattr("tests.chaos.run.stage", lambda _: spec)
         shown = CliRunner().invoke(chaos, [*words, "--seed", "5", *(word for one in HURT for word in ("--only", one))])
     assert shown.exit_code == 0, shown.output
     assert {line.split("\t")[0] for line in shown.stdout.splitlines()} >= set(HURT)
     assert "0 lost, 0 violations" in shown.stdout
     assert "not checked" not in shown.stdout
     assert all(
-        f"{name}\t0 of " in shown.stdout for name in ("jobs", "archive", "approvals", "late", "hooks", "calendar")
+        f"{name}\t0 of " in shown.stdout
+        for name in ("jobs", "archive", "approvals", "late", "hooks", "calendar", "trust", "messages")
     )
 
 
 @pytest.mark.long
-def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_a_revocation() -> None:
-    faults = ["--only", "joined cut off", "--only", "joined revoked", "--faults", "2", "--every", "0", "--lease", "1.5"]
-    sizes = ["--joined", "1", "--agents", "2", "--schedulers", "1", "--managers", "1", "--apis", "1", "--rate", "3"]
-    shown = CliRunner().invoke(chaos, ["--profile", "embedded", "--archive", "none", "--seed", "1", *faults, *sizes])
+@pytest.mark.timed
+def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_a_revocation(tmp_path: Path) -> None:
+    faults = ["--only", "joined away", "--only", "joined revoked", "--faults", "2", "--every", "0", "--lease", "1.5"]
+    shown = CliRunner().invoke(chaos, [*SMALL, *faults, "--keep", str(tmp_path)])
     assert shown.exit_code == 0, shown.output
     assert "wait\t0 of 2" in shown.stdout
+    assert '"agent-lost:joined-' in (tmp_path / "messages.jsonl").read_text()
+
+
+@pytest.mark.long
+@pytest.mark.timed
+def test_a_system_without_faults_reports_no_problem_and_no_warning() -> None:
+    # The leases outlast a stall of the machine, which would be a fault.
+    shown = CliRunner().invoke(chaos, [*SMALL, "--faults", "0", "--minutes", "0.15", "--lease", "20"])
+    assert shown.exit_code == 0, shown.output
+    assert "messages\t0 of " in shown.stdout
 
 
 @pytest.mark.long

@@ -157,7 +157,7 @@ def _spans(queue_client: QueueClient, task_ids: Sequence[str]) -> Iterator[tuple
             if task is None:
                 yield 0.0, 0.0
             else:
-                yield _moment(task.created_at), _moment(task.finished_at) if task.status.final else 0.0
+                yield _moment(task.created_at), _moment(task.updated_at) if task.status.final else 0.0
 
 
 def _recoveries(spans: Sequence[tuple[float, float]], faults: Sequence[InjectedFault]) -> Iterator[float]:

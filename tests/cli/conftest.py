@@ -4,7 +4,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -85,26 +85,32 @@ def skip_waits_at_the_api(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(wakeups, "BRIEF", 0)
 
 
-@pytest.fixture(params=["store", "api"])
-def dts(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Dts]:
-    skip_waits_at_the_api(monkeypatch)
-    server, clock = FakeServer(), SteppedClock()
-    redis = FakeRedis(server=server, **CLIENT_OPTIONS)
-    place = Backend(TaskStore(redis, Keys()), redis, clock)
-    with ExitStack() as cleanup:
-        asked = _by_api(place, cleanup) if request.param == "api" else None
-        yield Dts(place, clock, server, asked)
+@pytest.fixture(scope="module")
+def _fake_server() -> FakeServer:
+    return FakeServer()
 
 
-def _by_api(place: Backend, cleanup: ExitStack) -> Connection:
-    """Serve an API for the same store at a real port."""
+@pytest.fixture(scope="module")
+def _api_url(_fake_server: FakeServer) -> Iterator[str]:
+    """An API for that Redis at a real port. To build one takes longer than most tests."""
     settings, real = Settings.load({}, api_listen="127.0.0.1:0", api="api-1"), SystemClock()
-    app = create_app(StoreService(place.store, IdGenerator(real)), settings, real, IdGenerator(real), ready=lambda: "")
-    server = ApiServer(app, settings)
+    service = StoreService(TaskStore(FakeRedis(server=_fake_server, **CLIENT_OPTIONS), Keys()), IdGenerator(real))
+    server = ApiServer(create_app(service, settings, real, IdGenerator(real), ready=lambda: ""), settings)
     host = ServiceHost([server], real)
     host.start()
-    cleanup.callback(host.stop)
-    return Connection(cleanup.enter_context(Client(server.url)), place.clock)
+    yield server.url
+    host.stop()
+
+
+@pytest.fixture(params=["store", "api"])
+def dts(request: pytest.FixtureRequest, _fake_server: FakeServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[Dts]:
+    skip_waits_at_the_api(monkeypatch)
+    redis, clock = FakeRedis(server=_fake_server, **CLIENT_OPTIONS), SteppedClock()
+    _fake_server.connected = True
+    redis.flushall()
+    place = Backend(TaskStore(redis, Keys()), redis, clock)
+    with Client(request.getfixturevalue("_api_url")) if request.param == "api" else nullcontext() as client:
+        yield Dts(place, clock, _fake_server, Connection(client, clock) if client else None)
 
 
 @pytest.fixture

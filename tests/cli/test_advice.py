@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
+from dts_tools.output.exit_codes import ExitCode
 from tests.client.test_client import responding, serve  # noqa: F401  # a fixture
 
 

@@ -7,7 +7,7 @@ import pytest
 from common.domain.status import Answer
 from common.store.attempts import Assignment, Deferral
 from common.store.leases import Leases
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 
 

@@ -6,7 +6,7 @@ import pwd
 
 import pytest
 
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 
 

@@ -53,7 +53,8 @@ def test_an_unknown_shell_is_refused_with_the_known_ones() -> None:
 
 
 @pytest.mark.parametrize("command", ["get", "logs", "cancel", "retry", "trace"])
-def test_task_ids_are_completed(dts: Dts, command: str) -> None:
+def test_task_ids_are_completed(dts: Dts, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dts_tools.cli.shell_completion.WITHIN", 60)
     for name in ("backup-1", "backup-2", "other"):
         dts("submit", "true", "--task-id", name)
     asks = ShellComplete(root, {"obj": dts.asked or dts.place}, "dts", "_DTS_COMPLETE")

@@ -8,8 +8,8 @@ from collections.abc import Callable
 
 import pytest
 
-from dts_tools.cli.views import console
-from dts_tools.cli.views.console import Cell
+from dts_tools.output import console
+from dts_tools.output.console import Cell
 
 HOSTILE = "\x1b[31mred\x1b[0m [bold]b[/] \x07\t\u202eevil\x9b1m\udcff\r\nend"
 

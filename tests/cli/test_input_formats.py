@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from dts_tools.cli.exit_codes import ExitCode
-from stage5_ops.console.fields import submission_of
+from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.system.pages.fields import submission_of
 from tests.cli.conftest import Dts
 
 FILE = "workflowId: 1.10\ntasks:\n  a: {content: x, timeout: 5m}\n  b: {content: y, needs: a, env: {PORT: 80}}\n"

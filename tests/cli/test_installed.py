@@ -16,8 +16,8 @@ import pytest
 
 from common.domain.task import Submission
 from common.store.tasks import TaskStore
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.lab.until import until
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.fake_agent import FakeAgent
 from tests.servers import RedisProcess
 

@@ -9,8 +9,8 @@ import pytest
 from click.testing import CliRunner, Result
 
 from common.executors.launch.compiled import compiled_file, load_compiled
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
+from dts_tools.output.exit_codes import ExitCode
 
 CAN_COMPILE = os.uname().machine == "x86_64" and shutil.which("cc")
 

@@ -25,7 +25,8 @@ from dts_client.login import Login, login_file, save_login
 from dts_tools.cli.connection import ENV_FILE
 from dts_tools.cli.root import root
 from stage4_api.api.certificate import ServerCertificate
-from stage5_ops.server.certificates import CertificateAuthority
+from stage5_ops.hosting.server.certificates import CertificateAuthority
+from tests.joined_agent.proxies import ConnectProxy
 from tests.servers import FakeRedisServer
 from tests.stage4.api.conftest import ApiBackend, ApiClient
 
@@ -300,3 +301,14 @@ def test_the_login_is_in_the_directory_for_the_users_settings(tmp_path: Path, mo
         save_login(Login("http://localhost", TOKEN))
     monkeypatch.setenv("APPDATA", str(tmp_path / "Roaming"))
     assert login_file() == tmp_path / "Roaming" / "dts" / "login.json"
+
+
+def test_a_login_and_later_commands_go_through_the_proxy(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    server = serve("dts.test")
+    with ConnectProxy(int(server.url.rpartition(":")[2])) as proxy:
+        monkeypatch.setenv("https_proxy", f"127.0.0.1:{proxy.port}")
+        words = ["login", "https://dts.test", "--fingerprint", server.ca.fingerprint]
+        for command in (words, ["list"]):
+            done = CliRunner().invoke(root, command, input=TOKEN)
+            assert done.exit_code == 0, done.output
+    assert {host for host, _ in proxy.seen} == {"dts.test:443"}

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.views.output import TaskOutput
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 from tests.cli.fake_agent import FakeAgent
 

@@ -10,7 +10,7 @@ import pytest
 
 from common.domain.errors import Unanswered, Unavailable
 from common.store.tasks import TaskStore
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 
 WORKFLOW = "tasks: {pay: {content: ./pay.sh}}"

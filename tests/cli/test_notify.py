@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from common.store.tasks import TaskStore
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 
 

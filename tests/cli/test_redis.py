@@ -6,8 +6,8 @@ import pytest
 from click.testing import CliRunner, Result
 from redis import Redis
 
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
+from dts_tools.output.exit_codes import ExitCode
 from tests.servers import SharedDatabase
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from common.domain.result import success
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 from tests.cli.fake_agent import FakeAgent
 
@@ -17,6 +17,28 @@ def test_a_retry_names_the_command_for_the_rest_of_the_workflow(dts: Dts) -> Non
     dts("workflow", "cancel", "wf")
     assert "skipped in wf: b. `dts workflow retry wf`" in dts("retry", "wf.a").stderr
     assert dts("retry", "wf.b").stderr == ""
+
+
+def test_a_retry_does_not_name_a_task_that_was_skipped_because_nothing_failed(dts: Dts) -> None:
+    file = "{workflowId: wf, tasks: {a: {content: x}, b: {content: x, needs: a, when: failure}, c: {content: x}}}"
+    dts("workflow", "submit", "-", stdin=file)
+    dts("cancel", "wf.c")
+    agent = FakeAgent(dts.place.store, dts.place.redis)
+    assert agent.takes()
+    agent.succeeds()
+    dts.place.store.promote("test")
+    assert "no task that it needs failed" in dts("get", "wf.b", "--json").stdout
+    assert dts("retry", "wf.c").stderr == ""
+
+
+def test_a_retry_names_each_failure_handler_behind_a_cancelled_task(dts: Dts) -> None:
+    handlers = "c: {content: x, needs: b, when: failure}, b: {content: x, needs: a, when: failure}"
+    file = "{workflowId: wf, tasks: {a: {content: x}, " + handlers + ", d: {content: x}}}"
+    dts("workflow", "submit", "-", stdin=file)
+    dts("cancel", "wf.a", "wf.d")
+    for _ in range(2):
+        dts.place.store.promote("test")
+    assert "skipped in wf: a, c, b." in dts("retry", "wf.d").stderr
 
 
 @pytest.mark.parametrize("how", ["--wait", "--follow"])

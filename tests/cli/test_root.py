@@ -22,9 +22,9 @@ from common.domain.errors import (
     Unavailable,
     UnsafeServer,
 )
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.interrupts import interrupt
 from dts_tools.cli.root import SECTIONS, RootGroup, root
+from dts_tools.output.exit_codes import ExitCode
 
 DTS = Path(sys.executable).with_name("dts")
 

@@ -11,7 +11,7 @@ from common.domain.errors import Unanswered
 from common.service.client.schedules import ApiSchedules
 from common.store.leases import Leases
 from dts_tools.cli.commands import schedule_storing
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 
 CRONTAB = "0 1 * * * /opt/backup --all\n0 2 * * * /opt/backup --small\n0 3 * * * /opt/report\n"
@@ -116,7 +116,7 @@ def test_if_the_server_fails_halfway_the_command_says_what_is_stored(
     put = dts.place.store.put_schedules
 
     def failing(writes: Any, by: str) -> Any:
-        if writes[0].schedule_id == "b":
+        if writes and writes[0].schedule_id == "b":
             raise Unanswered("Redis did not answer")
         return put(writes, by)
 

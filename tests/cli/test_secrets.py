@@ -3,7 +3,7 @@
 import pytest
 
 from dts_tools.cli.errors import report_error
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 
 
 def test_a_stack_trace_contains_no_secrets(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:

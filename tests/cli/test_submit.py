@@ -17,7 +17,7 @@ from common.domain.task import Submission, Task
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
 from dts_client.status import Submitted
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 from tests.cli.fake_agent import FakeAgent
 
@@ -55,6 +55,7 @@ def test_every_option_reaches_the_task(dts: Dts) -> None:
         "priority": 9, "start_at": None, "delay": 60.0, "start_by": None, "start_within": 5.0,
         "memory": 536_870_912, "processes": 100, "cwd": "/srv", "script_encoding": "", "user": "",
         "secrets": {}, "secret_files": {}, "reuse": False, "dependencies": None, "late_after": None,
+        "sandbox": False, "max_lost": None,
         "limits": {"db": 2}, "needs": [], "when": "success", "notify": {"url": "https://example.com/hook"},
     }  # fmt: skip
 
@@ -171,14 +172,14 @@ WRONG = [
     (["x", "--timeout", "ten"], "is not a duration; write seconds"),
     (["x", "--timeout", "nan"], "timeout"),
     (["x", "--retries", "-1"], "retries"),
-    (["x", "--priority", "10"], "priority: Input should be less than or equal to 9"),
+    (["x", "--priority", "10"], "priority: must be at most 9"),
     (["x", "--start-at", "tomorrow"], "must be a time with its zone"),
     (["x", "--start-at", "2026-11-07T03:00Z", "--delay", "1"], "give one"),
-    (["x", "--start-by", "0"], "greater than 0"),
+    (["x", "--start-by", "0"], "must be more than 0"),
     (["x", "--start-by", "tomorrow"], "must be a time with its zone"),
     (["x", "--start-at", "2099-11-07T03:00Z", "--start-by", "2099-11-07T03:00Z"], "it could never start"),
     (["x", "--memory", "much"], "memory: "),
-    (["x", "--processes", "0"], "processes: Input should be greater than or equal to 1"),
+    (["x", "--processes", "0"], "processes: must be at least 1"),
     (["x", "--env", "NAME"], "not NAME=VALUE"),
     (["x", "--env", "1A=x"], "env"),
     (["x", "--task-id", "a b"], "is not a valid task id"),

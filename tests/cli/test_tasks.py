@@ -5,7 +5,7 @@ import json
 import pytest
 
 from common.domain.status import Status
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 from tests.cli.fake_agent import FakeAgent
 
@@ -249,6 +249,6 @@ def test_an_invalid_hash_is_reported_without_a_crash(dts: Dts) -> None:
 
 
 def test_every_status_has_a_colour() -> None:
-    from dts_tools.cli.views.console import STATUS_STYLES
+    from dts_tools.output.console import STATUS_STYLES
 
     assert set(STATUS_STYLES) == set(Status)

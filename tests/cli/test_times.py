@@ -2,7 +2,8 @@
 
 import pytest
 
-from dts_tools.cli.views.times import ago, format_duration, seconds_between
+from common.domain.timestamps import seconds_between
+from dts_tools.cli.views.times import ago, format_duration
 
 
 @pytest.mark.parametrize(

@@ -11,9 +11,9 @@ from click.testing import CliRunner, Result
 from common.clock import SystemClock
 from common.domain.errors import BadSetting
 from common.process.tokens import Role, Token, Tokens, append_token, hash_secret, new_token, parse_token, read_tokens
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
 from dts_tools.lab.until import until
+from dts_tools.output.exit_codes import ExitCode
 
 
 @pytest.fixture

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from click.testing import Result
 
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.task_trace import TraceEvent
 from dts_tools.cli.views import trace as trace_view
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 from tests.cli.fake_agent import FakeAgent
 from tests.cli.test_console import on_a_terminal

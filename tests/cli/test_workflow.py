@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 
 FILE = """

@@ -95,7 +95,7 @@ def test_a_task_is_submitted_awaited_and_read(backend: ApiBackend, client: Clien
     waiting.start()
     until(lambda: seen)
     backend.ended(held, "hi\n")
-    waiting.join(10)
+    waiting.join(30)
     assert seen[-1] is Status.SUCCESS
     (found,) = client.tasks("SUCCESS")
     assert found.result
@@ -127,7 +127,7 @@ def test_output_is_followed_to_the_end(backend: ApiBackend, client: Client) -> N
     following.start()
     backend.prints(held, "two ", 4)
     backend.ended(held, "three", 8)
-    following.join(10)
+    following.join(30)
     assert "".join(pieces) == "one two three"
     # Special characters in an id are escaped, so they can't change the path.
     for unknown in ("none", "../agents?x=1"):

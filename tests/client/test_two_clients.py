@@ -94,6 +94,8 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "job_runs": lambda dts: dts.run_job("j") and [one.status for one in dts.job_runs("j")],
     "wait_for_run": lambda dts: dts.wait_for_run(dts.run_job("j"), NO_TIME).status,
     "late_runs": lambda dts: dts.late_runs(job="j*", ended=True),
+    "problems": lambda dts: [problem["kind"] for problem in dts.problems()],
+    "silence_problem": lambda dts: dts.silence_problem("none", timedelta(hours=1)),
     "test_notification": lambda dts: dts.test_notification(HOOK, NO_TIME)["state"],
     "notification": lambda dts: dts.notification(dts.test_notification(HOOK, timeout=0)["notificationId"])["event"],
     "notifications": lambda dts: dts.notifications(),

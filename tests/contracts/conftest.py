@@ -12,11 +12,11 @@ from common.clock import SystemClock
 from common.contracts import Queue
 from common.domain.errors import BadMessage
 from common.domain.ids import IdGenerator
+from common.messaging.kafka.queue import Codec, KafkaQueue
+from common.messaging.memory import MemoryBroker, MemoryQueue
+from common.messaging.redis.list import RedisListQueue
 from common.store.keys import Keys
 from common.transports.kafka.client import KafkaConnections, Topic
-from common.transports.kafka.queue import Codec, KafkaQueue
-from common.transports.memory import MemoryBroker, MemoryQueue
-from common.transports.redis.list import RedisListQueue
 from tests.contracts.registry_backends import (
     FakeBackend,
     MemoryBackend,

@@ -25,16 +25,16 @@ from common.domain.messages import (
     StatusUpdate,
 )
 from common.domain.result import Reason, TerminationProof, failure, success
+from common.messaging.dead_letters import DeadLetter, DeadLetters, KafkaDeadLetters, RedisDeadLetters
+from common.messaging.kafka.bus import KafkaBus, headers_of, status_topic
+from common.messaging.redis.bus import RedisBus
 from common.store.keys import Keys
-from common.transports.dead_letters import DeadLetter, DeadLetters, KafkaDeadLetters, RedisDeadLetters
-from common.transports.kafka.bus import KafkaBus, headers_of, status_topic
 from common.transports.kafka.client import KafkaConnections
-from common.transports.redis.bus import RedisBus
 from dts_tools.lab.until import until
 from tests.servers import RedisServer
 
 T = TypeVar("T")
-SESSION = 10.0
+SESSION = 30.0
 """Seconds. On a busy machine, a manager can miss a shorter one, and loses its messages to the next."""
 WITHIN = 45.0
 TASK = Attempt("task-1", 2, "agent-1", "boot-1")

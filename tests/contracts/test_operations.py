@@ -14,11 +14,12 @@ from common.domain.audit import AuditQuery
 from common.domain.errors import Unanswered
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
-from common.process.plugins import installed_entry_points, plugin_packages
+from common.process.plugins import installed_entry_points, plugin_module, plugin_packages
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.process.tokens import Role
-from common.rpc.client import RpcClient, RpcConnection
+from common.rpc.client import RpcClient
+from common.rpc.connections import RpcConnection
 from common.rpc.server import RpcServer
 from common.service.codecs import ANSWER
 from common.service.operations import Operations, changes, reads, role_of
@@ -100,7 +101,7 @@ def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callabl
         forget()
 
     def forget() -> None:
-        for cached in (installed_entry_points, plugin_packages, all_operations):
+        for cached in (installed_entry_points, plugin_module, plugin_packages, all_operations):
             cached.cache_clear()
         LAMPS.clear()
         LOST.clear()
@@ -172,6 +173,14 @@ def test_a_plain_route_repeats_a_change_only_if_that_is_safe(api: Any) -> None:
 def test_the_openapi_document_has_the_name_description_and_role_of_an_operation(api: Any) -> None:
     paint = api.application.context.described()["paths"][PATH]["put"]
     assert (paint["operationId"], paint["description"]) == ("paintLamp", "Paint a lamp. Needs the role admin.")
+
+
+def test_a_group_is_only_called_on_a_service_that_has_its_operations(service: RemoteService, redis: Redis) -> None:
+    for other in (service, StoreService(TaskStore(redis), IdGenerator(SystemClock()))):
+        with pytest.raises(TypeError, match=r"Service has no operation 'standings'.* list Rival in the OPERATIONS"):
+            Rival.on(other)
+    with pytest.raises(TypeError, match="TaskStore has no operation 'lamp'"):
+        Lamps.on(TaskStore(redis))  # type: ignore[arg-type]
 
 
 def test_a_plug_in_can_not_replace_a_call(install: Callable[[type[Operations]], None]) -> None:

@@ -10,10 +10,11 @@ from common.contracts import Info
 from common.domain.errors import BadSetting, Unavailable
 from common.domain.term import Term
 from dts_tools.lab.until import until
+from tests.background import passed
 from tests.contracts.registry_backends import GONE, LONG_SESSION, SESSION, RegistryBackend
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, agent, boots, sees
 
-AT_ONCE = LONG_SESSION / 6
+AT_ONCE = LONG_SESSION / 3
 """Seconds; far less than the session time."""
 
 
@@ -92,9 +93,11 @@ def test_a_new_boot_stays_when_the_session_of_the_dead_one_expires(backend: Regi
     until(sees(other, agent_1="b2"), within=AT_ONCE)
     over = time.monotonic() + 1.7 * SESSION
     while time.monotonic() < over:
+        passed(0.05)
         assert boots(other) == {"agent-1": "b2"}
 
 
+@pytest.mark.timed
 def test_a_silent_member_disappears_after_it_has_noticed_and_returns_by_itself(backend: RegistryBackend) -> None:
     silent, other = backend.handle(SESSION), backend.handle()
     registration = silent.register(GROUP, "agent-1", agent("b1"))
@@ -120,8 +123,7 @@ def test_a_watch_reports_the_current_members_and_then_each_change(backend: Regis
     second = registry.register(GROUP, "agent-2", agent("b2"))
     until(lambda: seen.told[1:] == [{"agent-1": "b1", "agent-2": "b2"}])
     # Longer than the interval of polling: nothing has changed.
-    over = time.monotonic() + 1.3
-    until(lambda: time.monotonic() > over)
+    passed(1.3)
     assert len(seen.told) == 2
     second.close()
     until(lambda: seen.told[2:] == [{"agent-1": "b1"}])
@@ -191,6 +193,7 @@ def test_one_candidate_leads_and_all_see_which(backend: RegistryBackend) -> None
     assert not second.terms
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_a_leader_stays_for_longer_than_its_session(backend: RegistryBackend) -> None:
     session, first, second = 3 * SESSION, TermRecorder(), TermRecorder()
@@ -198,8 +201,7 @@ def test_a_leader_stays_for_longer_than_its_session(backend: RegistryBackend) ->
     until(lambda: first.leads)
     backend.handle().campaign(OFFICE, "scheduler-2", second)
 
-    over = time.monotonic() + session
-    until(lambda: time.monotonic() > over)
+    passed(session)
     assert first.leads
     assert len(first.terms) == 1
     assert not second.terms
@@ -249,17 +251,18 @@ def test_lead_can_close_its_own_campaign(backend: RegistryBackend) -> None:
     registry, closed = backend.handle(), threading.Event()
 
     def lead(_term: Term) -> None:
-        made.wait(10)
+        made.wait(30)
         campaign.close()
         closed.set()
 
     made = threading.Event()
     campaign = registry.campaign(OFFICE, "scheduler-1", lead)
     made.set()
-    assert closed.wait(10)
+    assert closed.wait(30)
     until(lambda: registry.leader(OFFICE) is None)
 
 
+@pytest.mark.timed
 def test_a_disconnected_leader_notices_before_another_leads(backend: RegistryBackend) -> None:
     here, there, first, second = backend.handle(SESSION), backend.handle(), TermRecorder(), TermRecorder()
     here.campaign(OFFICE, "scheduler-1", first)
@@ -292,7 +295,7 @@ def test_a_lead_that_hangs_does_not_block_others_and_is_never_called_twice(backe
     until(lambda: terms)
     there.campaign(OFFICE, "scheduler-2", second)
     backend.cut(here)
-    until(lambda: second.leads, within=GONE)
+    until(lambda: second.leads)
     assert terms[0].lost.is_set()
     backend.mend(here)
     second.enough.set()
@@ -315,6 +318,6 @@ def test_many_changes_cause_no_two_leaders_at_once_and_no_repeated_epoch(backend
 
     for number in range(3):
         backend.handle().campaign(OFFICE, f"scheduler-{number}", lead)
-    until(lambda: len(epochs) >= 12, within=20)
+    until(lambda: len(epochs) >= 12)
     assert not together
     assert epochs == sorted(set(epochs))

@@ -20,10 +20,13 @@ from common.domain.result import success
 from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, TaskSpec
+from common.messaging.dead_letters import RedisDeadLetters
+from common.messaging.redis.bus import RedisBus
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.registries.factory import create_registry
-from common.rpc.client import RpcClient, RpcConnection
+from common.rpc.client import RpcClient
+from common.rpc.connections import RpcConnection
 from common.rpc.providers import register_provider
 from common.rpc.server import RpcServer
 from common.service.store_service import StoreService
@@ -33,8 +36,6 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
-from common.transports.dead_letters import RedisDeadLetters
-from common.transports.redis.bus import RedisBus
 from dts_tools.lab.until import until
 from stage4_api.manager.cluster_state import ClusterState, Sources
 from stage4_api.manager.service import RemoteService, methods

@@ -10,8 +10,8 @@ import pytest
 from common.executors.containment.enclosure import Enclosures
 from common.executors.directory import remove_directory
 from common.process.settings import Settings
-from stage5_ops.dependencies.executor import DependenciesExecutor
-from stage5_ops.dependencies.wiring import FOLDER, find_uv
+from stage5_ops.agents.dependencies.executor import DependenciesExecutor
+from stage5_ops.agents.dependencies.wiring import FOLDER, find_uv
 from tests.dependencies.wheels import add_wheel, settings_for
 from tests.executors.conftest import Attempt, Content, enclosures, groups, task_of  # noqa: F401
 from tests.users.agents import SYSTEM_PYTHON, Agent, open_folder

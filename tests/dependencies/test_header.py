@@ -5,7 +5,7 @@ import pytest
 from common.domain.errors import InvalidTask
 from common.domain.script_header import ScriptHeader, read_header
 from common.domain.task import Submission
-from stage5_ops.console.fields import form_values, submission_of
+from stage5_ops.system.pages.fields import form_values, submission_of
 from tests.dependencies.wheels import script
 
 

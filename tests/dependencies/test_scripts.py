@@ -10,10 +10,10 @@ import pytest
 from common.domain.result import Reason
 from common.executors.containment.enclosure import Enclosures
 from dts_tools.lab.until import until
-from stage5_ops.dependencies.cleanup import sweep
+from stage5_ops.agents.dependencies.cleanup import sweep
 from tests.dependencies.conftest import UvAgent
 from tests.dependencies.wheels import SourcePackage, script
-from tests.executors.conftest import Attempt, alive, task_of
+from tests.executors.conftest import Attempt, alive, in_each_enclosure, task_of
 from tests.users.agents import Agent
 
 VERSION = "import greeting; print(greeting.VERSION)"
@@ -116,6 +116,7 @@ def test_many_tasks_at_once_build_once(agent: UvAgent, packages: Path) -> None:
     assert len(agent.environments()) == 1
 
 
+@in_each_enclosure
 @pytest.mark.long
 @pytest.mark.parametrize("reason", [Reason.CANCELLED, Reason.FENCED])
 def test_a_stopped_build_leaves_nothing_and_a_waiting_task_takes_over(
@@ -135,6 +136,7 @@ def test_a_stopped_build_leaves_nothing_and_a_waiting_task_takes_over(
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_the_time_limit_includes_the_build(agent: UvAgent, packages: Path) -> None:
     SourcePackage(packages, "native")
     result, _ = agent.run(script("native"), timeout=1.0)

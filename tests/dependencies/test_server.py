@@ -9,7 +9,7 @@ import pytest
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from dts_tools.lab.until import until
-from stage5_ops.dependencies.wiring import FOLDER, find_uv
+from stage5_ops.agents.dependencies.wiring import FOLDER, find_uv
 from tests.dependencies.wheels import SourcePackage, add_installed, script, settings_for
 from tests.executors.conftest import alive
 from tests.joined.servers import Site

@@ -17,12 +17,12 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.cli.connection import Backend
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
-from dts_tools.cli.views import console
 from dts_tools.cli.views import doctor as doctor_view
 from dts_tools.doctor.report import Report
 from dts_tools.doctor.verdicts import bad
+from dts_tools.output import console
+from dts_tools.output.exit_codes import ExitCode
 from tests.conftest import OwnRedis
 from tests.doctor.conftest import DoctorHarness, NoWaitClock
 from tests.servers import RedisProcess

@@ -121,10 +121,16 @@ def groups() -> Iterator[ControlGroups]:
     made.close()
 
 
-@pytest.fixture(params=["groups", "trees"] if _can_make_groups() else ["trees"])
+in_each_enclosure = pytest.mark.parametrize(
+    "enclosures", ["groups", "trees"] if _can_make_groups() else ["trees"], indirect=True
+)
+"""For tests of how processes start and end: both ways to contain them, if this machine supports both."""
+
+
+@pytest.fixture
 def enclosures(request: pytest.FixtureRequest) -> Enclosures:
-    """Both ways to contain the processes of attempts, if this machine supports both."""
-    made: Enclosures = request.getfixturevalue("groups") if request.param == "groups" else ProcessTrees()
+    with_groups = getattr(request, "param", "trees") == "groups"
+    made: Enclosures = request.getfixturevalue("groups") if with_groups else ProcessTrees()
     return made
 
 

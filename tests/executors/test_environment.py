@@ -9,7 +9,9 @@ from typing import Any
 import pytest
 
 from common.domain.status import Status
-from tests.executors.conftest import Start
+from tests.executors.conftest import Start, in_each_enclosure
+
+pytestmark = in_each_enclosure
 
 SHOW = "import json, os; print(json.dumps(dict(os.environ)))"
 

@@ -19,7 +19,7 @@ from common.executors.shell import ShellExecutor
 from common.executors.spawn import Command
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.executors.conftest import Attempt, Start, _can_make_groups, task_of
+from tests.executors.conftest import Attempt, Start, _can_make_groups, in_each_enclosure, task_of
 
 EVERYTHING = """
 pwd; umask; ulimit -a; env | sort; wc -c; cat /proc/self/cgroup
@@ -79,6 +79,7 @@ def test_one_call_runs_a_short_program_to_its_proved_end(tmp_path: Path, groups:
     token.close()
 
 
+@in_each_enclosure
 def test_after_a_kill_programs_start_again(start: Start) -> None:
     stubborn = start("trap '' TERM; echo ready; sleep 60")
     stubborn.printed("ready")

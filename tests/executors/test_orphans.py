@@ -18,9 +18,12 @@ from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext
 from common.executors.shell import ShellExecutor
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.executors.conftest import Start, alive, directories_in, open_descriptors, pid_in, task_of
+from tests.executors.conftest import Start, alive, directories_in, in_each_enclosure, open_descriptors, pid_in, task_of
+
+pytestmark = in_each_enclosure
 
 
+@pytest.mark.timed
 def test_background_processes_with_the_output_open_are_killed_after_a_short_time(start: Start, tmp_path: Path) -> None:
     attempt = start(
         f"(sleep 0.2; echo late; sleep 60; echo never) & echo $! > {tmp_path}/pid; echo first",

@@ -10,7 +10,6 @@ import pytest
 from opentelemetry.sdk import environment_variables
 
 from common.domain.status import Status
-from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext
 from common.executors.shell import ShellExecutor
 from common.executors.spans import Spans
@@ -22,12 +21,6 @@ from tests.executors.test_spans import SPAN, TRACE, Collector, collector  # noqa
 
 PARENT = f"00-{TRACE}-{SPAN}-01"
 ALL = sorted(name for name in vars(environment_variables) if name.startswith("OTEL_") and "ENDPOINT" not in name)
-
-
-@pytest.fixture
-def enclosures() -> ProcessTrees:
-    """One way to contain processes is enough here."""
-    return ProcessTrees()
 
 
 def run_traced(context: ExecutorContext, **trace: str) -> str:
@@ -103,6 +96,7 @@ def test_the_tracestate_reaches_the_span_and_the_task(collector: Collector, cont
     assert collector.got.resource_spans[0].scope_spans[0].spans[0].trace_state == "dd=s:1,b=2"
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("collector")
 def test_a_process_starts_although_opentelemetry_fails_at_its_import() -> None:
     program = "import dts_start.first, redis; from common.executors.tracing import traced; traced({}, 'a', print)"

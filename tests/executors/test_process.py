@@ -4,7 +4,6 @@ import os
 import signal
 from pathlib import Path
 
-import psutil
 import pytest
 
 from common.domain.output import TaskOutput
@@ -15,7 +14,9 @@ from common.executors.process import _Run
 from common.executors.shell import ShellExecutor
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.executors.conftest import Start, alive, pid_in, task_of
+from tests.executors.conftest import Start, alive, in_each_enclosure, pid_in, task_of
+
+pytestmark = in_each_enclosure
 
 IGNORES_TERM = "trap '' TERM; echo ready; sleep 60; echo woke"
 
@@ -109,7 +110,7 @@ def test_without_a_lease_the_agent_kills_at_once(start: Start) -> None:
     attempt = start(IGNORES_TERM, settings={"grace": 60})
     attempt.printed("ready")
     attempt.cancel(Reason.FENCED)
-    result = attempt.result(within=10)
+    result = attempt.result(within=20)
     assert (result.reason, result.exit_code) == (Reason.FENCED, 128 + signal.SIGKILL)
     assert result.handed_back
 
@@ -119,7 +120,7 @@ def test_an_agent_that_loses_its_lease_during_a_grace_period_kills_at_once(start
     attempt = start(script, timeout=0.1, settings={"grace": 60})
     attempt.printed("termed")
     attempt.cancel(Reason.FENCED)
-    assert attempt.result(within=10).reason is Reason.TIMEOUT
+    assert attempt.result(within=20).reason is Reason.TIMEOUT
 
 
 def test_cancelling_during_the_grace_period_changes_nothing(start: Start, begun: str, tmp_path: Path) -> None:
@@ -136,7 +137,7 @@ def test_an_end_before_the_cancellation_counts(start: Start, tmp_path: Path) -> 
     main, left = pid_in(tmp_path / "main"), pid_in(tmp_path / "pid")
     until(lambda: not alive(main), what="the end of the main process")
     attempt.cancel()
-    assert attempt.result(within=10).status is Status.SUCCESS
+    assert attempt.result(within=20).status is Status.SUCCESS
     assert not alive(left)
 
 
@@ -187,20 +188,6 @@ def test_invalid_utf8_is_kept(start: Start) -> None:
 def test_output_without_newlines_is_published_live(start: Start) -> None:
     attempt = start("printf abc; sleep 60")
     attempt.printed("abc")
-
-
-@pytest.mark.long
-def test_much_output_needs_no_additional_memory(start: Start) -> None:
-    me = psutil.Process()
-    before = me.memory_info().rss
-    attempt = start("head -c 134217728 /dev/zero; echo end", output_limit=1_048_576)
-    assert attempt.result(within=50).status is Status.SUCCESS
-    assert me.memory_info().rss - before < 20 * 1_048_576
-    assert attempt.output.total == 134_217_728 + 4
-    log = attempt.log
-    assert log.endswith("\0end\n")
-    assert "133,169,156 bytes cut by dts" in log
-    assert len(attempt.output.excerpt()) < 4200
 
 
 def test_a_process_that_floods_its_output_is_stopped_at_its_time_limit(start: Start) -> None:

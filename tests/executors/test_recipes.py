@@ -12,8 +12,6 @@ from typing import Any
 import pytest
 
 from common.executors.call import CallExecutor
-from common.executors.containment.enclosure import Enclosures
-from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext
 from dts_tools.lab.until import until
 from tests.executors.conftest import Attempt, task_of
@@ -28,11 +26,6 @@ def write_from_the_page(name: str, more: str = "") -> None:
         one.command for one in commands_on(ROOT / "docs/cookbook.md") if one.command.startswith(f"cat > {name} ")
     )
     Path(name).write_text("\n".join([*command.splitlines()[1:-1], more]))
-
-
-@pytest.fixture
-def enclosures() -> Enclosures:
-    return ProcessTrees()
 
 
 @pytest.fixture

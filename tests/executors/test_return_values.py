@@ -1,7 +1,6 @@
 """The value that a function returns: it reaches the caller as it is, or the task fails and is not retried."""
 
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -11,9 +10,8 @@ from common.domain.attempt import FinishedAttempt, LogChunk, decode_finished, en
 from common.domain.result import Reason, Result
 from common.domain.status import Status
 from common.executors.call import CallExecutor
-from common.executors.containment.enclosure import Enclosures
-from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext
+from common.executors.directory import ShortPathLink
 from tests.executors.conftest import Attempt, task_of
 
 APP = """
@@ -34,18 +32,15 @@ def value_of(expression):
 Returning = Callable[..., Result]
 
 
-@pytest.fixture
-def enclosures() -> Enclosures:
-    return ProcessTrees()
-
-
-@pytest.fixture
-def returning(context: ExecutorContext, tmp_path: Path) -> Iterator[Returning]:
+@pytest.fixture(scope="module")
+def returning(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Returning]:
     """Calls a function that returns the value of an expression."""
-    (tmp_path / "app.py").write_text(APP)
-    calls = CallExecutor(replace(context, environ={"PYTHONPATH": str(tmp_path)}))
+    folder = tmp_path_factory.mktemp("returning")
+    (folder / "app.py").write_text(APP)
+    calls = CallExecutor(ExecutorContext(folder / "work", environ={"PYTHONPATH": str(folder)}, grace=0.3))
     yield lambda text, **spec: Attempt(calls, task_of("app:value_of", type="CALL", args=[text], **spec)).result()
     calls.close()
+    ShortPathLink(folder / "work").remove()
 
 
 @pytest.mark.parametrize(

@@ -12,8 +12,6 @@ import pytest
 
 from common.domain.status import Status
 from common.executors.call import CallExecutor
-from common.executors.containment.enclosure import Enclosures
-from common.executors.containment.process_trees import ProcessTrees
 from common.executors.context import ExecutorContext
 from common.executors.python_script import PythonScriptExecutor
 from common.executors.warm.loading import SAFE
@@ -55,11 +53,6 @@ class Agent:
 
     def settle(self) -> None:
         until(lambda: not self.executor._interpreters._loading, within=60, what="the end of loading")
-
-
-@pytest.fixture
-def enclosures() -> Enclosures:
-    return ProcessTrees()
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.result import Reason
 from common.domain.status import Status
-from tests.executors.conftest import Start
+from tests.executors.conftest import Start, in_each_enclosure
 
 TEST = '#!/bin/bash\n[[ "$1" == keep ]] && echo keeps || echo deletes\n'
 
@@ -58,6 +58,7 @@ def test_a_script_in_another_encoding_is_run_unchanged(start: Start) -> None:
     assert attempt.log.split() == ["e9"]
 
 
+@in_each_enclosure
 @pytest.mark.parametrize("python", [False, True])
 def test_a_missing_interpreter_is_named(start: Start, python: bool) -> None:
     result = start("#!/opt/none/bin/python\nprint(1)", python=python).result()

@@ -2,7 +2,9 @@ import pytest
 
 from common.domain.result import Reason
 from common.domain.status import Status
-from tests.executors.conftest import Start
+from tests.executors.conftest import Start, in_each_enclosure
+
+pytestmark = in_each_enclosure
 
 
 def test_text_is_run_by_the_shell(start: Start) -> None:

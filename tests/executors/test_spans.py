@@ -95,6 +95,7 @@ def test_without_a_collector_nothing_changes(context: ExecutorContext) -> None:
     assert traced(executors, "agent-1", lambda spans: spans, environ={}) is executors
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("endpoint", ["", "http://127.0.0.1:4318"])
 def test_the_metrics_of_redis_py_work_only_where_opentelemetry_is_set_up(endpoint: str) -> None:
     environ = {name: value for name, value in os.environ.items() if not name.startswith("OTEL_")}

@@ -13,7 +13,9 @@ from common.domain.status import Status
 from common.executors.context import ExecutorContext
 from common.executors.shell import ShellExecutor
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.executors.conftest import Start, task_of
+from tests.executors.conftest import Start, in_each_enclosure, task_of
+
+pytestmark = in_each_enclosure
 
 
 def test_a_missing_command_is_a_spawn_error(start: Start) -> None:

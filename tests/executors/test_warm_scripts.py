@@ -14,7 +14,7 @@ from common.domain.status import Status
 from common.executors.context import ExecutorContext
 from common.executors.python_script import PythonScriptExecutor
 from dts_tools.lab.until import until
-from tests.executors.conftest import Attempt, alive, pid_in, task_of
+from tests.executors.conftest import Attempt, alive, in_each_enclosure, pid_in, task_of
 
 PARENT = "import os; print(os.getppid())"
 
@@ -68,38 +68,36 @@ def is_warm(executor: PythonScriptExecutor, text: str = PARENT, **spec: Any) -> 
     return int(attempt.log) != os.getpid()
 
 
-@pytest.mark.parametrize(
-    ("script", "spec"),
-    [
-        ("import sys\nprint(__name__, sys.argv, sys.orig_argv, sys.path, sys.flags)", {"args": ["a b", "--flag"]}),
-        ("'doc'\nprint(sorted(globals()), __doc__, __file__, __spec__)\nimport __main__\nprint(__main__.__doc__)", {}),
-        ("import os, sys\nprint(os.getcwd(), os.listdir(), sorted(os.environ), sys.stdin.read())", {"env": {"A": "1"}}),
-        ("import os\nprint(os.getcwd(), os.listdir('/proc/self/fd'), os.getsid(0) == os.getpid())", {"cwd": "/usr"}),
-        (CHAINED, {}),
-        ("import sys\nsys.excepthook = lambda *error: print('hook', error[2].tb_lineno)\n1 / 0", {}),
-        ("print(", {}),
-        ("import sys\nsys.exit('žluťoučký €')", {}),
-        ("raise SystemExit(-1)", {}),
-        ("raise KeyboardInterrupt", {}),
-        ("import os\nos.abort()", {}),
-        (LEFT_OPEN, {}),
-        (AT_EXIT, {}),
-        ("import time\nprint(time.tzname, time.timezone, time.localtime(0))", {"env": {"TZ": "ABC-3"}}),
-        ("#!/usr/bin/env python3\nimport os\nprint(os.access(__file__, os.X_OK) or 1 / 0)", {}),
-    ],
-    ids=lambda value: repr(value)[:40],
-)
+SCRIPTS: list[tuple[str, dict[str, Any]]] = [
+    ("import sys\nprint(__name__, sys.argv, sys.orig_argv, sys.path, sys.flags)", {"args": ["a b", "--flag"]}),
+    ("'doc'\nprint(sorted(globals()), __doc__, __file__, __spec__)\nimport __main__\nprint(__main__.__doc__)", {}),
+    ("import os, sys\nprint(os.getcwd(), os.listdir(), sorted(os.environ), sys.stdin.read())", {"env": {"A": "1"}}),
+    ("import os\nprint(os.getcwd(), os.listdir('/proc/self/fd'), os.getsid(0) == os.getpid())", {"cwd": "/usr"}),
+    (CHAINED, {}),
+    ("import sys\nsys.excepthook = lambda *error: print('hook', error[2].tb_lineno)\n1 / 0", {}),
+    ("print(", {}),
+    ("import sys\nsys.exit('žluťoučký €')", {}),
+    ("raise SystemExit(-1)", {}),
+    ("raise KeyboardInterrupt", {}),
+    ("import os\nos.abort()", {}),
+    (LEFT_OPEN, {}),
+    (AT_EXIT, {}),
+    ("import time\nprint(time.tzname, time.timezone, time.localtime(0))", {"env": {"TZ": "ABC-3"}}),
+    ("#!/usr/bin/env python3\nimport os\nprint(os.access(__file__, os.X_OK) or 1 / 0)", {}),
+]
+
+
 @pytest.mark.long
-def test_a_script_behaves_as_with_a_new_python(
-    context: ExecutorContext, warm: PythonScriptExecutor, script: str, spec: dict[str, Any]
-) -> None:
-    seen = []
-    for executor in (PythonScriptExecutor(context), warm):
+@in_each_enclosure
+def test_a_script_behaves_as_with_a_new_python(context: ExecutorContext, warm: PythonScriptExecutor) -> None:
+    def seen(executor: PythonScriptExecutor, script: str, spec: dict[str, Any]) -> tuple[object, ...]:
         attempt = Attempt(executor, task_of(script, **spec))
         result = attempt.result()
         log = re.sub(r"\w+\.3\b|script\.?\w{8}\b", "DIRECTORY", attempt.log)
-        seen.append((result.status, result.reason, result.exit_code, result.error, log))
-    assert seen[0] == seen[1]
+        return result.status, result.reason, result.exit_code, result.error, log
+
+    for script, spec in SCRIPTS:
+        assert seen(warm, script, spec) == seen(PythonScriptExecutor(context), script, spec), script
 
 
 def test_only_scripts_that_leave_python_open_get_a_copy(warm: PythonScriptExecutor, context: ExecutorContext) -> None:
@@ -119,6 +117,7 @@ def test_scripts_share_nothing(warm: PythonScriptExecutor) -> None:
     assert attempt.log == "False\n"
 
 
+@in_each_enclosure
 def test_a_stopped_script_leaves_no_process(warm: PythonScriptExecutor, tmp_path: Path) -> None:
     sleeps = (
         f"import subprocess\nsubprocess.run('echo $$ > {tmp_path}/pid; sleep 60', shell=True, start_new_session=True)"

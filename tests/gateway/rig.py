@@ -14,9 +14,9 @@ from common.domain.versions import JOINED_AGENTS
 from common.service.store_service import StoreService
 from common.store.attempts import Assignment
 from common.store.tasks import TaskStore
-from stage5_ops.enrollment.identities import Identities
-from stage5_ops.gateway.endpoints import Endpoints
-from stage5_ops.gateway.protocol import PREFIX, Refused, credential_hash
+from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.gateway.endpoints import Endpoints
+from stage5_ops.base.agent_api.protocol import PREFIX, Refused, credential_hash
 
 INFO = {"slots": 2, "types": ["SHELL"]}
 Document = dict[str, Any]

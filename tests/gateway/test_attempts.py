@@ -11,8 +11,8 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.output import TaskOutput
 from common.domain.result import Reason, failure
 from common.domain.status import Status
-from stage5_ops.gateway.conversion import end_to_wire, gap_filler, task_from_wire
-from stage5_ops.gateway.protocol import MAX_BODY, Refused
+from stage5_ops.base.agent_api.conversion import end_to_wire, gap_filler, task_from_wire
+from stage5_ops.base.agent_api.protocol import MAX_BODY, Refused
 from tests.gateway.rig import INFO, Rig
 
 

@@ -19,13 +19,13 @@ from common.process.settings import Settings
 from dts_tools.lab.until import until
 from stage4_api.api.app import Api, create_app
 from stage4_api.api.server import ApiServer
-from stage5_ops.gateway import protocol
-from stage5_ops.gateway.api.credentials import KnownCredentials
-from stage5_ops.gateway.api.limits import KEPT_CONNECTIONS, LEASES, OUTPUT, POLLS, AgentLimits
-from stage5_ops.gateway.api.polls import LongPolls
-from stage5_ops.gateway.api.wiring import add_agent_api
-from stage5_ops.gateway.protocol import PollRequest, Refused
-from stage5_ops.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.api.credentials import KnownCredentials
+from stage5_ops.agents.gateway.api.limits import KEPT_CONNECTIONS, LEASES, OUTPUT, POLLS, AgentLimits
+from stage5_ops.agents.gateway.api.polls import LongPolls
+from stage5_ops.agents.gateway.api.wiring import add_agent_api
+from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.base.agent_api import protocol
+from stage5_ops.base.agent_api.protocol import PollRequest, Refused
 from tests.gateway.rig import Agent, Document, Rig
 
 
@@ -78,7 +78,7 @@ def answer(connection: HTTPConnection) -> Document:
 @pytest.fixture
 def http(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> Iterator[Http]:
     # Each test would wait so long at its end.
-    monkeypatch.setattr("stage5_ops.gateway.api.polls.LISTEN", 0.02)
+    monkeypatch.setattr("stage5_ops.agents.gateway.api.polls.LISTEN", 0.02)
     with ExitStack() as stack:
         yield Http(rig, stack)
 
@@ -117,7 +117,7 @@ def test_a_started_attempt_is_no_news_but_the_end_of_a_drain_is(rig: Rig, http: 
     assert (drained["drain"], resumed["drain"]) == (True, False)
 
 
-@pytest.mark.parametrize("count", [40, pytest.param(600, marks=pytest.mark.long)])
+@pytest.mark.parametrize("count", [40, pytest.param(600, marks=[pytest.mark.long, pytest.mark.timed])])
 def test_waiting_agents_leave_the_threads_to_people_and_are_answered_at_a_stop(
     rig: Rig, http: Http, count: int
 ) -> None:
@@ -149,6 +149,7 @@ def test_a_newer_poll_ends_the_older_one_and_only_few_connections_stay_open(rig:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_thousands_of_polls_of_one_agent_are_all_answered_but_one_and_harm_no_other(rig: Rig, http: Http) -> None:
     agent, other = rig.agent("db1"), rig.agent("web1")
     flood = [http.send(agent, "poll", version="none", wait=25) for _ in range(2000)]
@@ -283,7 +284,7 @@ def test_an_agent_that_asks_too_often_uses_up_only_its_own_budget() -> None:
 
 
 def test_polls_that_wake_up_together_take_turns_but_no_turn_of_a_renewal(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.gateway.api.limits.TURN_WITHIN", 0)
+    monkeypatch.setattr("stage5_ops.agents.gateway.api.limits.TURN_WITHIN", 0)
     limits = AgentLimits(SystemClock())
     with ExitStack() as calls:
         for _ in range(POLLS.calls):

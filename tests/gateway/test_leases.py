@@ -7,9 +7,9 @@ import pytest
 
 from common.domain.errors import Unavailable
 from common.store.leases import Leases
-from stage5_ops.gateway.calls import CALLS
-from stage5_ops.gateway.endpoints import Endpoints
-from stage5_ops.gateway.scheduling.presence import Presence
+from stage5_ops.agents.gateway.endpoints import Endpoints
+from stage5_ops.agents.presence.store import Presence
+from stage5_ops.base.agent_api.calls import CALLS
 from tests.gateway.rig import INFO, Agent, Rig
 
 

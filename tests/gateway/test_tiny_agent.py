@@ -2,23 +2,17 @@
 
 import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from dts_tools.lab.until import until
-from tests.joined.servers import LONG_LEASES, Site
-
-
-@pytest.fixture
-def site(tmp_path: Path) -> Iterator[Site]:
-    with Site(tmp_path, LONG_LEASES) as started:
-        yield started.start()
+from tests.joined.servers import Site
 
 
 @pytest.mark.long
-def test_an_agent_written_from_the_page_runs_cancels_and_is_revoked(site: Site) -> None:
+def test_an_agent_written_from_the_page_runs_cancels_and_is_revoked(own_site: Site) -> None:
+    site = own_site
     token = site.request("POST", "/api/v1/join-tokens", {"labels": {"role": "tiny"}}).json()["token"]
     # Without site-packages, it can't use anything of dts.
     command = [sys.executable, "-I", "-S", Path(__file__).with_name("tiny_agent.py"), site.url, token, "tiny"]
@@ -57,6 +51,7 @@ def test_an_agent_written_from_the_page_runs_cancels_and_is_revoked(site: Site) 
             assert "tiny" not in metrics()
 
             assert site.request("POST", "/api/v1/agents/tiny/revoke").status == 200
+            site.server.wake("tiny")
             assert "agent 'tiny' was revoked" in agent.communicate(timeout=30)[1]
         finally:
             agent.kill()

@@ -118,7 +118,7 @@ class Shell:
     def __exit__(self, *_: object) -> None:
         assert self._bash.stdin
         self._bash.stdin.close()
-        self._bash.wait(10)
+        self._bash.wait(60)
         os.close(self._terminal)
 
     def run(self, command: str, within: float = 60.0) -> str:

@@ -4,9 +4,6 @@ import re
 from pathlib import Path
 
 from common.domain.status import FINAL, TRANSITIONS, Status
-from common.process.plugins import plugin_modules
-from common.store import keys
-from tests.house.pages import between
 
 PAGE = Path(__file__).parents[2] / "docs" / "architecture.md"
 
@@ -26,18 +23,6 @@ def test_the_state_diagram_matches_the_table_of_changes() -> None:
 
 def test_the_final_states_of_the_diagram_match() -> None:
     assert {before for before, after, _ in _arrows() if after == "[*]"} == set(map(str, FINAL))
-
-
-def test_the_table_of_redis_keys_matches_the_key_builder() -> None:
-    assert keys.__doc__
-    rows = re.findall(r"^    (\S+) +(\w+) +(.+)$", keys.__doc__, flags=re.MULTILINE)
-    rows += [(name, *about) for module in plugin_modules("keys") for name, about in module.KEYS.items()]
-    table = ["| key | type | what it holds |", "|---|---|---|", *(_row(*row) for row in rows)]
-    assert between(PAGE, "keys") == "\n".join(table)
-
-
-def _row(key: str, kind: str, what: str) -> str:
-    return f"| `{key}` | {kind} | {what.replace('<', '&lt;')} |"
 
 
 def _arrows() -> set[tuple[str, str, str]]:

@@ -12,7 +12,9 @@ from tests.house.pages import ROOT, between
 
 GLOSSARY = ROOT / "docs/glossary.zh-CN.md"
 PAGES = sorted([ROOT / "README.zh-CN.md", *ROOT.glob("docs/*.zh-CN.md"), *ROOT.glob("stage*_*/*.zh-CN.md")])
-CATALOGUES = sorted([*ROOT.glob("dts_tools/**/zh-CN.toml"), *ROOT.glob("stage*_*/**/zh-CN.toml")])
+CATALOGUES = sorted(
+    file for top in ("dts_tools", "simulation", "stage*_*") for file in ROOT.glob(f"{top}/**/zh-CN.toml")
+)
 TERMS = {
     rejected: term.strip()
     for row in between(GLOSSARY, "terms").splitlines()[2:]

@@ -19,23 +19,14 @@ pytestmark = pytest.mark.long
 
 IN_A_NEW_PYTHON = ("README.md",)
 """On other pages, `dts` is a fork of a process that has loaded its modules."""
-
-
-@pytest.mark.parametrize(
-    "name",
-    [
-        "README.md",
-        "docs/quick-start.md",
-        "docs/cookbook.md",
-        "docs/logging.md",
-        "docs/workflows.md",
-        "stage1_mvp/README.md",
-        "stage2_zk/README.md",
-        "stage3_kafka/README.md",
-        "stage4_api/README.md",
-        "stage5_ops/README.md",
-    ],
+WITH_SHORT_LEASES = (
+    "docs/quick-start.md",
+    *(f"{stage}/README.md" for stage in ("stage2_zk", "stage3_kafka", "stage4_api", "stage5_ops")),
 )
+OTHERS = ("README.md", "docs/cookbook.md", "docs/logging.md", "docs/workflows.md", "stage1_mvp/README.md")
+
+
+@pytest.mark.parametrize("name", [*OTHERS, *(pytest.param(one, marks=pytest.mark.timed) for one in WITH_SHORT_LEASES)])
 def test_documented_commands_print_the_documented_output(
     name: str, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, binary_of: Callable[[str], Path]
 ) -> None:

@@ -16,6 +16,7 @@ PACKAGES = [
 ]
 
 
+@pytest.mark.long
 def test_no_imports_form_a_circle() -> None:
     modules = {_name(path): path for package in PACKAGES for path in package.rglob("*.py")}
     assert "common.process.settings" in modules

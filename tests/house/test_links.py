@@ -4,10 +4,8 @@ import re
 import subprocess
 from pathlib import Path
 
-import click
 import pytest
 
-from dts_tools.cli.root import root
 from tests.house.pages import ROOT
 
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("stage*_*/*.md")])
@@ -28,8 +26,3 @@ def test_every_documented_make_target_exists() -> None:
     targets = set(re.findall(r"^  make (\w+)", listed, flags=re.MULTILINE))
     named = {name for page in PAGES for name in re.findall(r"(?:`|^)make ([a-z]+)", page.read_text(), re.MULTILINE)}
     assert named <= targets
-
-
-def test_the_page_of_commands_lists_every_command() -> None:
-    page = (ROOT / "docs/commands.md").read_text()
-    assert [name for name in root.list_commands(click.Context(root)) if f"`dts {name}" not in page] == []

@@ -17,7 +17,7 @@ def test_all_modules_load_and_the_chosen_tests_pass_with_the_lowest_versions(tmp
     env = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     done = subprocess.run(
         [SCRIPT, f"--basetemp={tmp_path}", "-pno:cacheprovider", "--color=no"],
-        env={"PYTHON": sys.executable, **env},
+        env={**env, "PYTHON": sys.executable},
         capture_output=True,
         text=True,
         check=False,

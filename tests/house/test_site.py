@@ -1,6 +1,9 @@
-"""The index of the documentation, and the check of links in `make docs`. CI builds the site itself."""
+"""The index of the documentation, and the parts of `make docs`. CI builds the site itself."""
 
 import json
+import os
+import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -9,7 +12,10 @@ from click.testing import CliRunner
 import dts_client
 from dts_tools import manual
 from dts_tools.cli.root import root
+from dts_tools.manual.chinese import join_lines
 from dts_tools.manual.links import broken_links
+from dts_tools.manual.recordings import record_demos
+from dts_tools.manual.site import extend_pages
 from tests.house.pages import ROOT
 
 
@@ -32,7 +38,7 @@ def test_dts_docs_lists_the_pages_by_group_as_json() -> None:
 
 
 def test_dts_docs_lists_the_pages_by_group_on_a_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dts_tools.cli.views.console.on_terminal", lambda: True)
+    monkeypatch.setattr("dts_tools.cli.commands.docs.on_terminal", lambda: True)
     blocks = CliRunner().invoke(root, ["docs"]).stdout.split("\n\n")
     [operate] = [block for block in blocks if block.startswith("Operate:\n")]
     assert "runbooks what to do about each alert" in " ".join(operate.split())
@@ -55,6 +61,55 @@ def test_a_link_that_works_is_accepted(tmp_path: Path, link: str) -> None:
 )
 def test_a_broken_link_is_reported_with_its_page(tmp_path: Path, html: str, problem: str) -> None:
     assert broken_links(_site(tmp_path, html)) == [f"docs/page.html: {problem}"]
+
+
+@pytest.mark.parametrize(
+    ("written", "shown"),
+    [
+        ("任务\n管理\n器", "任务管理器"),
+        ("- 结束。\n  `dts` 是", "- 结束。`dts` 是"),
+        ("> 见[术语](a.md)\n> **租约**", "> 见[术语](a.md)**租约**"),
+        *((same, same) for same in ("一个\nAgent", "# 标题\n正文", "- 一。\n- 二。", "```\n任务\n任务\n```")),
+    ],
+)
+def test_a_line_break_in_chinese_prose_does_not_become_a_space(written: str, shown: str) -> None:
+    assert join_lines(written) == shown
+
+
+def test_the_readmes_get_their_tiny_code_links_to_its_lines_and_their_demo(tmp_path: Path) -> None:
+    for readme in ROOT.glob("stage*_*/README*.md"):
+        (tmp_path / readme.parent.name).mkdir(exist_ok=True)
+        shutil.copy(readme, tmp_path / readme.parent.name)
+    extend_pages(tmp_path, recorded=[3])
+    page = (tmp_path / "stage3_kafka/README.zh-CN.md").read_text()
+    code = (ROOT / "stage3_kafka/tiny/agent.py").read_text()
+    [line] = re.findall(r'href="#line-agent-(\d+)".*--show runs-twice', page)
+    assert "consumer.commit()" in code.splitlines()[int(line) - 1]
+    assert code in page
+    assert page.startswith("---\nlang: zh-CN\n")
+    assert 'href="../demo-3.html?lang=zh-CN"' in page
+    assert "Demo 2 was not recorded" in (tmp_path / "stage2_zk/README.md").read_text()
+
+
+@pytest.mark.parametrize("demo", ["exit 1", "exec sleep 600", 'echo "<html>" >"$5"'])
+def test_a_demo_that_fails_or_stalls_is_left_out_with_a_warning(
+    tmp_path: Path, demo: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert record_demos(ROOT, tmp_path, limit=0.1, dts=("sh", "-c", demo)) == {}
+    assert capsys.readouterr().err.count("Warning: the site lacks demo") == 5
+
+
+def test_only_a_recording_that_is_older_than_the_code_is_made_again(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    dts = ("sh", "-c", 'echo "</html>" >"$5"')
+    (tmp_path / "common").mkdir()
+    (tmp_path / "common/code.py").touch()
+    recordings = record_demos(tmp_path, tmp_path, dts=dts)
+    capsys.readouterr()
+    os.utime(recordings[2], (0, 0))
+    assert record_demos(tmp_path, tmp_path, dts=dts) == recordings
+    assert capsys.readouterr().out == "Recording demo 2\n"
 
 
 def _site(folder: Path, html: str) -> Path:

@@ -14,9 +14,10 @@ import pytest
 
 from tests import postgres as databases
 from tests.house.pages import ROOT
-from tests.house.shell import Shell, commands_in
-from tests.joined.servers import LONG_LEASES, Site
+from tests.house.shell import commands_in
+from tests.joined.servers import Site
 from tests.postgres import Postgres
+from tests.stage5.processes import open_shell
 
 pytestmark = pytest.mark.long
 postgres = databases.postgres
@@ -76,7 +77,7 @@ class Examples:
 def examples(tmp_path_factory: pytest.TempPathFactory, postgres: Postgres) -> Iterator[Examples]:
     postgres.sql("CREATE DATABASE shop")
     postgres.sql(SHOP, "shop")
-    with Site(tmp_path_factory.mktemp("site"), LONG_LEASES) as site:
+    with Site(tmp_path_factory.mktemp("site")) as site:
         examples = Examples(site.start(), postgres)
         labels = {"db1": "role=db", "web1": "role=web", "web2": "role=web"}
         for agent in [site.agent(name).join(site.url, site.token(label)) for name, label in labels.items()]:
@@ -164,7 +165,7 @@ def test_the_function_returns_the_largest_file(examples: Examples) -> None:
 def test_the_commands_of_the_manual_print_what_it_shows(examples: Examples, tmp_path: Path) -> None:
     manual = (ROOT / "docs" / "jobs.md").read_text().partition("## Schedules and workflows")[0]
     env = {name: value for name, value in examples.site.server.env.items() if name != "COLUMNS"}
-    with Shell(tmp_path, env, []) as shell:
+    with open_shell(tmp_path, env) as shell:
         for typed in commands_in(manual):
             seen = shell.run(typed.command)
             assert typed.fits(seen), f"$ {typed.command}\n--- the page says\n{typed.printed}\n--- it printed\n{seen}"

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from common.service.client import Client
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 from tests.job_commands.test_client import DAY, lose_answers
 

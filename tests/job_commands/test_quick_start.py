@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 from common.service.client import Client
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.exit_codes import ExitCode
 from tests.client.backend import ApiBackend
 
 HEAVY = {
     *("pydantic", "pydantic_core", "redis", "rich", "psutil", "structlog", "asyncio", "yaml", "flask", "cryptography"),
     # Any other plug-in, which would mean that the metadata of all packages was read.
-    "stage5_ops.server",
+    "stage5_ops.hosting.server",
 }
 PROGRAM = """
 import sys

@@ -9,8 +9,8 @@ from click.shell_completion import ShellComplete
 from click.testing import CliRunner
 
 from common.service.client import Client
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
+from dts_tools.output.exit_codes import ExitCode
 from tests.cli.conftest import Dts
 from tests.cli.fake_agent import FakeAgent
 from tests.job_commands.conftest import BUILD
@@ -21,7 +21,7 @@ RUN = ("run", "report", "-p", "day=2027-01-03")
 
 @pytest.fixture
 def _on_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.job_commands.values._on_terminal", lambda: True)
+    monkeypatch.setattr("stage5_ops.automation.job_commands.values._on_terminal", lambda: True)
 
 
 @pytest.mark.parametrize("title", ["007", "true", "a=b", " $(id) 'x' \"y\"\n<b> "])
@@ -149,3 +149,16 @@ def test_jobs_and_parameters_are_completed(dts: Dts, line: str, offers: list[str
     *words, incomplete = line.split()
     shell = ShellComplete(root, {"obj": dts.asked}, "dts", "_DTS_COMPLETE")
     assert [item.value for item in shell.get_completions(words, incomplete)] == offers
+
+
+def test_the_date_of_yesterday_is_shown(dts: Dts, client: Client) -> None:
+    result = dts("run", "report", "-p", "day=yesterday")
+    (run,) = client.job_runs("report")
+    assert f"day is {run.params['day']} (yesterday in UTC)." in result.stderr
+
+
+def test_a_function_that_is_scheduled_as_a_command_gets_advice_that_works(dts: Dts, client: Client) -> None:
+    words = ("schedule", "add", "n", "--cron", "@daily", "shop.tasks:nightly")
+    (options,) = re.findall("Python function, add (.*)", dts(*words).stderr)
+    assert "shell command" not in dts(*words, *options.split()).stderr
+    assert (client.schedule("n") or {})["task"]["type"] == "CALL"

@@ -8,22 +8,26 @@ import jsonschema_rs
 import pytest
 
 from common.domain.errors import InvalidTask
-from common.domain.job_run import job_of
 from common.domain.syntax.yaml_reader import parse_yaml
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
-from stage5_ops.jobs.errors import InvalidJob, InvalidParams
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.parameters import Parameter
-from stage5_ops.jobs.patterns import MAX_STEPS, size_of
-from stage5_ops.jobs.runs import Revision, RunRequest, build_run
-from stage5_ops.jobs.values import params_schema, problems_of
+from stage5_ops.automation.jobs.errors import InvalidJob, InvalidParams
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.parameters import Parameter
+from stage5_ops.automation.jobs.patterns import MAX_STEPS, size_of
+from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
+from stage5_ops.automation.jobs.values import params_schema, problems_of
 
 TASK = {"content": "true"}
 TEXT, NUMBER, DATE = {"type": "text"}, {"type": "integer", "min": 1, "max": 10}, {"type": "date"}
 FLAG, CHOICE = {"type": "boolean"}, {"type": "choice", "choices": ["eu", "us"]}
 VALUES: list[tuple[dict[str, Any], Any, str]] = [
-    (TEXT, "", ""),
+    (TEXT, "", "must not be empty"),
+    (TEXT, " \n", "`allowEmpty: true`"),
+    ({"pattern": "[a-z]*"}, "", "must not be empty"),
+    (TEXT | {"allowEmpty": True}, "", ""),
+    ({"default": "a"}, "", ""),
+    ({"default": "a", "allowEmpty": False}, "", "must not be empty"),
     (TEXT, "a 'b' \"c\" $(d)\n<e>", ""),
     (TEXT, 5, "not 5; put it in quotes"),
     (TEXT, None, "not null"),
@@ -118,6 +122,12 @@ def test_values_are_limited_together() -> None:
         ({"params": {"a": TEXT}, "task": {"content": "x" * 900_000}}, "leaves no room for the parameters"),
         ({"params": {"a": DATE}, "schedule": {"every": "1d"}}, "schedule.params.a: is required"),
         ({"task": TASK | {"startAt": "2030-01-01T00:00Z"}}, "it would fit only one run"),
+        ({"params": {"a": {"required": False}}}, "remove `required`: a parameter is required unless it has a default"),
+        ({"params": {"a": {"options": ["x"]}}}, "like `choices: [eu, us]`"),
+        ({"params": {"a": {"default": False}}}, "add `type: boolean`"),
+        ({"params": {"a": "date"}}, "like {type: text"),
+        ({"params": {f"p{number}": TEXT for number in range(51)}}, "params: must have at most 50 items"),
+        ({"task": TASK | {"timeout": "31d"}}, "task.timeout: must be at most 2592000 (30d)"),
         ({"task": None}, "say what it runs"),
         ({"workflow": {"tasks": {"a": TASK}}}, "say what it runs"),
     ],
@@ -155,6 +165,42 @@ task: {content: ./report, timeout: 5m}
     assert Job.parse(json.dumps(job.document())).digest() == job.digest()
 
 
+@pytest.mark.parametrize(
+    ("parameter", "written", "value"),
+    [
+        ("choices: [1, 2, 4]", "2", "2"),
+        ("type: choice, choices: [1.1, 1.10]", "1.10", "1.10"),
+        ("choices: [true, auto]", "true", "true"),
+        ("description: port", "8080", "8080"),
+        ("type: text", "0755", "0755"),
+        ("type: text", "NO", "NO"),
+        ("type: boolean", "yes", True),
+        ("type: Boolean", "'Off'", False),
+        ("type: integer", "'5'", 5),
+    ],
+)
+def test_a_value_in_a_file_gets_the_type_of_its_parameter(parameter: str, written: str, value: object) -> None:
+    text = f"params: {{p: {{{parameter}, default: {written}}}}}\nschedule: {{every: 1d, params: {{p: {written}}}}}"
+    job = Job.of(parse_yaml(f"{text}\ntask: {{content: x}}")[0])
+    assert job.params["p"].default == job.document()["schedule"]["params"]["p"] == value
+    assert Job.parse(json.dumps(job.document())).digest() == job.digest()
+
+
+@pytest.mark.parametrize(("written", "meant"), [(True, {}), ("yes", {}), (False, None)])
+def test_approval_can_be_switched_on_and_off(written: object, meant: object) -> None:
+    def digest(approval: object) -> str:
+        steps = {"tasks": {"a": TASK | {"approval": approval}}}
+        return Job.parse(json.dumps({"workflow": steps, "approval": approval})).digest()
+
+    assert digest(written) == digest(meant)
+
+
+def test_a_job_keeps_the_digest_that_version_0_5_gave_it() -> None:
+    schedule = {"every": "1d", "params": {"a": "", "b": 2}}
+    job = _job({"a": TEXT, "b": NUMBER, "c": CHOICE | {"default": "eu"}}, task=TASK, schedule=schedule, approval={})
+    assert job.digest() == "b571975dd218dfb979a2d150"
+
+
 def test_typed_text_is_converted_only_where_it_has_one_meaning() -> None:
     number, flag = Parameter(type="integer"), Parameter(type="boolean")
     assert [number.from_text(text) for text in ("-3", " 4 ", "010", "1e3")] == [-3, 4, "010", "1e3"]
@@ -181,11 +227,17 @@ def test_each_task_of_a_workflow_gets_the_values_and_a_function_as_keyword_argum
     assert (first.on_agent_lost, second.on_agent_lost) == ("requeue", "wait")
 
 
-@pytest.mark.parametrize("field", ["job", "jobRun", "job_run"])
+@pytest.mark.parametrize("field", ["job", "jobRun", "job_run", "_job_run"])
 def test_no_field_of_a_submission_sets_its_job(field: str) -> None:
-    run = job_of(_run(_job({}), {}))
+    run = _run(_job({}), {}).job_run
     assert run
     with pytest.raises(InvalidTask, match="not a field"):
         Submission.parse(json.dumps(TASK | {field: run.document()}))
     with pytest.raises(InvalidTask, match="not a field"):
         Submission.of(**TASK, **{field: run})
+
+
+def test_the_job_of_a_run_is_copied_but_never_serialized() -> None:
+    run = _run(_job({}), {})
+    assert run.model_copy().job_run is run.job_run is not None
+    assert run.model_dump().keys() == dict(run).keys() == run.model_fields_set == Submission.model_fields.keys()

@@ -1,6 +1,5 @@
 """Jobs on a real `dts server`, with an agent that joined it."""
 
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -8,7 +7,7 @@ import urllib3
 
 from dts_client import Client, Status
 from dts_client.errors import NotAllowed
-from stage5_ops.backup.selection import KeySelection
+from stage5_ops.hosting.backup.selection import KeySelection
 from tests.joined.servers import Site
 
 pytestmark = pytest.mark.long
@@ -21,13 +20,6 @@ TEXTS = [
     "x" * 30_000,
 ]
 PARAMS = {"text": {"maxLength": 30_000}, "count": {"type": "integer", "default": 2}}
-
-
-@pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("site")) as started:
-        started.start().join("worker")
-        yield started
 
 
 def _put(site: Site, job_id: str, job: dict[str, Any]) -> None:

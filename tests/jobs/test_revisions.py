@@ -6,10 +6,10 @@ import pytest
 
 from common.domain.errors import NeedsAdmin
 from common.domain.status import Answer
-from stage5_ops.jobs import api_models
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.jobs.store import KEPT_REVISIONS
+from stage5_ops.automation.jobs import api_models
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.store import KEPT_REVISIONS
 from tests.jobs.conftest import REPORT, put
 from tests.stage4.api.conftest import ApiBackend, ApiClient
 

@@ -13,10 +13,10 @@ from common.domain.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
 from dts_tools.lab.until import until
-from stage5_ops.jobs import api_models, starting
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.jobs.runs import Revision, RunRequest, build_run
+from stage5_ops.automation.jobs import api_models, starting
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from tests.jobs.conftest import DAY, RELEASE, REPORT, put, start
 from tests.stage4.api.conftest import ApiBackend, ApiClient
 
@@ -61,7 +61,7 @@ def test_a_run_records_its_job_also_after_a_retry(api: ApiClient, backend: ApiBa
     assert [(run["status"], run["finishedAt"], run["reason"]) for run in _runs(api)] == [("PENDING", None, None)]
 
 
-def test_a_workflow_is_one_run_and_its_copy_is_none(api: ApiClient, backend: ApiBackend) -> None:
+def test_a_workflow_is_one_run_and_its_copy_is_another(api: ApiClient, backend: ApiBackend) -> None:
     put(api, "job", RELEASE)
     run_id = start(api, "job", {"version": "2"})
     job = api("GET", f"/api/v1/workflows/{run_id}").json["job"]
@@ -72,10 +72,10 @@ def test_a_workflow_is_one_run_and_its_copy_is_none(api: ApiClient, backend: Api
     backend.ends(held, FAILURE)
     backend.store.promote("leader")
     copy = api("POST", f"/api/v1/workflows/{run_id}/retry", {"all": True}).json["workflowId"]
-    assert [api("GET", f"/api/v1/{path}").json["job"] for path in (f"workflows/{copy}", f"tasks/{copy}.ship")] == [
-        None
-    ] * 2
-    assert [(run["workflowId"], run["status"], run["exitCode"]) for run in _runs(api)] == [(run_id, "FAILED", 3)]
+    for path in (f"workflows/{copy}", f"tasks/{copy}.ship"):
+        assert api("GET", f"/api/v1/{path}").json["job"] == job
+    runs = {run["workflowId"]: (run["status"], run["exitCode"]) for run in _runs(api)}
+    assert runs == {run_id: ("FAILED", 3), copy: ("PENDING", None)}
 
 
 def test_tasks_are_found_by_their_job_and_not_by_a_name_or_tag(api: ApiClient) -> None:

@@ -1,12 +1,13 @@
-"""Switches off each safety check of joined agents and of `wait`, one at a time. At least one test must fail then.
+"""Switches off each safety check of joined agents, `wait` and the sandbox, one at a time. A test must fail then.
 
 python -m tests.joined.guards          or with words from their names, to try only these
 """
 
 from tests.stage1.guards import guards_command, tested_by
 
-OUTAGE, BOOTS = "stage5_ops/unreachable/agent/outage.py", "stage5_ops/unreachable/agent/boots.py"
-WAIT, GATEWAY = "common/store/scripts/wait.lua", "stage5_ops/gateway"
+OUTAGE, BOOTS = "stage5_ops/agents/unreachable/agent/outage.py", "stage5_ops/agents/unreachable/agent/boots.py"
+WAIT, GATEWAY = "common/store/scripts/stage5/wait.lua", "stage5_ops/agents/gateway"
+SANDBOX = "stage5_ops/agents/sandbox"
 
 
 GUARDS = (
@@ -33,7 +34,12 @@ GUARDS = (
     ),
     *tested_by(
         "unreachable/test_store.py",
-        ("a wait attempt is not taken back", "common/store/scripts/requeue.lua", "waits and not released", "false"),
+        (
+            "a wait attempt is not taken back",
+            "common/store/scripts/requeue.lua",
+            "== 'RUNNING' and found[6])",
+            "and false)",
+        ),
         ("the store waits until the bound", WAIT, "elseif bound <= now then", "elseif true then"),
         ("the bound has a margin", WAIT, "math.ceil(limit * 1001) + 15000", "math.ceil(limit * 1000)"),
         ("a repeated grant counts anew", "common/store/scripts/start.lua", "return 'SAME', found[7]", "return 'SAME'"),
@@ -44,7 +50,7 @@ GUARDS = (
         "unreachable/test_lost.py",
         (
             "a connected agent can't be declared lost",
-            "stage5_ops/unreachable/scripts/declare_lost.lua",
+            "stage5_ops/agents/unreachable/scripts/declare_lost.lua",
             "if redis.call('EXISTS', KEYS[8]) == 1 then",
             "if false then",
         ),
@@ -94,6 +100,43 @@ GUARDS = (
             "True",
         ),
         ("strays are stopped", f"{GATEWAY}/scheduling/inventory.py", "sorted(strays & before.strays)", "[]"),
+    ),
+    *tested_by(
+        "sandbox/test_commands.py::test_an_agent_returns_a_task_that_it_should_not_have_got",
+        (
+            "the agent itself checks for untrusted tasks",
+            f"{SANDBOX}/wiring.py",
+            "if not task.trust.trusted:",
+            "if False:",
+        ),
+    ),
+    *tested_by(
+        "sandbox/test_commands.py::test_cwd_must_be_shown_and_files_of_dts_in_it_stay_hidden",
+        (
+            "a sandbox hides paths in those that it shows",
+            f"{SANDBOX}/bubblewrap.py",
+            "mounts.hide(self.hidden)",
+            "pass",
+        ),
+        (
+            "a sandbox hides the files in dts's settings",
+            f"{SANDBOX}/paths.py",
+            "*_OF_SERVICES, *paths,",
+            "*_OF_SERVICES,",
+        ),
+    ),
+    *tested_by(
+        "sandbox/test_agents.py::test_the_local_agent_hides_the_servers_data_in_a_directory_that_it_shows",
+        (
+            "a sandbox hides the server's data directory",
+            "stage5_ops/hosting/server/local_agent/run.py",
+            "(str(data.absolute()), *private_paths(settings))",
+            "tuple(private_paths(settings))",
+        ),
+    ),
+    *tested_by(
+        "sandbox/test_agents.py::test_a_direct_agent_keeps_only_untrusted_tasks_in_a_sandbox",
+        ("the check of trust is built into the agent", f"{SANDBOX}/wiring.py", "if policy != RUN:", "if False:"),
     ),
 )
 

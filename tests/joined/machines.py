@@ -4,15 +4,16 @@ import os
 import re
 import secrets
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Self
 
 from dts_tools.lab.until import until
-from stage5_ops.server.certificates import CertificateAuthority
-from stage5_ops.server.children import die_with
+from stage5_ops.base.children import die_with
+from stage5_ops.hosting.server.certificates import CertificateAuthority
+from tests.stage5.processes import Words, run_dts
 
 SERVER = "192.0.2.1"
 """The server's address, from a range that is reserved for examples."""
@@ -52,6 +53,10 @@ class Network:
         """Return the words before a command that run it on this machine. Unlike `ip netns exec`, they keep cgroups."""
         return ["nsenter", f"--net=/run/netns/{self._prefix}-{name}"]
 
+    def dts(self, name: str, words: Words, env: dict[str, str], given: str = "") -> subprocess.CompletedProcess[str]:
+        """Run a command of dts on this machine."""
+        return run_dts(words, env | {"TEST_NETWORK": f"/run/netns/{self._prefix}-{name}"}, Path("/"), given)
+
     def run(self, name: str, command: str) -> str:
         return subprocess.check_output([*self.on(name), *command.split()], text=True)
 
@@ -74,14 +79,23 @@ def nginx(network: Network, home: Path) -> Iterator[Path]:
     authority.issue(home / "certificate.pem", [SERVER])
     documented = re.findall(r"```nginx\n(.*?)```", DOCUMENT.read_text(), re.DOTALL)[0]
     server = re.sub(r"(ssl_certificate(?:_key)?)\s+\S+;", rf"\1 {home}/certificate.pem;", documented)
+    with run_nginx(home, server, network.on("server")):
+        yield authority.path
+
+
+@contextmanager
+def run_nginx(home: Path, server: str, wrapper: Sequence[str] = ()) -> Iterator[None]:
+    """Run nginx with this `server` block, and with its files in `home`."""
+    home.mkdir(exist_ok=True)
     folders = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     # One process, so that nothing is left if the test is killed.
     main = "daemon off; master_process off; pid pid; events {}"
     (home / "nginx.conf").write_text(f"{main} http {{ access_log access.log; {folders}\n{server}}}")
-    command = [*network.on("server"), "nginx", "-p", str(home), "-c", "nginx.conf", "-e", "error.log"]
+    command = [*wrapper, "nginx", "-p", str(home), "-c", "nginx.conf", "-e", "error.log"]
     with subprocess.Popen(command, preexec_fn=partial(die_with, os.getpid())) as process:  # noqa: PLW1509
         try:
-            until(lambda: "0.0.0.0:443" in network.listening("server"), what="nginx")
-            yield authority.path
+            # It writes this file when it listens.
+            until((home / "pid").exists, within=60, what="nginx")
+            yield
         finally:
             process.kill()

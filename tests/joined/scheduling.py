@@ -14,11 +14,11 @@ from common.domain.status import IN_PROGRESS, Answer
 from common.domain.task import Submission, Task
 from common.domain.term import Term
 from common.domain.versions import FIELDS
+from common.messaging.redis.bus import RedisBus
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.strategies.built_in import LeastLoad
-from common.transports.redis.bus import RedisBus
 from stage2_zk.scheduler.assigner import Assigner
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import Placement
@@ -26,15 +26,15 @@ from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
 from stage2_zk.scheduler.scans.stuck import StuckTaskScan
 from stage3_kafka.scheduler.scans.commands import CommandSender
-from stage5_ops.gateway.keys import GatewayKeys
-from stage5_ops.gateway.scheduling.absence import AbsenceScan
-from stage5_ops.gateway.scheduling.heartbeats import HeartbeatsWithJoined
-from stage5_ops.gateway.scheduling.inventory import InventoryScan
-from stage5_ops.gateway.scheduling.orders import OrdersWithJoined
-from stage5_ops.gateway.scheduling.presence import Presence
-from stage5_ops.gateway.scheduling.registry import RegistryWithJoined
-from stage5_ops.gateway.scheduling.roster import Roster
-from stage5_ops.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.absence import AbsenceScan
+from stage5_ops.agents.gateway.scheduling.heartbeats import HeartbeatsWithJoined
+from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
+from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
+from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
+from stage5_ops.agents.gateway.scheduling.roster import Roster
+from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.presence.keys import GatewayKeys
+from stage5_ops.agents.presence.store import Presence
 from tests.stage2.conftest import ManualClock
 from tests.stage2.fake_registry import FakeRegistry
 

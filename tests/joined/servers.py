@@ -1,43 +1,24 @@
 """A real `dts server` and agents that join it, started with the commands that a user types.
 
-    @pytest.fixture(scope="module")
-    def site(tmp_path_factory):
-        with Site(tmp_path_factory.mktemp("site")) as site:
-            yield site.start()
-
-    def test_it(site):
-        agent = site.join("db1", "role=db")
-        with site.client() as client: ...
-
-Or import the fixtures `site` (one for each test) and `shared_site` (one for each file).
+Tests get one from the fixtures `site` and `own_site` (tests/stage5/shared.py).
 """
 
-import json
 import os
 import subprocess
-from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
-from functools import partial
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, Self
 
 import psutil
-import pytest
 import urllib3
 
 from common.process.environment import without_settings
-from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.lab.until import until
-from stage5_ops.server.children import die_with
-from stage5_ops.server.data_directory import DataDirectory
-from tests.server.running import AS_OWN_USER, PROGRAM, QUICK, ServerProcess, runs
-
-LEASE = 3.0
-"""The lease of joined agents in a `Site`, in seconds."""
-LONG_LEASES = dict.fromkeys(QUICK, "9")
-"""Settings for a `Site` in which no lease may end. On a busy machine, a short one can end by itself."""
+from stage5_ops.agents.presence.keys import GatewayKeys
+from tests.server.running import AS_OWN_USER, ServerProcess, runs
+from tests.stage5.processes import Process, start
 
 
 class JoinedAgent:
@@ -48,8 +29,8 @@ class JoinedAgent:
         self.name, self.home, self.data = name, home, home / "data"
         given = {"XDG_CONFIG_HOME": str(home), **AS_OWN_USER, **(env or {})}
         self.env = {key: value for key, value in (without_settings(os.environ) | given).items() if value}
-        self.process: subprocess.Popen[bytes] | None = None
-        self.wrapper: list[str] = []
+        self.process: Process | None = None
+        self.wrapper: Sequence[str] = ()
         """A command that ends by executing its arguments, like `ip netns exec NAME`."""
 
     def __enter__(self) -> Self:
@@ -113,16 +94,8 @@ class JoinedAgent:
         return (self.home / "log").read_text()
 
     def _launch(self, *words: str) -> Self:
-        with (self.home / "log").open("ab") as log:
-            self.process = subprocess.Popen(
-                [*self.wrapper, PROGRAM, "agent", *words, "--data", self.data],
-                env=self.env,
-                cwd=self.home,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                preexec_fn=partial(die_with, os.getpid()),  # noqa: PLW1509
-            )
+        command = ["dts", "agent", *words, "--data", str(self.data)]
+        self.process = start(command, self.env, self.home, self.home / "log", wrapper=self.wrapper)
         return self
 
 
@@ -135,8 +108,8 @@ class Site:
     def __init__(self, home: Path, env: Mapping[str, str] | None = None) -> None:
         self.home = home
         self._stack = ExitStack()
-        settings = {**QUICK, "DTS_JOINED_LEASE": f"{LEASE:g}", **(env or {})}
-        self.server = self._stack.enter_context(ServerProcess(home / "server", env=settings))
+        self.server = self._stack.enter_context(ServerProcess(home / "server", env=env))
+        self.store = self.server.store
         self._options: tuple[str, ...] = ()
 
     def __enter__(self) -> Self:
@@ -181,17 +154,11 @@ class Site:
             headers = {"Authorization": f"Bearer {self.server.token}"}
             return pool.request(method, self.url + path, json=body, headers=headers)
 
-    @contextmanager
-    def store(self) -> Iterator[TaskStore]:
-        """Open the server's store."""
-        with DataDirectory(self.server.data).store() as settings, connect(settings.redis_url) as redis:
-            yield TaskStore(redis)
-
     def token(self, *labels: str) -> str:
         """Return a new join token. `labels` are like role=db."""
-        made = self.dts("agent", "token", "--json", *(f"--label={label}" for label in labels))
-        assert made.returncode == 0, made.stderr
-        return str(json.loads(made.stdout)["token"])
+        made = self.request("POST", "/api/v1/join-tokens", {"labels": dict(label.split("=") for label in labels)})
+        assert made.status == 201, made.data
+        return str(made.json()["token"])
 
     def agent(self, name: str, env: Mapping[str, str] | None = None) -> JoinedAgent:
         """Return an agent that is not started yet."""
@@ -200,6 +167,13 @@ class Site:
     def join(self, name: str, *labels: str, env: Mapping[str, str] | None = None, url: str = "") -> JoinedAgent:
         """Join an agent, and wait until it has its lease. `url` is that of a proxy."""
         return self.wait_for(self.agent(name, env).join(url or self.url, self.token(*labels)))
+
+    def end_lease(self, agent: JoinedAgent) -> None:
+        """Do at once what time does to the lease of an agent that is dead."""
+        with self.store() as store:
+            store.redis.delete(store.keys.agent(agent.name))
+            store.redis.zadd(GatewayKeys(store.keys).leases, {agent.name: 0}, xx=True)
+            store.redis.hset(GatewayKeys(store.keys).gateway, "since", 0)
 
     def wait_for(self, agent: JoinedAgent) -> JoinedAgent:
         """Wait until the agent's current process has its lease."""
@@ -214,15 +188,3 @@ class Site:
 
             until(leased, within=60, what=f"the lease of {agent.name}")
         return agent
-
-
-@pytest.fixture
-def site(tmp_path: Path) -> Iterator[Site]:
-    with Site(tmp_path) as started:
-        yield started.start()
-
-
-@pytest.fixture(scope="module")
-def shared_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("site")) as started:
-        yield started.start()

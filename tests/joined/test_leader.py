@@ -8,6 +8,7 @@ import pytest
 import urllib3
 
 from dts_tools.lab.until import until
+from tests import patience
 from tests.conftest import AddressOf, OwnRedis
 from tests.joined.by_hand import AgentByHand
 from tests.shared_stage import stage_on_shared_servers
@@ -22,8 +23,9 @@ def system(
     request: pytest.FixtureRequest, own_redis: OwnRedis, server_address: AddressOf, tmp_path: Path
 ) -> Iterator[Roles]:
     with ExitStack() as stack:
-        environ = SETTINGS | {"DTS_REDIS_URL": own_redis().url, "DTS_JOINED_LEASE": "4"}
+        environ = SETTINGS | patience.SETTINGS | {"DTS_REDIS_URL": own_redis().url}
         if hasattr(request, "param"):
+            environ["DTS_JOINED_LEASE"] = "4"
             environ |= stack.enter_context(stage_on_shared_servers(server_address, "5")).borrowed
         running = stack.enter_context(roles(tmp_path, environ))
         running.start("manager-1", "scheduler-1", "api-1")
@@ -39,6 +41,7 @@ def metrics(system: Roles) -> list[str]:
 
 
 @pytest.mark.parametrize("system", ["ZooKeeper and Kafka"], indirect=True)
+@pytest.mark.timed
 def test_without_the_api_no_agent_is_lost_and_afterwards_only_the_dead_one(system: Roles) -> None:
     agents, attempts = {name: AgentByHand(system, name) for name in ("alive", "dead")}, {}
     for name, agent in agents.items():

@@ -4,11 +4,15 @@ import pytest
 from redis import Redis
 
 from common.domain.messages import Cancel
+from common.domain.stage5.trust import KINDS
 from common.service.documents import agent_documents
 from stage2_zk.scheduler.scans.crash_loops import BOOTS
-from stage5_ops.gateway.scheduling import inventory
-from stage5_ops.gateway.scheduling.presence import SILENT, stray_attempts
+from stage5_ops.agents.gateway.scheduling import inventory
+from stage5_ops.agents.presence.store import SILENT, stray_attempts
 from tests.joined.scheduling import LEASE, JoinedLeader
+
+# Its scripts read the real clock of Redis, and a gap of 2.5 s counts as an outage.
+pytestmark = pytest.mark.timed
 
 
 @pytest.fixture
@@ -214,3 +218,14 @@ def test_a_new_agent_wakes_a_quiet_leader_and_a_renewal_does_not(leader: JoinedL
     assert not redis.lpop(bell)
     assert leader.presence.renew("db1", "b", LEASE, "its disk is full")
     assert redis.lpop(bell)
+
+
+def test_the_scheduler_knows_which_kinds_of_tasks_a_joined_agent_must_not_get(leader: JoinedLeader) -> None:
+    # An agent of 0.5.0 does not list `withheld`, but the server withholds results for it.
+    for agent, more in {"old": {}, "refusing": {"untrusted": "refuse"}}.items():
+        lease = {"joined": "1", "fields": "content", "info": '{"slots": 1, "types": ["SHELL"]}', **more}
+        assert leader.leases.take(agent, "b", LEASE, lease)
+        assert leader.presence.renew(agent, "b", LEASE)
+    leader.step()
+    refused = {agent.agent: agent.lacks & KINDS for agent in leader.live.agents()}
+    assert refused == {"db1": set(), "old": set(), "refusing": {"untrusted"}}

@@ -2,7 +2,6 @@
 
 import json
 import shlex
-import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -14,13 +13,12 @@ import pytest
 from common.domain.status import FINAL
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
-from stage5_ops.enrollment.token_format import JoinToken
-from stage5_ops.joined_agent.run import REVOKED
+from stage5_ops.agents.enrollment.token_format import JoinToken
+from stage5_ops.agents.joined.run import REVOKED
 from tests.joined.machines import SERVER, Network, nginx
-from tests.joined.servers import LEASE, JoinedAgent, Site
-from tests.server.running import PROGRAM
+from tests.joined.servers import JoinedAgent, Site
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.timed]
 
 CRONTAB = """\
 # dts-id: as-root
@@ -28,7 +26,7 @@ CRONTAB = """\
 # dts-id: as-daemon
 25 6 1 1 * daemon id -un; cat {data}/* >/dev/null 2>&1 || echo closed
 """
-STEP = 0.1
+LEASE, STEP = 3.0, 0.1
 COUNT = "n=0; until [ -e {0}/stop ]; do n=$((n + 1)); echo line $n | tee -a {0}/lines; sleep {1}; done"
 """A task that prints numbered lines, also into a file, until it is told to stop."""
 
@@ -40,11 +38,7 @@ class Company:
         self.site, self.network, self.url, self._trust = site, network, url, trust
 
     def dts(self, *words: str | Path, typed: str = "") -> str:
-        server, command = self.site.server, [*self.network.on("server"), PROGRAM, *words]
-        env = server.env | self._trust | {"DTS_API_URL": self.url}
-        done = subprocess.run(
-            command, input=typed, env=env, cwd=server.home, capture_output=True, text=True, check=False
-        )
+        done = self.network.dts("server", words, self.site.server.env | self._trust | {"DTS_API_URL": self.url}, typed)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
@@ -78,7 +72,10 @@ def home() -> Iterator[Path]:
 def company(request: pytest.FixtureRequest, home: Path) -> Iterator[Company]:
     port = 443 if request.param == "nginx" else 8443
     with ExitStack() as stack:
-        network, site = stack.enter_context(Network(port)), stack.enter_context(Site(home))
+        network, site = (
+            stack.enter_context(Network(port)),
+            stack.enter_context(Site(home, {"DTS_JOINED_LEASE": f"{LEASE:g}"})),
+        )
         site.server.wrapper = network.on("server")
         if request.param == "nginx":
             ca = stack.enter_context(nginx(network, home / "nginx"))

@@ -15,15 +15,15 @@ from common.service.store_service import StoreService
 from common.store.attempts import Assignment
 from common.store.tasks import TaskStore
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
-from stage5_ops.enrollment.identities import Identities
-from stage5_ops.gateway.endpoints import Endpoints
-from stage5_ops.gateway.protocol import ERRORS, Refused, credential_hash
-from stage5_ops.joined_agent.backend import GatewayBackend
-from stage5_ops.joined_agent.client import GatewayClient
-from stage5_ops.joined_agent.http import Response
-from stage5_ops.joined_agent.lease import GatewayLeases
-from stage5_ops.joined_agent.report import GatewayReport
-from tests.stage2.conftest import ManualClock
+from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.gateway.endpoints import Endpoints
+from stage5_ops.agents.joined.backend import GatewayBackend
+from stage5_ops.agents.joined.client import GatewayClient
+from stage5_ops.agents.joined.http import Response
+from stage5_ops.agents.joined.lease import GatewayLeases
+from stage5_ops.agents.joined.report import GatewayReport
+from stage5_ops.base.agent_api.protocol import ERRORS, Refused, credential_hash
+from tests.stage2.conftest import StoppedClock
 
 AGENT, BOOT = "db1", "first-boot"
 INFO: dict[str, str | int] = {"slots": 2, "types": "SHELL"}
@@ -41,7 +41,7 @@ class Tasks:
     """A store, with the test in the place of the scheduler."""
 
     def __init__(self, redis: Redis) -> None:
-        self.clock, self.store = ManualClock(), TaskStore(redis)
+        self.clock, self.store = StoppedClock(), TaskStore(redis)
         self.ids, self.assigned = IdGenerator(self.clock), AssignedAttempts(AGENT, BOOT)
 
     def assign(self, task_id: str, **fields: object) -> Attempt:

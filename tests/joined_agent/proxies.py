@@ -81,6 +81,7 @@ class ConnectProxy(_Proxy):
     def __init__(self, target: int) -> None:
         super().__init__(_Tunnel, target)
         self.seen: list[tuple[str, str]] = []
+        self.refusal = 0
 
 
 class _Tunnel(BaseHTTPRequestHandler):
@@ -88,6 +89,10 @@ class _Tunnel(BaseHTTPRequestHandler):
 
     def do_CONNECT(self) -> None:
         self.server.seen.append((self.path, self.headers.get("Proxy-Authorization", "")))
+        if self.server.refusal:
+            self.send_response_only(self.server.refusal)
+            self.end_headers()
+            return
         with socket.create_connection((LOOPBACK, self.server.target)) as there:
             self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
             other = {there: self.connection, self.connection: there}

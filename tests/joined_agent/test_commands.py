@@ -14,11 +14,11 @@ from typing import Any
 import pytest
 
 from dts_tools.lab.until import until
-from stage5_ops.joined_agent.run import REVOKED
+from stage5_ops.agents.joined.run import REVOKED
 from tests.certificates import create_certificate
-from tests.joined.servers import LONG_LEASES, JoinedAgent, Site
+from tests.joined.servers import JoinedAgent, Site
 from tests.joined_agent.proxies import ConnectProxy, ReverseProxy
-from tests.server.running import PROGRAM
+from tests.stage5.processes import run_dts
 from tests.tls_proxy import tls_proxy
 
 long = pytest.mark.long
@@ -26,7 +26,7 @@ long = pytest.mark.long
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("site"), LONG_LEASES) as started:
+    with Site(tmp_path_factory.mktemp("site")) as started:
         yield started.start()
 
 
@@ -34,10 +34,6 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 def proxy(site: Site) -> Iterator[ReverseProxy]:
     with ReverseProxy(int(site.url.rpartition(":")[2]), "/ops/dts") as started:
         yield started
-
-
-def token(site: Site) -> str:
-    return str(site.request("POST", "/api/v1/join-tokens", {}).json()["token"])
 
 
 def submit(site: Site, agent: JoinedAgent, name: str, content: str, **fields: Any) -> str:
@@ -60,8 +56,7 @@ def logs(agent: JoinedAgent, text: str) -> None:
 
 
 def dts(agent: JoinedAgent, *words: str, given: str = "", **env: str) -> subprocess.CompletedProcess[str]:
-    command: list[str | Path] = [PROGRAM, "agent", *words, "--data", agent.data]
-    return subprocess.run(command, env=agent.env | env, input=given, capture_output=True, text=True, check=False)
+    return run_dts(["agent", *words, "--data", agent.data], agent.env | env, agent.home, given)
 
 
 def waiting_for(file: Path) -> str:
@@ -73,7 +68,7 @@ def began(file: Path) -> None:
 
 
 def test_a_joined_agent_loads_no_library_of_the_servers() -> None:
-    code = "import sys, stage5_ops.joined_agent.__main__; print(*{name.partition('.')[0] for name in sys.modules})"
+    code = "import sys, stage5_ops.agents.joined.__main__; print(*{name.partition('.')[0] for name in sys.modules})"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     heavy = {"redis", "flask", "kafka", "kazoo", "rich", "prometheus_client", "click", "urllib3", "cryptography"}
     assert "pydantic" in loaded
@@ -84,7 +79,7 @@ def test_a_joined_agent_loads_no_library_of_the_servers() -> None:
 def test_an_agent_behind_two_proxies_runs_all_kinds_of_tasks_and_shows_no_secret(
     site: Site, proxy: ReverseProxy, tmp_path: Path
 ) -> None:
-    files, secret = create_certificate(tmp_path, names="subjectAltName=DNS:dts.test"), token(site)
+    files, secret = create_certificate(tmp_path, names="subjectAltName=DNS:dts.test"), site.token()
     with tls_proxy(proxy.port, type(files)(None, files.certificate, files.key)) as port, ConnectProxy(port) as out:  # type: ignore[arg-type]
         env = {
             "HTTPS_PROXY": f"127.0.0.1:{out.port}",
@@ -115,7 +110,7 @@ def test_an_agent_behind_two_proxies_runs_all_kinds_of_tasks_and_shows_no_secret
 
 @long
 def test_joining_waits_for_the_server_and_can_be_repeated(site: Site, proxy: ReverseProxy) -> None:
-    agent, secret = site.agent("again"), token(site)
+    agent, secret = site.agent("again"), site.token()
     assert "no agent has joined" in dts(agent, "run").stderr
     proxy.before = lambda _: 502 if len(proxy.seen) == 1 else None
     proxy.loses = lambda _: len(proxy.seen) in (2, 3)
@@ -128,6 +123,8 @@ def test_joining_waits_for_the_server_and_can_be_repeated(site: Site, proxy: Rev
     proxy.before = lambda _: None
     logs(agent, "ready: 3 slots")
     assert dts(agent, "join", proxy.url, "--no-run", DTS_JOIN_TOKEN=secret).returncode == 0
+    relabelled = dts(agent, "join", proxy.url, site.token("role=other"), "--no-run")
+    assert (relabelled.returncode, "stop the agent" in relabelled.stderr) == (4, True)
     second = dts(agent, "run")
     assert (second.returncode, "already runs" in second.stderr) == (4, True)
     assert agent.stop() == 0
@@ -140,7 +137,7 @@ def test_joining_waits_for_the_server_and_can_be_repeated(site: Site, proxy: Rev
 
 @long
 def test_a_task_survives_error_pages_and_cut_connections(site: Site, proxy: ReverseProxy, tmp_path: Path) -> None:
-    agent, go = site.agent("cut").join(proxy.url, token(site)), tmp_path / "go"
+    agent, go = site.agent("cut").join(proxy.url, site.token()), tmp_path / "go"
     proxy.cut_after = 1.0
     task = submit(site, agent, "a", f"echo before; {waiting_for(go)}; seq 100000")
     began(go)
@@ -156,22 +153,27 @@ def test_a_task_survives_error_pages_and_cut_connections(site: Site, proxy: Reve
 
 
 @long
-def test_renewals_go_on_while_output_hangs(site: Site, proxy: ReverseProxy, tmp_path: Path) -> None:
-    agent, go, free = site.agent("hang").join(proxy.url, token(site)), tmp_path / "go", threading.Event()
-    proxy.before = lambda path: None if not path.endswith("output") or free.wait(60) else 504
-    task = submit(site, agent, "a", f"echo some; {waiting_for(go)}")
-    until(lambda: "/agent/v1/output" in proxy.seen, within=60, what="output")
-    proxy.seen.clear()
-    until(lambda: "/agent/v1/renew" in proxy.seen, within=15, what="a renewal")
-    free.set()
-    go.touch()
-    assert reaches(site, task, "SUCCESS")["attempt"] == 1
-    agent.kill()
+@pytest.mark.timed
+def test_renewals_go_on_while_output_hangs(tmp_path: Path) -> None:
+    go, free = tmp_path / "go", threading.Event()
+    with (
+        Site(tmp_path, {"DTS_JOINED_LEASE": "9"}) as site,
+        ReverseProxy(int(site.start().url.rpartition(":")[2])) as proxy,
+    ):
+        agent = site.agent("hang").join(proxy.url, site.token())
+        proxy.before = lambda path: None if not path.endswith("output") or free.wait(60) else 504
+        task = submit(site, agent, "a", f"echo some; {waiting_for(go)}")
+        until(lambda: "/agent/v1/output" in proxy.seen, within=60, what="output")
+        proxy.seen.clear()
+        until(lambda: "/agent/v1/renew" in proxy.seen, within=15, what="a renewal")
+        free.set()
+        go.touch()
+        assert reaches(site, task, "SUCCESS")["attempt"] == 1
 
 
 @long
 def test_a_result_in_the_spool_is_reported_by_the_next_boot(site: Site, proxy: ReverseProxy, tmp_path: Path) -> None:
-    agent = site.agent("spool").join(proxy.url, token(site))
+    agent = site.agent("spool").join(proxy.url, site.token())
     proxy.before = lambda path: 502 if path.endswith("report") else None
     task = submit(site, agent, "a", f"echo once | tee -a {tmp_path}/ran")
     until(lambda: "/agent/v1/report" in proxy.seen, within=60, what="a report")
@@ -188,7 +190,7 @@ def test_cancel_drain_and_stop_work_with_a_clock_an_hour_ahead(site: Site, tmp_p
         "import time\nnow = time.time_ns\n"
         "time.time_ns = lambda: now() + 3600 * 10**9\ntime.time = lambda: time.time_ns() / 1e9\n"
     )
-    agent = site.agent("orders", {"PYTHONPATH": str(tmp_path)}).join(site.url, token(site), "--slots", "1")
+    agent = site.agent("orders", {"PYTHONPATH": str(tmp_path)}).join(site.url, site.token(), "--slots", "1")
     endless = submit(site, agent, "endless", waiting_for(tmp_path / "never"))
     began(tmp_path / "never")
     site.request("DELETE", f"/api/v1/tasks/{endless}")
@@ -215,11 +217,12 @@ def test_cancel_drain_and_stop_work_with_a_clock_an_hour_ahead(site: Site, tmp_p
 
 @long
 def test_a_revoked_agent_ends_its_tasks_and_stays_down(site: Site, tmp_path: Path) -> None:
-    agent = site.agent("gone").join(site.url, token(site))
+    agent = site.agent("gone").join(site.url, site.token())
     submit(site, agent, "a", f"trap '' TERM; {waiting_for(tmp_path / 'never')}")
     began(tmp_path / "never")
     processes = agent.processes()
     assert site.request("POST", "/api/v1/agents/gone/revoke").status == 200
+    site.server.wake("gone")
     assert agent.wait() == REVOKED
     assert not [one for one in processes if one.is_running()]
     assert "was revoked" in agent.log.splitlines()[-1]

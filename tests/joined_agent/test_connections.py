@@ -15,13 +15,13 @@ from common.domain.errors import BadSetting, Unanswered, Unavailable
 from dts_client.errors import Untrusted
 from dts_tools.lab.ports import LOOPBACK
 from dts_tools.lab.until import until
-from stage5_ops.enrollment.token_format import JoinToken
-from stage5_ops.joined_agent.address import ServerAddress
-from stage5_ops.joined_agent.client import WrongServer
-from stage5_ops.joined_agent.directory import AgentDirectory, Membership
-from stage5_ops.joined_agent.http import HttpConnection, Route
-from stage5_ops.joined_agent.join import Enrollment
-from stage5_ops.server.certificates import CertificateAuthority
+from stage5_ops.agents.enrollment.token_format import JoinToken
+from stage5_ops.agents.joined.address import ServerAddress
+from stage5_ops.agents.joined.directory import AgentDirectory, Membership
+from stage5_ops.agents.joined.http import HttpConnection, Route
+from stage5_ops.agents.joined.join import Enrollment
+from stage5_ops.base.agent_api.protocol import WrongServer
+from stage5_ops.hosting.server.certificates import CertificateAuthority
 from tests.certificates import CertificateFiles
 from tests.joined_agent.proxies import ConnectProxy, ReverseProxy
 from tests.tls_proxy import tls_proxy
@@ -151,7 +151,7 @@ def test_a_connection_that_was_closed_while_idle_is_replaced_at_once(
     server: ReverseProxy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # On a busy machine, the server can take longer to close it.
-    monkeypatch.setattr("stage5_ops.joined_agent.http.STALE_WITHIN", 15)
+    monkeypatch.setattr("stage5_ops.agents.joined.http.STALE_WITHIN", 15)
     with closing(HttpConnection(ServerAddress.parse(server.url).route("", {}))) as connection:
         assert connection.send("/a", b"", 30).status == 404
         server.loses = lambda _: len(server.seen) == 2

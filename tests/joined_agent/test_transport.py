@@ -13,13 +13,13 @@ from common.domain.result import success
 from common.domain.status import Status
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
-from stage5_ops.gateway.protocol import LONGEST_WAIT
-from stage5_ops.joined_agent.client import LONGEST_PAUSE, Backoff
-from stage5_ops.joined_agent.http import Response
-from stage5_ops.joined_agent.lease import GatewayLeases
-from stage5_ops.joined_agent.orders import OrderPoller, Orders
+from stage5_ops.agents.joined.client import LONGEST_PAUSE, Backoff
+from stage5_ops.agents.joined.http import Response
+from stage5_ops.agents.joined.lease import GatewayLeases
+from stage5_ops.agents.joined.orders import OrderPoller, Orders
+from stage5_ops.base.agent_api.protocol import LONGEST_WAIT
 from tests.joined_agent.in_process import AGENT, BOOT, INFO, Joined, ended, problem
-from tests.stage2.conftest import ManualClock
+from tests.stage2.conftest import StoppedClock
 
 HTML = b"<html><h1>Oops</h1></html>"
 
@@ -60,7 +60,7 @@ def test_a_result_is_kept_whatever_a_proxy_answers(agent: Joined, answer: Respon
 
 
 def test_pauses_grow_to_a_limit_and_differ_between_agents() -> None:
-    backoffs = [Backoff(ManualClock()) for _ in range(20)]
+    backoffs = [Backoff(StoppedClock()) for _ in range(20)]
     for backoff in backoffs:
         backoff.failed()
         assert backoff.left <= 0.2

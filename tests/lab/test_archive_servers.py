@@ -22,8 +22,8 @@ from dts_tools.lab.ports import LOOPBACK
 from dts_tools.lab.servers.postgres import PASSWORD, postgres_url
 from dts_tools.lab.servers.s3 import PARTS, SECRET_KEY, install_weed
 from dts_tools.lab.until import until
-from stage5_ops.archive.objects.bucket import Bucket
-from stage5_ops.archive.objects.s3 import S3Store
+from stage5_ops.history.archive.objects.bucket import Bucket
+from stage5_ops.history.archive.objects.s3 import S3Store
 from tests.conftest import started
 
 

@@ -15,12 +15,12 @@ import pytest
 
 from common.transports.redis.client import connect
 from dts_tools.cli.commands.cluster import FAULTS as OFFERED
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.faults import FAULTS
 from dts_tools.lab.home import MARK
 from dts_tools.lab.processes import fenced_child, find, marked
 from dts_tools.lab.until import until
+from dts_tools.output.exit_codes import ExitCode
 from tests.forks import DTS
 from tests.lab.members import nothing_left_of, only_data_left_of
 from tests.stage1.queue_client import QueueClient
@@ -31,7 +31,7 @@ COMMAND = [sys.executable, "-c", "from dts_start import command; command()"]
 
 
 def run_dts(home: Path, *args: str, **env: str) -> Done:
-    return DTS.run(args, {**os.environ, "DTS_HOME": str(home), **env}, timeout=50)
+    return DTS.run(args, {**os.environ, "DTS_HOME": str(home), **env}, timeout=90)
 
 
 @pytest.fixture
@@ -45,7 +45,7 @@ def running(tmp_path_factory: pytest.TempPathFactory, binary_of: Callable[[str],
     """Stage 1 runs in this home. For tests that don't change its state."""
     binary_of("embedded")
     home = tmp_path_factory.mktemp("running")
-    done = run_dts(home, "up", "1", "-d")
+    done = run_dts(home, "up", "1", "-d", DTS_LEASE="60")
     assert done.returncode == ExitCode.OK, done.stderr
     yield lambda *args, **env: run_dts(home, *args, **env)
     run_dts(home, "down")
@@ -114,7 +114,16 @@ def test_a_task_runs_on_the_local_stage_without_an_address(running: Dts) -> None
 
 @pytest.mark.long
 @pytest.mark.usefixtures("up")
-def test_down_removes_everything_including_running_tasks(dts: Dts, home: Path, tmp_path: Path) -> None:
+def test_down_keeps_the_data_or_removes_everything_and_leaves_another_home_alone(
+    running: Dts, dts: Dts, home: Path, tmp_path: Path
+) -> None:
+    assert dts("env").stdout != running("env").stdout
+    task = json.loads(dts("submit", "--json", "--wait", "true").stdout)["taskId"]
+    assert "Data is kept in" in dts("down", "--keep-data").stderr
+    assert sorted(path.name for path in home.iterdir()) == ["cluster.data"]
+    assert "uses the data that an earlier cluster kept" in dts("up", "1", "-d").stderr
+    assert json.loads(dts("get", "--json", task).stdout)["status"] == "SUCCESS"
+
     dts("submit", f"echo $$ > {tmp_path}/task; cd /; sleep 1000")
     until(lambda: (tmp_path / "task").is_file() and (tmp_path / "task").read_text())
     done = dts("down")
@@ -122,6 +131,7 @@ def test_down_removes_everything_including_running_tasks(dts: Dts, home: Path, t
     assert "Stopped agent-1, redis" in done.stderr
     assert nothing_left_of(home)
     assert find(int((tmp_path / "task").read_text())) is None
+    assert running("submit", "--wait", "echo still").stdout == "still\n"
 
 
 @pytest.mark.long
@@ -181,28 +191,6 @@ def test_a_second_up_is_refused_and_changes_nothing(running: Dts) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.usefixtures("up")
-def test_two_homes_run_side_by_side(running: Dts, dts: Dts, home: Path) -> None:
-    assert dts("env").stdout != running("env").stdout
-    assert dts("down").returncode == ExitCode.OK
-    assert nothing_left_of(home)
-    assert running("submit", "--wait", "echo still").stdout == "still\n"
-
-
-@pytest.mark.long
-@pytest.mark.usefixtures("up")
-def test_data_can_be_kept(dts: Dts, home: Path) -> None:
-    task = json.loads(dts("submit", "--json", "--wait", "true").stdout)["taskId"]
-    assert "Data is kept in" in dts("down", "--keep-data").stderr
-    assert sorted(path.name for path in home.iterdir()) == ["cluster.data"]
-    again = dts("up", "1", "-d")
-    assert "uses the data that an earlier cluster kept" in again.stderr
-    assert json.loads(dts("get", "--json", task).stdout)["status"] == "SUCCESS"
-    dts("down")
-    assert nothing_left_of(home)
-
-
-@pytest.mark.long
 def test_if_nothing_runs_every_command_says_so(dts: Dts, home: Path) -> None:
     down, listed = dts("down"), dts("ps", "--json")
     assert (down.returncode, down.stderr) == (ExitCode.OK, "Nothing was running here.\n")
@@ -211,18 +199,6 @@ def test_if_nothing_runs_every_command_says_so(dts: Dts, home: Path) -> None:
         done = dts(*args)
         assert (done.returncode, done.stdout) == (ExitCode.NOT_FOUND, "")
         assert done.stderr == f"dts: nothing runs in {home}; `dts up 1 -d` starts stage 1.\n"
-
-
-@pytest.mark.long
-def test_a_closed_terminal_ends_the_foreground_and_leaves_only_data(
-    foreground: "subprocess.Popen[str]", home: Path
-) -> None:
-    # Ctrl-C is pressed in tests/lesson/test_ctrl_c.py, and SIGTERM is sent below.
-    foreground.send_signal(signal.SIGHUP)
-    _, said = foreground.communicate(timeout=20)
-    assert foreground.returncode == ExitCode.OK
-    assert "Stopped agent-1, redis." in said
-    assert only_data_left_of(home)
 
 
 @pytest.mark.long
@@ -239,17 +215,9 @@ def test_under_nohup_the_foreground_continues_without_its_terminal(
     ignored = int(status.split("SigIgn:")[1].split()[0], 16)
     assert ignored & 1 << signal.SIGHUP - 1
     process.send_signal(signal.SIGTERM)
-    process.communicate(timeout=20)
+    process.communicate(timeout=60)
     assert process.returncode == ExitCode.OK
     assert only_data_left_of(home)
-
-
-@pytest.mark.long
-def test_killing_the_foreground_leaves_only_data(foreground: "subprocess.Popen[str]", home: Path) -> None:
-    foreground.kill()
-    until(lambda: not (home / "cluster.run").exists())
-    assert [path.name for path in home.iterdir()] == ["cluster.data"]
-    assert marked(MARK, str(home)) == []
 
 
 @pytest.mark.long
@@ -264,7 +232,7 @@ def test_the_foreground_reports_changes_and_ends_after_down(
     # If it was frozen for longer than its lease, its fence has started it again.
     assert "agent-1 is dead\n" in iter(foreground.stderr.readline, "")
     assert dts("down").returncode == ExitCode.OK
-    foreground.wait(20)
+    foreground.wait(60)
     assert foreground.returncode == ExitCode.OK
     assert "The cluster was stopped by another command" in foreground.stderr.read()
     assert nothing_left_of(home)
@@ -279,7 +247,7 @@ def test_an_interrupted_start_leaves_nothing(
     starting = subprocess.Popen([*COMMAND, "up", "1", "-d"], env={**os.environ, "DTS_HOME": str(home)})
     until(lambda: marked(MARK, str(home)), every=0.001)
     starting.send_signal(sign)
-    assert starting.wait(20) == (ExitCode.INTERRUPTED if sign == signal.SIGINT else -sign)
+    assert starting.wait(60) == (ExitCode.INTERRUPTED if sign == signal.SIGINT else -sign)
     if sign == signal.SIGKILL:
         assert dts("down").returncode == ExitCode.OK
     # The guard of a killed start ends by itself, a moment later.
@@ -340,6 +308,7 @@ LIVES = {
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_sigterm_to_all_processes_ends_them_and_no_task_is_lost(
     dts: Dts, home: Path, binary_of: Callable[[str], Path]
 ) -> None:
@@ -380,7 +349,7 @@ def test_sigterm_to_all_processes_and_the_foreground_leaves_only_data(
     for process in marked(MARK, str(home)):
         process.send(signal.SIGTERM)
     foreground.send_signal(signal.SIGTERM)
-    foreground.communicate(timeout=30)
+    foreground.communicate(timeout=60)
     assert foreground.returncode == ExitCode.OK
     assert only_data_left_of(home)
 

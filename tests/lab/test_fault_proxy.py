@@ -19,7 +19,7 @@ SHORT = 0.2
 @pytest.fixture
 def server() -> Iterator[socket.socket]:
     with socket.create_server((LOOPBACK, 0)) as listening:
-        listening.settimeout(10)
+        listening.settimeout(60)
         yield listening
 
 
@@ -33,7 +33,7 @@ def test_data_sent_into_a_cut_cable_arrives_when_it_is_repaired(server: socket.s
             with pytest.raises(TimeoutError):
                 there.recv(4)
             cable.mend()
-            there.settimeout(10)
+            there.settimeout(60)
             assert there.recv(4) == b"late"
             there.sendall(b"back")
             assert here.recv(4) == b"back"
@@ -47,7 +47,7 @@ def test_closing_one_end_closes_the_other(server: socket.socket) -> None:
             with here, there:
                 one, other = (here, there) if closed_here else (there, here)
                 one.close()
-                other.settimeout(10)
+                other.settimeout(60)
                 assert other.recv(1) == b""
 
 
@@ -63,9 +63,15 @@ def test_a_single_agent_has_no_cable() -> None:
 
 
 @pytest.mark.long
-def test_an_agent_started_behind_a_cut_cable_works_when_it_is_repaired() -> None:
+@pytest.mark.timed
+def test_a_killed_cable_gets_its_ports_again_and_an_agent_behind_a_cut_one_works_after_the_repair() -> None:
     with Cluster.temporary(stage("2"), env={"DTS_LEASE": "2", "DTS_SESSION": "2"}, agents=2, schedulers=1) as cluster:
         cluster.fault("kill", "agent-2")
+        ports = cluster.member("cable").ports
+        cluster.fault("kill", "cable")
+        assert all(is_free(port) for port in ports)
+        cluster.start("cable")
+        assert not any(is_free(port) for port in ports)
         cluster.fault("freeze", "cable")
         cluster.start("agent-2")
         cluster.fault("thaw", "cable")
@@ -73,19 +79,9 @@ def test_an_agent_started_behind_a_cut_cable_works_when_it_is_repaired() -> None
         until(lambda: _registered(cluster).get("agent-2") == pid, 30)
 
 
-@pytest.mark.long
-def test_a_killed_cable_restarts_on_the_same_ports() -> None:
-    with Cluster.temporary(stage("2"), agents=2, schedulers=1) as cluster:
-        ports = cluster.member("cable").ports
-        cluster.fault("kill", "cable")
-        assert all(is_free(port) for port in ports)
-        cluster.start("cable")
-        assert not any(is_free(port) for port in ports)
-
-
 def _connected(cable: FaultProxy) -> socket.socket:
     made = socket.create_connection((LOOPBACK, cable.port))
-    made.settimeout(10)
+    made.settimeout(60)
     return made
 
 

@@ -15,12 +15,12 @@ import pytest
 from kazoo.client import KazooClient
 
 from common.transports.redis.client import connect
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import ROLES
 from dts_tools.lab.home import MARK
 from dts_tools.lab.processes import marked
 from dts_tools.lab.until import until
+from dts_tools.output.exit_codes import ExitCode
 from tests.lab.members import nothing_left_of, only_data_left_of
 from tests.lab.test_commands import COMMAND, Dts, run_dts
 
@@ -148,11 +148,11 @@ def test_without_servers_the_error_says_how_to_start_them(dts: Dts, home: Path) 
         assert done.stderr == f"dts: no server runs in {home}/infra; `dts infra up -d` starts them.\n"
 
 
-# `dts up` handles other signals with the same code, see tests/lab/test_commands.py.
+# `dts up` handles other signals with the same code, see tests/lab/test_recovery.py.
 @pytest.mark.long
 def test_ctrl_c_in_the_foreground_leaves_only_data(foreground: "subprocess.Popen[str]", home: Path) -> None:
     foreground.send_signal(signal.SIGINT)
-    _, said = foreground.communicate(timeout=20)
+    _, said = foreground.communicate(timeout=60)
     assert foreground.returncode == ExitCode.OK
     assert "Stopped zookeeper, redis." in said
     assert only_data_left_of(home / "infra")
@@ -165,7 +165,7 @@ def test_a_killed_start_leaves_nothing(home: Path) -> None:
     until(lambda: len(marked(MARK, str(home / "infra"))) >= 3, every=0.001)
     starting.kill()
     assert starting.wait(30) == -signal.SIGKILL
-    until(lambda: nothing_left_of(home / "infra"), within=20)
+    until(lambda: nothing_left_of(home / "infra"))
 
 
 @pytest.mark.long
@@ -222,8 +222,15 @@ def test_a_home_without_write_permission_is_reported(dts: Dts) -> None:
 
 
 @pytest.mark.long
-def test_a_server_that_does_not_start_is_reported_with_its_log(dts: Dts, home: Path) -> None:
+def test_a_server_that_does_not_start_is_reported_with_its_taken_port_or_its_log(dts: Dts, home: Path) -> None:
     assert dts("up", "-d", "--only", "zookeeper").returncode == ExitCode.OK
+    port = int(json.loads(dts("env", "--json").stdout)["DTS_ZOOKEEPER"].split(":")[1])
+    run_dts(home / "infra", "fault", "kill", "zookeeper")
+    with socket.create_server(("127.0.0.1", port)):
+        done = run_dts(home / "infra", "fault", "start", "zookeeper")
+    assert done.returncode == ExitCode.FAILED
+    assert f"zookeeper can't come back: another program listens on its port {port}" in done.stderr
+
     assert dts("down", "--keep-data").returncode == ExitCode.OK
     data = home / "infra" / "cluster.data" / "zookeeper" / "version-2"
     shutil.rmtree(data)
@@ -232,15 +239,3 @@ def test_a_server_that_does_not_start_is_reported_with_its_log(dts: Dts, home: P
     assert done.returncode == ExitCode.FAILED
     assert "version-2" in done.stderr
     assert "zookeeper ended as soon as it was started" in done.stderr
-
-
-@pytest.mark.long
-def test_a_port_that_was_taken_meanwhile_is_named(dts: Dts, home: Path) -> None:
-    assert dts("up", "-d", "--only", "zookeeper").returncode == ExitCode.OK
-    port = int(json.loads(dts("env", "--json").stdout)["DTS_ZOOKEEPER"].split(":")[1])
-    run_dts(home / "infra", "fault", "kill", "zookeeper")
-    with socket.create_server(("127.0.0.1", port)):
-        done = run_dts(home / "infra", "fault", "start", "zookeeper")
-    assert done.returncode == ExitCode.FAILED
-    assert f"zookeeper can't come back: another program listens on its port {port}" in done.stderr
-    dts("down")

@@ -81,14 +81,14 @@ def test_children_of_a_marked_process_are_found(run: Run, tmp_path: Path) -> Non
 
 def test_the_calling_process_is_not_found_by_the_mark(run: Run, tmp_path: Path) -> None:
     text = "from dts_tools.lab.processes import marked; open('found', 'w').write(repr(marked('TEST_MARK', 'own')))"
-    run(sys.executable, "-c", text, TEST_MARK="own", PYTHONPATH=str(Path(__file__).parents[2])).wait(10)
+    run(sys.executable, "-c", text, TEST_MARK="own", PYTHONPATH=str(Path(__file__).parents[2])).wait(60)
     assert (tmp_path / "found").read_text() == "[]"
 
 
 def test_a_process_that_ignores_sigterm_is_killed(run: Run, tmp_path: Path) -> None:
     process = process_of(run("sh", "-c", "trap '' TERM; touch deaf; while :; do sleep 0.1; done"))
     until((tmp_path / "deaf").exists)
-    assert end([process], ((signal.SIGTERM, 0.05), (signal.SIGKILL, 5))) == []
+    assert end([process], ((signal.SIGTERM, 0.05), (signal.SIGKILL, 60))) == []
     assert not process.alive()
 
 
@@ -110,7 +110,7 @@ def test_a_second_sigterm_is_sent_before_sigkill(run: Run, tmp_path: Path) -> No
             until((tmp_path / "terms").exists)
 
     process = Noticing(process.pid, process.started)
-    assert end([process], ((signal.SIGTERM, 0.05), (signal.SIGTERM, 5), (signal.SIGKILL, 5))) == []
+    assert end([process], ((signal.SIGTERM, 0.05), (signal.SIGTERM, 60), (signal.SIGKILL, 60))) == []
     assert (tmp_path / "terms").read_text() == "x\nx\n"
 
 
@@ -119,5 +119,5 @@ def test_a_frozen_process_can_be_ended_with_sigterm(run: Run, tmp_path: Path) ->
     until((tmp_path / "up").exists)
     process.send(signal.SIGSTOP)
     until(process.frozen)
-    assert end([process], ((signal.SIGTERM, 5),)) == []
+    assert end([process], ((signal.SIGTERM, 60),)) == []
     assert (tmp_path / "asked").exists()

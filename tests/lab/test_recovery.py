@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 from common.transports.redis.client import connect
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.teardown import tear_down
 from dts_tools.lab.errors import AlreadyUp, StartFailed
@@ -19,13 +18,11 @@ from dts_tools.lab.home import MARK, Home
 from dts_tools.lab.processes import KILL, end, find, marked
 from dts_tools.lab.stages import REDIS, SERVERS_ONLY
 from dts_tools.lab.until import until
+from dts_tools.output.exit_codes import ExitCode
 from tests.conftest import BinaryOf
 from tests.lab.members import SERVER_AND_SLEEPER, Run, asleep, nothing_left_of, settled, shell, stage_of, states
 from tests.lab.test_commands import COMMAND, run_dts
 from tests.lesson.screen import Screen
-
-QUICK = {"DTS_LEASE": "2", "DTS_SESSION": "2"}
-NIGHTLY = ("schedule", "add", "nightly", "--cron", "0 3 * * *", "true")
 
 
 @pytest.fixture
@@ -53,8 +50,8 @@ def crash(home: Path) -> None:
     assert end(marked(MARK, str(home)), KILL) == []
 
 
-def dts(home: Path, *args: str) -> str:
-    done = run_dts(home, *args, **QUICK)
+def dts(home: Path, *args: str, **env: str) -> str:
+    done = run_dts(home, *args, **env)
     assert done.returncode == ExitCode.OK, done.stderr
     return done.stdout
 
@@ -148,9 +145,12 @@ def test_data_that_redis_can_not_read_is_explained_and_kept(home: Path, first: C
 
 
 @pytest.mark.long
-def test_a_stage_that_was_killed_continues_with_its_schedules_and_tasks(home: Path, profile: str) -> None:
-    dts(home, "up", "1", "-d", "--profile", profile)
-    dts(home, *NIGHTLY)
+@pytest.mark.timed
+def test_a_stage_that_was_killed_continues_with_its_schedules_and_tasks(home: Path, binary_of: BinaryOf) -> None:
+    binary_of("real")
+    up = ("up", "1", "-d", "--profile", "real")
+    dts(home, *up, DTS_LEASE="2")
+    dts(home, "schedule", "add", "nightly", "--cron", "0 3 * * *", "true")
     dts(home, "submit", "--task-id", "slow", "echo started; test $TASK_ATTEMPT = 2 || sleep 600")
     until(lambda: dts(home, "logs", "slow") == "started\n")
     with connect(Cluster.at(home).redis_url) as redis:
@@ -158,8 +158,8 @@ def test_a_stage_that_was_killed_continues_with_its_schedules_and_tasks(home: Pa
         until(lambda: redis.info("persistence")["aof_buffer_length"] == 0)
     for member in Home(home).members():
         end([member.body, member.process], KILL)
-    assert f"`dts up 1 -d --profile {profile}` starts it again" in run_dts(home, "ps").stderr
-    dts(home, "up", "1", "-d", "--profile", profile)
+    assert "`dts up 1 -d --profile real` starts it again" in run_dts(home, "ps").stderr
+    dts(home, *up)
     assert dts(home, "schedule", "list").startswith("nightly\t")
     until(lambda: json.loads(dts(home, "get", "slow", "--json"))["status"] == "SUCCESS")
     assert run_dts(home, "down").stderr.endswith(f"data in {home}/cluster.data, with 1 task and 1 schedule.\n")
@@ -179,19 +179,24 @@ def test_tasks_run_after_a_change_of_the_profile(home: Path, binary_of: BinaryOf
 
 @pytest.mark.long
 @pytest.mark.usefixtures("embedded")
-@pytest.mark.parametrize("sign", [signal.SIGTERM, signal.SIGHUP, signal.SIGKILL])
-def test_the_end_of_the_foreground_keeps_the_schedules(home: Path, sign: signal.Signals) -> None:
-    environment = {**os.environ, **QUICK, "DTS_HOME": str(home)}
-    with subprocess.Popen([*COMMAND, "up", "1"], env=environment, stdout=subprocess.PIPE, text=True) as foreground:
-        assert foreground.stdout
-        assert foreground.stdout.readline().startswith("redis\t")
-        dts(home, *NIGHTLY)
-        foreground.send_signal(sign)
-        foreground.communicate()
-    until(lambda: not Home(home).run.exists())
-    dts(home, "down")
-    dts(home, "up", "1", "-d")
-    assert dts(home, "schedule", "list").startswith("nightly\t")
+def test_the_end_of_the_foreground_leaves_only_the_data_with_the_schedules(home: Path) -> None:
+    environment, pipe = {**os.environ, "DTS_HOME": str(home)}, subprocess.PIPE
+    # tests/lesson/test_ctrl_c.py presses Ctrl-C.
+    signals = (signal.SIGTERM, signal.SIGHUP, signal.SIGKILL)
+    for sign in signals:
+        with subprocess.Popen([*COMMAND, "up", "1"], env=environment, stdout=pipe, stderr=pipe, text=True) as up:
+            assert up.stdout
+            assert up.stdout.readline().startswith("redis\t")
+            dts(home, "schedule", "add", sign.name, "--cron", "0 3 * * *", "true")
+            up.send_signal(sign)
+            _, said = up.communicate()
+        assert sign == signal.SIGKILL or (up.returncode, "Stopped agent-1, redis." in said) == (ExitCode.OK, True)
+        until(lambda: not Home(home).run.exists())
+        assert [path.name for path in home.iterdir()] == ["cluster.data"]
+        assert marked(MARK, str(home)) == []
+        dts(home, "down")
+    Cluster.up(home, SERVERS_ONLY, "embedded")
+    assert {line.split()[0] for line in dts(home, "schedule", "list").splitlines()} == {sign.name for sign in signals}
     dts(home, "down")
 
 

@@ -8,12 +8,12 @@ from urllib.request import urlopen
 import pytest
 
 from common.transports.redis.client import connect
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.home import Home
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.stages import REDIS, SERVERS_ONLY, RoleCounts, StageSpec, stage
 from dts_tools.lab.until import until
+from dts_tools.output.exit_codes import ExitCode
 from tests.lab.members import SERVER_AND_SLEEPER, nothing_left_of, shell, stage_of
 from tests.lab.test_commands import run_dts
 

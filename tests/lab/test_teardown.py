@@ -114,6 +114,7 @@ def _fences_have_to_be_killed(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.long
 @pytest.mark.usefixtures("_fences_have_to_be_killed")
 @pytest.mark.parametrize(("more", "left"), [((), 0), (("goes on",), 1)])
+@pytest.mark.timed
 def test_an_agent_whose_fence_was_killed_can_end_by_itself(
     home: Path, tmp_path: Path, more: tuple[str, ...], left: int
 ) -> None:

@@ -15,10 +15,10 @@ from common.domain.term import Term
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.store.attempts import Assignment
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.late_runs.operations import StoreLateRuns
-from stage5_ops.late_runs.services import LateScan
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.late_runs.operations import StoreLateRuns
+from stage5_ops.automation.late_runs.services import LateScan
 from tests.notifications.conftest import NotificationHarness
 from tests.store.task_driver import AGENT, BOOT, EPOCH
 
@@ -70,7 +70,7 @@ class LateHarness(NotificationHarness):
         return [{"type": body["type"], "url": url, **body["data"]} for url, body in bodies]
 
     def listed(self, *, ended: bool = False) -> list[dict[str, Any]]:
-        return list(StoreLateRuns.on(self.service).late_runs(100, ended)["runs"])
+        return list(StoreLateRuns.on(self.service).late_runs(100, ended).document()["runs"])
 
 
 @pytest.fixture

@@ -2,8 +2,8 @@
 
 import pytest
 
-from stage5_ops.late_runs.services import LateScan
-from stage5_ops.late_runs.store import LateStore
+from stage5_ops.automation.late_runs.services import LateScan
+from stage5_ops.automation.late_runs.store import LateStore
 from tests.late_runs.conftest import HOOK, HOUR, LateHarness
 
 

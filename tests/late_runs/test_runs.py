@@ -4,15 +4,17 @@ from typing import Any
 
 import pytest
 
+from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.errors import InvalidTask, InvalidWorkflow
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
 from common.process.settings import Settings
-from stage5_ops.late_runs.doctor import checks
-from stage5_ops.late_runs.services import LateScan
-from stage5_ops.notifications.delivery.formats import FORMATS, message_lines, render_body
+from stage5_ops.automation.late_runs.doctor import checks
+from stage5_ops.automation.late_runs.services import LateScan
+from stage5_ops.automation.notifications.delivery.formats import FORMATS, message_lines, render_body
+from stage5_ops.system.problems.doctor import checks as problem_checks
 from tests.late_runs.conftest import HOOK, HOUR, MINUTE, LateHarness
 
 LATE: dict[str, Any] = {"late_after": "30m", "notify": HOOK}
@@ -217,13 +219,43 @@ def test_people_are_told_what_is_late_and_what_to_do() -> None:
 
 def test_the_doctor_warns_of_late_runs_and_if_nobody_looks(harness: LateHarness) -> None:
     def seen() -> str:
-        return str(list(checks(harness.store, Settings.load({}))))
+        return str([one for part in (checks, problem_checks) for one in part(harness.store, Settings.load({}))])
 
     assert seen() == "[]"
     harness.service.submit_all([Submission.of(content="true", late_after=60)], "tester")
-    assert "none is late" in seen()
+    assert seen() == "[]"
     harness.now += HOUR
     assert "no task-manager checks" in seen()
     harness.looks()
-    assert "late and not ended: 1" in seen()
+    assert "should have ended by now" in seen()
     assert "no task-manager" not in seen()
+
+
+@pytest.mark.parametrize("task_id", ["backup", "flow.build"])
+def test_a_late_run_that_is_retried_shows_its_new_status(harness: LateHarness, task_id: str) -> None:
+    if task_id == "backup":
+        harness.life.submit(task_id, **LATE)
+    else:
+        submit_workflow(harness, tasks={"build": STEPS["build"]}, lateAfter="30m", notify=HOOK)
+
+    def statuses() -> list[str]:
+        harness.looks(after=HOUR)
+        return [run["status"] for run in harness.listed(ended=True)]
+
+    assert statuses() == ["PENDING"]
+    harness.finishes(task_id, FAILURE)
+    assert statuses() == ["FAILED"]
+    harness.store.retry([task_id], "ann")
+    assert statuses() == ["PENDING" if task_id == "backup" else "RUNNING"]
+    harness.finishes(task_id)
+    assert (statuses(), len(harness.messages())) == (["SUCCESS"], 1)
+
+
+@pytest.mark.parametrize(("ran", "ended"), [(30, "08:00:30"), (120, "08:02:01"), (500, "08:02:01"), (0, "08:02:01")])
+def test_the_time_in_which_a_report_waited_does_not_count(harness: LateHarness, ran: int, ended: str) -> None:
+    task = harness.life.task(harness.life.running(late_after=60))
+    harness.now += 121
+    harness.store.report([FinishedAttempt(task, FAILURE, LogChunk(task, 0, ""), ran)], task.agent)
+    harness.looks()
+    assert harness.life.task(task.task_id).finished_at == f"2027-01-15T{ended}.000Z"
+    assert len(harness.listed(ended=True)) == (ran != 30)

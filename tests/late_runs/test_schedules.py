@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from stage5_ops.calendars.operations import StoreCalendars
-from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.automation.calendars.operations import StoreCalendars
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.late_runs.conftest import HOOK, HOUR, MINUTE, LateHarness
 
 NINE = "hourly.20270115T090000Z"

@@ -1,19 +1,14 @@
 """The API and the console show late runs, and to a runner only those of its jobs."""
 
-import pytest
-
-from common.domain.versions import LATE_AFTER
 from dts_tools.lab.until import until
-from stage5_ops.late_runs.overview import with_late_runs
-from stage5_ops.late_runs.services import LateScan
+from stage5_ops.automation.late_runs.services import LateScan
 from tests.runners.conftest import world
 from tests.runners.world import MARK, PRIVATE, Visitor, World
 
 __all__ = ["world"]
 
 
-def test_each_role_sees_its_late_runs(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(world.service, "overview", with_late_runs(world.service.overview, world.store, [LATE_AFTER]))
+def test_each_role_sees_its_late_runs(world: World) -> None:
     for name in ("report-late", "zebra-late"):
         world.put(name, task=PRIVATE, lateAfter=0.001)
     own, foreign = world.start("report-late"), world.start("zebra-late")
@@ -28,7 +23,8 @@ def test_each_role_sees_its_late_runs(world: World, monkeypatch: pytest.MonkeyPa
     assert runner.call("/api/v1/late-runs?job=zebra*").json == {"runs": [], "open": 0}
     assert runner.call(f"/api/v1/tasks/{own}").json["late"] is True
 
-    until(lambda: "Late runs: 2." in viewer.page("/jobs").text)
+    world.service.find_problems(world.store)
+    until(lambda: any("zebra-late" in found["jobs"] for found in viewer.call("/api/v1/problems").json["problems"]))
     for path, text in (("/late", own), ("/jobs/report-late", "mark s-PENDING late"), (f"/tasks/{own}", "run is late")):
         page = runner.page(path).text
         assert "Late runs: 1." in page

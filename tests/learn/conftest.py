@@ -1,7 +1,6 @@
 """Programs of a student, on servers that the tests of a module share."""
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack
 from typing import Any
 
 import pytest
@@ -13,7 +12,7 @@ from tests.learn import forked
 from tests.learn.parallel import Job, run_in_parallel
 
 Done = Callable[[Job], Any]
-"""Waits for the result of a job."""
+"""Returns the result of a job."""
 
 
 @pytest.fixture(scope="module")
@@ -26,21 +25,23 @@ def redis_only() -> Iterator[Servers]:
 
 
 @pytest.fixture(scope="module")
-def done(request: pytest.FixtureRequest) -> Iterator[Done]:
-    """Gives the results of all jobs that the chosen tests of a module have as their parameter `job`."""
-    jobs = _jobs(request.session.items, request.node)
-    with pytest.MonkeyPatch.context() as patch, ExitStack() as running:
+def done(request: pytest.FixtureRequest) -> Done:
+    """Gives the results of all jobs that the chosen tests of a module have as their parameter `job`.
+
+    They all run during the first test, which has its place among the timed tests for that long.
+    """
+    with pytest.MonkeyPatch.context() as patch:
         # The tests of `dts learn` itself, and benchmarks/course_verdicts.py, start programs by their command lines.
         patch.setattr("dts_tools.course.programs.spawn", forked.spawn)
-        found = running.enter_context(run_in_parallel(jobs))
+        found = run_in_parallel(_jobs(request.session.items, request.node))
 
-        def result(job: Job) -> Any:
-            try:
-                return found[job].result()
-            except MissingServer as error:
-                skip_or_fail(error)
+    def result(job: Job) -> Any:
+        try:
+            return found[job].result()
+        except MissingServer as error:
+            skip_or_fail(error)
 
-        yield result
+    return result
 
 
 def _jobs(items: Sequence[pytest.Item], module: pytest.Module) -> list[Job]:

@@ -1,8 +1,8 @@
 """Checks several programs at once, each on servers of its own. They mostly wait, so it takes little longer than one."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import ExitStack
 from dataclasses import dataclass
 from io import StringIO
 from pathlib import Path
@@ -22,6 +22,8 @@ from dts_tools.demo.terminal.pace import NoPause
 
 AT_ONCE, WITH_KAFKA = 3, 1
 """How many checks run at once. Each needs servers of its own, and a Kafka takes seconds of processor time to start."""
+PLAYED = (pytest.mark.long, pytest.mark.timed, pytest.mark.timeout(900))
+"""The marks of a test with a job. Steps have short sessions and limits, and the first test waits for all jobs."""
 
 
 class Job(Protocol):
@@ -48,9 +50,6 @@ class Check:
     seed: int = 7
     brief: bool = True
 
-    def __str__(self) -> str:
-        return self.number
-
     def run(self, servers: Servers, folder: Path) -> StepResult:
         """Return the verdict."""
         one = lesson(self.number)
@@ -69,9 +68,6 @@ class Demonstration:
 
     number: str
 
-    def __str__(self) -> str:
-        return self.number
-
     def run(self, servers: Servers, _: Path) -> bool:
         """Return whether the damage was explained afterwards."""
         output, one = StringIO(), lesson(self.number)
@@ -85,24 +81,33 @@ Mistake = tuple[str, str, int, str, str, str]
 claim that it fails."""
 
 
-def solved(stage: int) -> list[Check]:
+def played(jobs: Iterable[Job]) -> list[ParameterSet]:
+    """Return the parameter `job` for tests."""
+    return [pytest.param(job, id=job.number, marks=PLAYED) for job in jobs]
+
+
+def solved(stage: int) -> list[ParameterSet]:
     """Return the checks of our solutions of a stage."""
-    return [Check(str(one), one.number) for one in lessons(stage) if one.step.roles]
+    return played(Check(str(one), one.number) for one in lessons(stage) if one.step.roles)
 
 
-def shown(stage: int) -> list[Demonstration]:
+def shown(stage: int) -> list[ParameterSet]:
     """Return the demonstrations of a stage."""
-    return [Demonstration(str(one)) for one in lessons(stage)]
+    return played(Demonstration(str(one)) for one in lessons(stage))
 
 
 def wrong(mistakes: Sequence[Mistake]) -> list[ParameterSet]:
     """Return the parameters `job` and `claim` for tests of wrong programs."""
-    return [pytest.param(Check(*one[1:5]), one[5], id=one[0]) for one in mistakes]
+    return [pytest.param(Check(*one[1:5]), one[5], id=one[0], marks=PLAYED) for one in mistakes]
 
 
-@contextmanager
-def run_in_parallel(jobs: Collection[Job]) -> Iterator[Mapping[Job, "Future[object]"]]:
-    """Run these jobs of one stage in their order. At the end of the block, those that have not begun are dropped."""
+def assert_verdict(verdict: StepResult, claim: str | None = None) -> None:
+    """Assert that a program has failed at this claim, or has passed."""
+    assert (verdict.wrong and verdict.wrong.claim) == claim, (verdict.wrong, verdict.done[-5:], verdict.said)
+
+
+def run_in_parallel(jobs: Collection[Job]) -> Mapping[Job, "Future[object]"]:
+    """Run these jobs of one stage in their order, and return when all have ended."""
     kinds = max((lesson(job.number).servers for job in jobs), key=len)
     free: SimpleQueue[Servers] = SimpleQueue()
     with ExitStack() as running:
@@ -120,6 +125,8 @@ def run_in_parallel(jobs: Collection[Job]) -> Iterator[Mapping[Job, "Future[obje
 
         pool = ThreadPoolExecutor(WITH_KAFKA if "kafka" in kinds else AT_ONCE)
         try:
-            yield {job: pool.submit(run, job) for job in dict.fromkeys(jobs)}
+            results = {job: pool.submit(run, job) for job in dict.fromkeys(jobs)}
+            wait(results.values())
+            return results
         finally:
             pool.shutdown(cancel_futures=True)

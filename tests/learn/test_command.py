@@ -47,17 +47,6 @@ def test_an_empty_folder_is_told_how_to_begin(dts: Dts) -> None:
     assert "Write an agent" in ended.stdout
 
 
-def test_the_first_program_has_a_first_success_and_a_first_mistake(dts: Dts) -> None:
-    assert "Take a task and run it" in dts("learn", "start").stdout
-    ended = dts("learn")
-    assert ended.returncode == 1
-    assert "✓ Your agent took the task and ran its command." in ended.stdout
-    assert "✗ The command ran, but its hash does not have the status and the output." in ended.stdout
-    assert "redis-cli LPUSH queue:tasks" in ended.stdout
-    assert "expected  status=SUCCESS" in ended.stdout
-    assert not dts.left_behind()
-
-
 @pytest.mark.long
 def test_an_agent_in_sh_passes_although_its_shell_trims_the_output(dts: Dts, binary_of: Callable[[str], Path]) -> None:
     binary_of("real")
@@ -80,6 +69,7 @@ def test_a_step_that_is_done_is_kept_and_the_next_one_follows(dts: Dts) -> None:
     ended = dts("learn")
     assert ended.returncode == 0, ended.stdout
     assert "1.2 is done." in ended.stdout
+    assert ended.stdout.endswith("\n  dts learn 1.3\n")
     assert "1.3  A message that makes no sense" in ended.stdout
     assert json.loads(Path(".learn.json").read_text()) == {"passed": ["1.1", "1.2"]}
     assert dts("learn", "1.3", "--solution").returncode == 0
@@ -153,6 +143,7 @@ def test_a_class_is_reported_as_a_table(dts: Dts) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_before(dts: Dts) -> None:
     _solve(1, stage=2)
     Path(".learn.json").write_text('{"passed": ["1.1", "1.2", "2.1"]}')
@@ -161,6 +152,7 @@ def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_b
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_student_who_has_begun_the_service_keeps_the_steps_before(dts: Dts, binary_of: Callable[[str], Path]) -> None:
     binary_of("real")
     dts("learn", "4.4", "--save")
@@ -179,6 +171,7 @@ def test_a_step_without_a_program_still_shows_its_task(dts: Dts) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_person_finds_out_what_is_broken(dts: Dts) -> None:
     Path("learn.toml").write_text('agent = "python agent.py"')
     assert dts("learn", "5.1", "label", "gpu").returncode == 2
@@ -210,11 +203,18 @@ def test_the_damage_waits_until_people_have_guessed_it(dts: Dts) -> None:
 
 
 @pytest.mark.long
-def test_a_student_who_is_stuck_is_led_to_a_solution_that_passes(dts: Dts) -> None:
-    dts("learn", "start")
+def test_a_student_who_is_stuck_at_the_first_mistake_is_led_to_a_solution_that_passes(dts: Dts) -> None:
+    assert "Take a task and run it" in dts("learn", "start").stdout
     mine = Path("agent.py").read_text()
     Path(".learn.json").write_text('{"passed": [], "failed": {"1.1": 1}}')
-    assert "--save" not in dts("learn").stdout
+    ended = dts("learn")
+    assert ended.returncode == 1
+    assert "✓ Your agent took the task and ran its command." in ended.stdout
+    assert "✗ The command ran, but its hash does not have the status and the output." in ended.stdout
+    assert "redis-cli LPUSH queue:tasks" in ended.stdout
+    assert "expected  status=SUCCESS" in ended.stdout
+    assert "--save" not in ended.stdout
+    assert not dts.left_behind()
     assert "dts learn 1.1 --save" in dts("learn").stdout
     assert "cd solution-1.1 && dts learn 1.1" in dts("learn", "1.1", "--save").stdout
     assert Path("agent.py").read_text() == mine

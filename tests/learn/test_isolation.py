@@ -17,6 +17,7 @@ from dts_tools.course.expectations import process_gone, sleeping
 from dts_tools.course.servers import Servers
 from dts_tools.course.stage4.requests import post
 from dts_tools.lab.ports import LOOPBACK, free_ports
+from dts_tools.lab.processes import find
 
 
 @pytest.fixture
@@ -43,6 +44,13 @@ def test_commands_are_found_if_the_agent_clears_their_environment(trial: CheckRu
         assert not process_gone(trial.run, shell.pid).look()[0]
         trial.close()
         assert sleeping(trial.run, "54321", 0).look()[0]
+
+
+def test_a_process_of_dts_ends_with_its_check_although_it_shows_no_id(trial: CheckRun) -> None:
+    with subprocess.Popen(["sleep", "60"], env={}) as agent:
+        trial.of_dts += filter(None, [find(agent.pid)])
+        trial.close()
+        assert agent.wait() == -9
 
 
 def test_an_api_gets_another_port_if_its_own_is_taken(trial: CheckRun, monkeypatch: pytest.MonkeyPatch) -> None:

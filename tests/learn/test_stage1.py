@@ -16,7 +16,7 @@ from dts_tools.course.stage1.nonsense import MESSAGES
 from dts_tools.course.stage1.take import IDLE
 from dts_tools.course.starters import begin
 from tests.learn.conftest import Done
-from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
+from tests.learn.parallel import Check, Demonstration, assert_verdict, shown, solved, wrong
 
 ENDED = '{"SUCCESS", "FAILED"}'
 JOINED = "stderr=subprocess.STDOUT, text=True, check=False\n    )"
@@ -31,7 +31,13 @@ COUNT = 'redis.hincrby(key, "attempt", 1)'
 WAITS = "output, _ = command.communicate(timeout=limit)"
 END_OLD = "os.killpg(int(group), signal.SIGKILL)"
 END_LATER = f'run(task["content"], None, 2, key); {END_OLD}'
+FAILS = '\n    status = "FAILED" if done.returncode'
+APART = "stderr=subprocess.PIPE, text=True, check=False\n    )\n    done.stdout += done.stderr"
+BY_CONTENT = '    if not redis.sadd("seen", task["content"]):\n        return\n'
 MISTAKES = [
+    ("judges by stderr", "1.2", 2, JOINED + FAILS, APART + FAILS.replace("returncode", "stderr"), "warned"),
+    ("appends stderr to stdout", "1.2", 2, JOINED, APART, "order"),
+    ("takes the command as the id", "1.4", 4, DONE, BY_CONTENT, "other"),
     ("ends after one task", "1.1", 1, "while True:", 'while not redis.keys("task:*"):', "again"),
     ("leaves messages in the queue", "1.1", 1, BRPOP, PEEK, "taken"),
     ("throws away stderr", "1.2", 2, "stderr=subprocess.STDOUT", "stderr=subprocess.DEVNULL", "stderr"),
@@ -58,6 +64,15 @@ MISTAKES = [
     ("ends the old command too late", "1.7", 7, END_OLD, END_LATER, "gone"),
 ]
 MORE = [
+    ("stores the first line", "1.1", 1, "done.stdout", "done.stdout.splitlines()[0]", "lines"),
+    ("fails only with a message", "1.2", 2, FAILS, f"{FAILS} and done.stdout", "quiet"),
+    ("succeeds only with output", "1.2", 2, FAILS, f"{FAILS} or not done.stdout", "quiet"),
+    ("takes a signal for a success", "1.2", 2, FAILS, f"{FAILS} > 0", "signal"),
+    ("refuses fractions of seconds", "1.3", 3, 'float(task["timeout"])', 'int(str(task["timeout"]))', "valid"),
+    ("sends only SIGTERM", "1.5", 5, "SIGKILL", "SIGTERM", "stubborn"),
+    ("calls every failure a timeout", "1.5", 5, '"status": status,', '"status": status, "reason": "TIMEOUT",', "other"),
+    ("sends the old command only SIGTERM", "1.7", 7, END_OLD, END_OLD.replace("SIGKILL", "SIGTERM"), "gone"),
+    ("dies if the old command is gone", "1.7", 7, "suppress(ProcessLookupError)", "suppress()", "vanished"),
     ("says nothing while a task runs", "1.2", 1, "", "", "running"),
     ("drops what was begun", "1.6", 6, f'"status") in {ENDED}', '"status")', "lost"),
     ("stores the output as Python prints bytes", "1.1", 1, "done.stdout", "str(done.stdout.encode())", "stored"),
@@ -69,30 +84,21 @@ MORE = [
 """Wrong programs that prove nothing else. Only `python -m benchmarks.course_verdicts` checks them."""
 
 
-LONG = Check("1.6", 6)
-
-
-@pytest.mark.parametrize(
-    "job", [pytest.param(one, marks=pytest.mark.long if one == LONG else ()) for one in solved(1)], ids=str
-)
+@pytest.mark.parametrize("job", solved(1))
 def test_our_solution_passes(done: Done, job: Check) -> None:
-    verdict = done(job)
-    assert verdict.wrong is None, (verdict.wrong, verdict.done[-5:], verdict.said)
+    assert_verdict(done(job))
 
 
-@pytest.mark.parametrize("job", [Check("1.2", 1)], ids=str)
-def test_the_solution_of_one_step_is_told_what_the_next_one_asks_for(done: Done, job: Check) -> None:
-    verdict = done(job)
-    assert verdict.wrong
-    assert (verdict.wrong.claim, verdict.wrong.seen) == ("running", "")
-
-
-@pytest.mark.long
 @pytest.mark.parametrize(("job", "claim"), wrong(MISTAKES))
 def test_a_wrong_agent_is_told_its_mistake(done: Done, job: Check, claim: str) -> None:
-    verdict = done(job)
-    assert verdict.wrong, "nobody noticed"
-    assert verdict.wrong.claim == claim, (verdict.wrong, verdict.said)
+    assert_verdict(done(job), claim)
+
+
+def test_a_step_refuses_the_solution_of_the_step_before_and_passes_its_own(redis_only: Servers, tmp_path: Path) -> None:
+    mistake = Check("1.2", 1).run(redis_only, tmp_path).wrong
+    assert mistake
+    assert (mistake.claim, mistake.seen) == ("running", "")
+    assert_verdict(Check("1.2", 2).run(redis_only, tmp_path))
 
 
 @pytest.mark.parametrize("raw", [*MESSAGES, b"it's 100% \\n\n", "你好".encode()], ids=repr)
@@ -118,7 +124,6 @@ def test_what_was_right_for_a_moment_counts(redis_only: Servers, tmp_path: Path)
     assert CheckRun(redis_only, {}, tmp_path, NullListener()).await_(third_alone) == "3"
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", shown(1), ids=str)
+@pytest.mark.parametrize("job", shown(1))
 def test_the_damage_of_each_step_can_be_shown(done: Done, job: Demonstration) -> None:
     assert done(job)

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.learn.conftest import Done
-from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
+from tests.learn.parallel import Check, Demonstration, assert_verdict, shown, solved, wrong
 
 REGISTERED = "def registered() -> bool:"
 FOR_EVER = "def registered() -> bool:\n    return zookeeper.ensure_path(node)\n\n\ndef unused() -> bool:"
@@ -65,6 +65,7 @@ MISTAKES = [
     ("waits to be told", "2.7", 6, "", "", "alone"),
 ]
 MORE = [
+    ("always stores agent-1", "2.1", 1, '"agent": me', '"agent": "agent-1"', "named"),
     ("ignores the session timeout", "2.1", 1, 'float(os.environ["DTS_SESSION"])', "30", "killed"),
     ("gives tasks to nobody", "2.2", 2, READ, NOBODY, "waited"),
     ("takes the message out of its list", "2.3", 3, OWN_LIST, "redis.rpop(in_hand)", "lost"),
@@ -74,22 +75,16 @@ MORE = [
 """Only `python -m benchmarks.course_verdicts` checks these, because they take long to fail."""
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", solved(2), ids=str)
+@pytest.mark.parametrize("job", solved(2))
 def test_our_solution_passes(done: Done, job: Check) -> None:
-    verdict = done(job)
-    assert verdict.wrong is None, (verdict.wrong, verdict.done[-5:], verdict.said)
+    assert_verdict(done(job))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("job", "claim"), wrong(MISTAKES))
 def test_a_wrong_program_is_told_its_mistake(done: Done, job: Check, claim: str) -> None:
-    verdict = done(job)
-    assert verdict.wrong, "nobody noticed"
-    assert verdict.wrong.claim == claim, (verdict.wrong, verdict.said)
+    assert_verdict(done(job), claim)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", shown(2), ids=str)
+@pytest.mark.parametrize("job", shown(2))
 def test_the_damage_of_each_step_can_be_shown(done: Done, job: Demonstration) -> None:
     assert done(job)

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.learn.conftest import Done
-from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
+from tests.learn.parallel import Check, Demonstration, assert_verdict, played, shown, solved, wrong
 
 NOT_MINE = "elif boot != alive or (task_id, int(attempt)) not in sent"
 LIVE = 'zookeeper.get_children("/live-agents")'
@@ -65,6 +65,9 @@ MISTAKES = [
     ("believes older attempts", "3.3", 3, "task[1] ~= ARGV[1] or", "", "older"),
 ]
 MORE = [
+    ("counts characters as bytes", "3.2", 2, "len(done.stdout.encode())", "len(done.stdout)", "log"),
+    ("sends no log", "3.2", 2, 'log=result["output"]', 'log=""', "log"),
+    ("fails only with a message", "3.2", 2, '"FAILED" if ', '"FAILED" if done.stdout and ', "failed"),
     ("runs one task of a message", "3.1", 1, 'in order["tasks"]', 'in order["tasks"][:1]', "several"),
     ("counts attempts itself", "3.1", 1, 'task["attempt"])', 'redis.hincrby(key, "attempt"))', "result"),
     ("gives no reason", "3.2", 2, '"EXIT_CODE" if done.returncode else None', "None", "reason"),
@@ -81,29 +84,21 @@ MORE = [
 """Only `python -m benchmarks.course_verdicts` checks these, because they take long to fail."""
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", solved(3), ids=str)
+@pytest.mark.parametrize("job", solved(3))
 def test_our_solution_passes(done: Done, job: Check) -> None:
-    verdict = done(job)
-    assert verdict.wrong is None, (verdict.wrong, verdict.done[-5:], verdict.said)
+    assert_verdict(done(job))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("job", "claim"), wrong(MISTAKES))
 def test_a_wrong_program_is_told_its_mistake(done: Done, job: Check, claim: str) -> None:
-    verdict = done(job)
-    assert verdict.wrong, "nobody noticed"
-    assert verdict.wrong.claim == claim, (verdict.wrong, verdict.said)
+    assert_verdict(done(job), claim)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", [Check("3.1", 2)], ids=str)
+@pytest.mark.parametrize("job", played([Check("3.1", 2)]))
 def test_an_agent_that_only_reports_still_passes_the_step_before(done: Done, job: Check) -> None:
-    verdict = done(job)
-    assert verdict.wrong is None, (verdict.wrong, verdict.said)
+    assert_verdict(done(job))
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", shown(3), ids=str)
+@pytest.mark.parametrize("job", shown(3))
 def test_the_damage_of_each_step_can_be_shown(done: Done, job: Demonstration) -> None:
     assert done(job)

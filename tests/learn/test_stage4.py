@@ -3,7 +3,7 @@
 import pytest
 
 from tests.learn.conftest import Done
-from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
+from tests.learn.parallel import Check, Demonstration, assert_verdict, played, shown, solved, wrong
 
 FIRST = 'not redis.set(f"request:{request}", task_id, nx=True)'
 LOOK = '(redis.get(f"request:{request}") or not redis.set(f"request:{request}", task_id))'
@@ -17,6 +17,9 @@ DIRECT = 'return 201, __import__("redis").from_url(os.environ["DTS_REDIS_URL"]).
 ONCE = 'globals().setdefault("known", found)'
 NAMED = 'task.setdefault("requestId", uuid.uuid4().hex)'
 MISTAKES = [
+    ("queues no type", "4.1", 1, '"type": "SHELL", ', "", "typed"),
+    ("refuses 0 retries", "4.2", 2, "value >= 0", "value > 0", "valid"),
+    ("checks only the start of an id", "4.2", 2, "re.fullmatch", "re.match", "refused"),
     ("answers first", "4.1", 0, "", "", "early"),
     ("accepts without Redis", "4.1", 1, "status, body = 503", "status, body = 201", "lied"),
     ("blames itself", "4.2", 1, "", "", "blamed"),
@@ -35,6 +38,13 @@ MISTAKES = [
     ("names only calls without a taskId", "4.6", 6, NAMED, f'"taskId" in task or {NAMED}', "conflict"),
 ]
 MORE = [
+    ("takes half a retry", "4.2", 2, "type(value) is int", "type(value) in (int, float)", "refused"),
+    ("takes true for a number", "4.2", 2, "type(value) is int", "isinstance(value, int)", "refused"),
+    ("takes a negative timeout", "4.2", 2, "value > 0", "value != 0", "refused"),
+    ("compares a text with 0", "4.2", 2, "type(value) in (int, float) and ", "", "blamed"),
+    ("refuses a dot in an id", "4.2", 2, ".-]*", "-]*", "valid"),
+    ("takes any requestId", "4.2", 2, 'isinstance(value, str) and value, "a text"', 'True, "a text"', "refused"),
+    ("answers 400 to everything", "4.2", 2, "Refused(422", "Refused(400", "refused"),
     ("queues no command", "4.1", 1, ", **task}", "}", "queued"),
     ("drops the retries", "4.2", 2, ", **task}))", ', "content": task["content"]}))', "passed_on"),
     ("stores nothing", "4.4", 4, "store(keys, [task_id, message, int(bool(request))])", "task_id", "there"),
@@ -45,32 +55,24 @@ MORE = [
     ("takes the command as the id", "4.6", 6, NAMED, 'task.setdefault("requestId", task["content"])', "other"),
 ]
 """Wrong programs that only `python -m benchmarks.course_verdicts` checks."""
-WITH_SERVICE = [Check(f"4.{number}", 6) for number in range(1, 5)]
+WITH_SERVICE = played(Check(f"4.{number}", 6) for number in range(1, 5))
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", solved(4), ids=str)
+@pytest.mark.parametrize("job", solved(4))
 def test_our_solution_passes(done: Done, job: Check) -> None:
-    verdict = done(job)
-    assert verdict.wrong is None, (verdict.wrong, verdict.done[-5:], verdict.said)
+    assert_verdict(done(job))
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", WITH_SERVICE, ids=str)
+@pytest.mark.parametrize("job", WITH_SERVICE)
 def test_an_api_with_a_service_still_passes_the_steps_before(done: Done, job: Check) -> None:
-    verdict = done(job)
-    assert verdict.wrong is None, (verdict.wrong, verdict.done[-5:], verdict.said)
+    assert_verdict(done(job))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("job", "claim"), wrong(MISTAKES))
 def test_a_wrong_program_is_told_its_mistake(done: Done, job: Check, claim: str) -> None:
-    verdict = done(job)
-    assert verdict.wrong, "nobody noticed"
-    assert verdict.wrong.claim == claim, (verdict.wrong, verdict.said)
+    assert_verdict(done(job), claim)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", shown(4), ids=str)
+@pytest.mark.parametrize("job", shown(4))
 def test_the_damage_of_each_step_can_be_shown(done: Done, job: Demonstration) -> None:
     assert done(job)

@@ -10,7 +10,7 @@ from dts_tools.course.stage5.broken import judge
 from dts_tools.course.stage5.exam import TaskMonitor
 from dts_tools.course.student_programs import CheckFailed
 from tests.learn.conftest import Done
-from tests.learn.parallel import Check, Demonstration, shown, solved, wrong
+from tests.learn.parallel import Check, Demonstration, assert_verdict, shown, solved, wrong
 
 LOGS_CHANGES = 'change("leading")\n            time.sleep(0.05)'
 SINCE_START = """(
@@ -79,22 +79,16 @@ def test_a_success_whose_command_never_ran_is_noticed(redis_only: Servers, tmp_p
     redis_only.empty()
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", solved(5), ids=str)
+@pytest.mark.parametrize("job", solved(5))
 def test_our_solution_passes(done: Done, job: Check) -> None:
-    verdict = done(job)
-    assert verdict.wrong is None, (verdict.wrong, verdict.done[-5:], verdict.said)
+    assert_verdict(done(job))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("job", "claim"), wrong(MISTAKES))
 def test_a_wrong_program_is_told_its_mistake(done: Done, job: Check, claim: str) -> None:
-    verdict = done(job)
-    assert verdict.wrong, "nobody noticed"
-    assert verdict.wrong.claim == claim, (verdict.wrong, verdict.said)
+    assert_verdict(done(job), claim)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("job", shown(5), ids=str)
+@pytest.mark.parametrize("job", shown(5))
 def test_the_damage_of_each_step_can_be_shown(done: Done, job: Demonstration) -> None:
     assert done(job)

@@ -116,7 +116,7 @@ def place(parent: Path) -> Iterator[Dts]:
 
 @contextmanager
 def _running(dts: Dts) -> Iterator[None]:
-    started = dts("up", "1", "-d", DTS_SLOTS="2", DTS_LEASE="9")
+    started = dts("up", "1", "-d", DTS_SLOTS="2", DTS_LEASE="60")
     assert started.returncode == 0, started.stderr
     yield
     dts("down")

@@ -18,9 +18,9 @@ from pathlib import Path
 
 import pytest
 
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.lab.ports import is_free
 from dts_tools.lab.until import until
+from dts_tools.output.exit_codes import ExitCode
 from tests.lesson.conftest import Dts, place
 from tests.lesson.screen import Screen
 
@@ -70,7 +70,8 @@ def busy_data(tmp_path: Path) -> Path:
         return shutil.copytree(dts.home / "cluster.data", tmp_path / "cluster.data")
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.timed
+@pytest.mark.timeout(300 + 15 * MOMENTS)
 def test_up_leaves_only_its_data_at_any_moment(tmp_path: Path, busy_data: Path) -> None:
     def interrupted(moment: Moment) -> None:
         with place(tmp_path / f"{moment.at:.4f}") as dts:
@@ -90,7 +91,8 @@ def test_up_leaves_only_its_data_at_any_moment(tmp_path: Path, busy_data: Path) 
     at_each(moments(UP_WITHIN), interrupted)
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.timed
+@pytest.mark.timeout(300 + 15 * MOMENTS)
 def test_a_demo_leaves_nothing_at_any_moment(tmp_path: Path) -> None:
     def interrupted(moment: Moment) -> None:
         with place(tmp_path / f"{moment.at:.4f}") as dts:

@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from dts_tools.cli.root import root
-from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Scenario
+from dts_tools.demo.engine.scenario import Beat, Claim, Scenario
 from dts_tools.demo.probes.tasks import fields
 from dts_tools.lab.stages import stage
 from tests.house.pages import ROOT
@@ -21,7 +21,7 @@ from tests.lesson.conftest import DTS, Dts
 from tests.lesson.screen import CONTROL, Screen
 
 
-@pytest.mark.long
+@pytest.mark.timed
 def test_in_a_pipe_it_prints_what_the_readme_shows_and_leaves_nothing(dts: Dts) -> None:
     ended = dts("demo", "1", COLUMNS="100")
     assert ended.returncode == 0, ended.stdout + ended.stderr
@@ -29,11 +29,12 @@ def test_in_a_pipe_it_prints_what_the_readme_shows_and_leaves_nothing(dts: Dts) 
     assert "\x1b" not in ended.stdout
     assert "✗" not in ended.stdout
     assert "dts up 1 -d" in ended.stdout
+    assert ended.stdout.endswith("\n  dts learn start 1\n")
     scenario = _scenario()
     assert ended.stdout.count("  ✓ ") == len(scenario.ledger.holds)
     assert len(re.findall("^✓ ", ended.stdout, re.MULTILINE)) == sum(len(beat.claims) for beat in scenario)
     assert len(re.findall("^○ .* stage 2", ended.stdout, re.MULTILINE)) == len(scenario.ledger.lacks)
-    (excerpt,) = excerpts_on(ROOT / "README.md")
+    (excerpt,) = excerpts_on(ROOT / "stage1_mvp/README.md")
     missing = excerpt.missing_from(ended.stdout)
     assert not missing, f"not there, or not in its place: {missing!r}\n{ended.stdout}"
     dts.leaves_nothing()
@@ -52,24 +53,36 @@ def test_without_a_terminal_it_does_not_wait_for_keys(dts: Dts) -> None:
 
 
 @pytest.mark.long
-def test_on_a_terminal_changes_are_shown_and_any_key_continues(dts: Dts) -> None:
-    with Screen(["demo", "1", "--step"], dts.environment()) as screen:
-        for number, beat in enumerate(_scenario(), start=1):
-            screen.shows(f"{number}/{len(_scenario().beats)} ")
-            if beat.id == "push":
-                screen.shows("PENDING → SCHEDULED → RUNNING ")
-                screen.shows("PENDING → SCHEDULED → RUNNING → SUCCESS")
-            for _ in (step for step in beat.steps if isinstance(step, Disrupt)):
-                screen.shows("what will happen?")
-                screen.press(" ")
+@pytest.mark.timed
+def test_on_a_terminal_changes_and_working_commands_are_shown_any_key_continues_and_q_quits(dts: Dts) -> None:
+    beats = _scenario().beats
+    with Screen(["demo", "1", "--step"], dts.environment(), size=(40, 200)) as screen:
+        screen.shows("PENDING → SCHEDULED → RUNNING ")
+        screen.shows("PENDING → SCHEDULED → RUNNING → SUCCESS")
+        (prepare,) = re.findall(r'export DTS_HOME=\S+; eval "\$\(dts env\)"', screen.raw)
+        client = re.findall(r"redis-cli -p \d+", CONTROL.sub("", screen.raw))[0]
+        script = f"PATH={Path(DTS).parent}:$PATH; {prepare}; {client} PING"
+        typed = subprocess.run(["sh", "-c", script], env=dts.environment(), capture_output=True, text=True, check=False)
+        assert (typed.stdout, typed.stderr) == ("PONG\n", "")
+        for number in range(2, [beat.id for beat in beats].index("kill") + 2):
             screen.shows("any key: continue")
             screen.press(" ")
-        screen.shows("Try it yourself")
+            screen.shows(f"{number}/{len(beats)} ")
+        screen.shows("what will happen?")
+        screen.press(" ")
+        screen.shows("any key: continue")
+        screen.press(" ")
+        screen.shows("urgent")
+        # The step waits for a lease to end, so it is too early for other keys.
+        screen.press("q")
+        screen.shows("The demo has ended")
+        screen.shows("dts learn start 1")
         assert screen.ends() == 0
     dts.leaves_nothing()
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_one_step_can_be_repeated_and_changes_by_others_are_undone(dts: Dts) -> None:
     with Screen(["demo", "1", "--step", "--again", "2"], dts.environment()) as screen:
         screen.shows("preparing steps 1 to 1")
@@ -89,17 +102,7 @@ def test_an_unknown_step_is_refused(dts: Dts) -> None:
 
 
 @pytest.mark.long
-def test_q_quits_and_leaves_nothing(dts: Dts) -> None:
-    with Screen(["demo", "1", "--step"], dts.environment()) as screen:
-        # It is too early for other keys.
-        screen.shows("RUNNING")
-        screen.press("q")
-        screen.shows("The demo has ended")
-        assert screen.ends() == 0
-    dts.leaves_nothing()
-
-
-@pytest.mark.long
+@pytest.mark.timed
 def test_repeated_ctrl_c_leaves_nothing(dts: Dts) -> None:
     with _started(dts) as demo:
         _read_up_to("task:hello", demo)
@@ -111,6 +114,7 @@ def test_repeated_ctrl_c_leaves_nothing(dts: Dts) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_demo_uses_the_language_of_the_environment_ignores_other_settings_and_leaves_nothing_if_killed(
     dts: Dts,
 ) -> None:
@@ -123,6 +127,7 @@ def test_a_demo_uses_the_language_of_the_environment_ignores_other_settings_and_
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_false_claim_stops_the_demo_and_shows_expected_and_actual_values(
     dts: Dts, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -167,16 +172,3 @@ def _scenario() -> Scenario:
     scenario = stage("1").scenario
     assert scenario
     return scenario()
-
-
-@pytest.mark.long
-def test_the_commands_of_a_demo_work_as_they_are_shown(dts: Dts) -> None:
-    with Screen(["demo", "1", "--step"], dts.environment(), size=(40, 200)) as screen:
-        screen.shows("hello, world")
-        (prepare,) = re.findall(r'export DTS_HOME=\S+; eval "\$\(dts env\)"', screen.raw)
-        client = re.findall(r"redis-cli -p \d+", CONTROL.sub("", screen.raw))[0]
-        script = f"PATH={Path(DTS).parent}:$PATH; {prepare}; {client} PING"
-        typed = subprocess.run(["sh", "-c", script], env=dts.environment(), capture_output=True, text=True, check=False)
-        assert (typed.stdout, typed.stderr) == ("PONG\n", "")
-        screen.interrupt()
-        screen.ends()

@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from dts_tools.cli.root import root
-from dts_tools.demo.engine.purposes import translated_purposes
+from dts_tools.demo.engine.purposes import described_as, translated_purposes
 from dts_tools.demo.engine.wiring import diff_stages
 from dts_tools.lab.stages import StageSpec, load_stages, stage
 
@@ -140,4 +140,4 @@ def test_each_new_file_of_a_stage_is_described_in_chinese(number: int) -> None:
     purposes = translated_purposes((spec.package for spec in known), "zh-CN")
     added = diff_stages(stage(str(number - 1)), stage(str(number)), known).files
     assert added
-    assert [file.path for file in added if file.path not in purposes] == []
+    assert [file.path for file in added if described_as(file.path, purposes) not in purposes] == []

@@ -40,7 +40,7 @@ def test_a_snapshot_shows_all_panels_with_their_commands(running: Dts, redis: Re
     assert re.search(r"^# queues\t.*LRANGE queue:tasks 0 -1", ended.stdout, re.MULTILINE)
     assert re.search(r"^queue:tasks:dead\t1\tnot JSON.* ← no task at all$", ended.stdout, re.MULTILINE)
     assert re.search(r"^# agents\tdts redis HGETALL agent:agent-1", ended.stdout, re.MULTILINE)
-    assert re.search(r"^agent-1\theld\t0\t2\t\d+\t\w{26}\t\d\.\d s$", ended.stdout, re.MULTILINE)
+    assert re.search(r"^agent-1\theld\t0\t2\t\d+\t\w{26}\t[\d.]+ s$", ended.stdout, re.MULTILINE)
     assert re.search(r"^# processes\tdts ps", ended.stdout, re.MULTILINE)
     assert re.search(r"^redis\trunning\t\d+$", ended.stdout, re.MULTILINE)
 
@@ -105,11 +105,13 @@ def test_on_a_terminal_changes_are_shown_live_and_q_quits(running: Dts, redis: R
 
 
 @pytest.mark.long
-def test_on_a_terminal_an_outage_is_shown_and_the_view_continues_afterwards(up: Dts) -> None:
+def test_an_outage_fails_a_snapshot_and_on_a_terminal_the_view_continues_afterwards(up: Dts) -> None:
     with Screen(["look"], up.environment(), size=(50, 140)) as screen:
         screen.shows("queue:tasks")
         up("fault", "stop", "redis")
         screen.shows("Redis is away")
+        snapshot = up("look", "--once")
+        assert (snapshot.returncode, "Redis is away" in snapshot.stderr) == (5, True)
         up("fault", "start", "redis")
         screen.shows("queue:tasks")
         screen.interrupt()
@@ -121,14 +123,6 @@ def test_without_a_stage_it_says_how_to_start_one(dts: Dts) -> None:
     ended = dts("look")
     assert ended.returncode == 5
     assert "dts up 1 -d" in ended.stderr
-
-
-@pytest.mark.long
-def test_without_redis_a_snapshot_fails(up: Dts) -> None:
-    up("fault", "stop", "redis")
-    ended = up("look", "--once")
-    assert ended.returncode == 5
-    assert "Redis is away" in ended.stderr
 
 
 def _run(redis: Redis, task_id: str, content: str) -> None:

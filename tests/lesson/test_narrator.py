@@ -7,8 +7,6 @@ from rich.console import Console
 from rich.text import Text
 
 from common.store.keys import Keys
-from dts_tools.cli.views.drawing import drawing
-from dts_tools.cli.views.panels import Panel, Row
 from dts_tools.demo.engine.actions import InjectFault
 from dts_tools.demo.engine.names import ScenarioNames
 from dts_tools.demo.engine.player import ClaimOutcome
@@ -16,12 +14,14 @@ from dts_tools.demo.engine.scenario import SCHEDULERS, Beat, Claim, Disrupt
 from dts_tools.demo.engine.snapshot import RegistrySnapshot, SystemSnapshot
 from dts_tools.demo.engine.texts import load
 from dts_tools.demo.probes.members import has_leader
+from dts_tools.demo.terminal.drawing import drawing
 from dts_tools.demo.terminal.fitting import Fitting
 from dts_tools.demo.terminal.narrator import Narrator
 from dts_tools.demo.terminal.pace import KeyPace
+from dts_tools.demo.terminal.panels import Panel, Row
 from stage2_zk.scenario import SCENARIO
 
-PHRASES, TEXTS = load("dts_tools.cli.phrases", "en"), load(SCENARIO.texts, "en")
+PHRASES, TEXTS = load("dts_tools.demo.terminal.phrases", "en"), load(SCENARIO.texts, "en")
 OLD, NEW = 1_798_299_520_000_001, 1_798_299_520_000_007
 PICTURE = SystemSnapshot(
     ScenarioNames(Keys(), "redis://localhost"),

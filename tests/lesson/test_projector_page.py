@@ -1,8 +1,9 @@
-"""`dts demo --web` in a real browser."""
+"""`dts demo --web` and `--record` in a real browser."""
 
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 from selenium.webdriver import Chrome
@@ -15,6 +16,8 @@ from tests.conftest import skip_or_fail
 from tests.lesson.conftest import Dts
 from tests.stage5.console.chromium import chromium
 
+pytestmark = [pytest.mark.long, pytest.mark.timed]
+
 PATIENCE = 90.0
 EVERY = 0.1
 OVERLAPPING = """
@@ -26,7 +29,6 @@ return texts.flatMap(([text, a], at) => texts.slice(at + 1).filter(([, b]) => me
 """
 
 
-@pytest.mark.long
 def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
     with _page(dts, "1", "--again", "8") as chrome:
         _shows(chrome, "#next:enabled", "Begin")
@@ -47,7 +49,6 @@ def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
         _shows(chrome, "#where", "小结")
 
 
-@pytest.mark.long
 def test_the_demo_of_the_bus_pauses_at_a_backlog_that_nobody_reads(dts: Dts) -> None:
     with _page(dts, "3", "--again", "6") as chrome:
         _shows(chrome, "#next:enabled", "Begin")
@@ -69,12 +70,27 @@ def test_the_demo_of_the_bus_pauses_at_a_backlog_that_nobody_reads(dts: Dts) -> 
         _shows(chrome, ".topic.status:not(.backlog)", "read by manager-")
 
 
+def test_a_recording_plays_from_a_file_and_its_slider_goes_both_ways(dts: Dts, tmp_path: Path) -> None:
+    file = tmp_path / "demo.html"
+    demo = dts.start("demo", "1", "--again", "8", "--record", str(file))
+    printed = demo.communicate()
+    assert demo.returncode == 0, printed
+    dts.leaves_nothing()
+    with _browser(f"{file.as_uri()}?lang=zh-CN") as chrome:
+        _shows(chrome, "#next", "开始")
+        _click(chrome, "#next")
+        _shows(chrome, "#key", "杀掉 Agent，会发生什么？")
+        chrome.find_element(By.ID, "time").send_keys(Keys.END)
+        _shows(chrome, "#key", "演示结束")
+        _click(chrome, "#again")
+        _shows(chrome, ".node.agent.dead", "agent-1")
+        chrome.find_element(By.ID, "time").send_keys(Keys.HOME)
+        _shows(chrome, ".node.agent.running", "agent-1")
+
+
 @contextmanager
-def _page(dts: Dts, *arguments: str) -> Iterator[Chrome]:
-    """Open the page of a demo. Afterwards, the browser must have logged no error, and nothing may be left."""
-    demo = dts.start("demo", *arguments, "--web")
-    assert demo.stdout
-    address = next(found[0] for line in demo.stdout if (found := re.search(r"http://\S+", line)))
+def _browser(address: str) -> Iterator[Chrome]:
+    """Open a page. Afterwards, the browser must have logged no error."""
     try:
         with chromium(size="1280,720") as chrome:
             chrome.get(address)
@@ -82,6 +98,17 @@ def _page(dts: Dts, *arguments: str) -> Iterator[Chrome]:
             assert chrome.get_log("browser") == []  # type: ignore[no-untyped-call]
     except MissingServer as error:
         skip_or_fail(error)
+
+
+@contextmanager
+def _page(dts: Dts, *arguments: str) -> Iterator[Chrome]:
+    """Open the page of a demo. Afterwards, nothing may be left."""
+    demo = dts.start("demo", *arguments, "--web")
+    assert demo.stdout
+    address = next(found[0] for line in demo.stdout if (found := re.search(r"http://\S+", line)))
+    try:
+        with _browser(address) as chrome:
+            yield chrome
     finally:
         demo.terminate()
         demo.communicate()

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from dts_tools.demo.engine.purposes import described_as, translated_purposes
 from dts_tools.demo.engine.texts import LANGUAGES
 from dts_tools.lab.stages import load_stages
 from tests.house.pages import ROOT
@@ -34,11 +35,12 @@ def test_the_listed_gaps_match_the_ledger(package: str, language: str) -> None:
 
 
 @pytest.mark.parametrize("package", STAGES)
-def test_every_file_of_the_stage_is_listed(package: str) -> None:
-    toured = set(re.findall(rf"`{package}/([\w/]+)\.py`", _page(package, "en").read_text()))
-    folder = ROOT / package
-    there = {str(path.relative_to(folder).with_suffix("")) for path in folder.rglob("*.py")}
-    assert {name for name in there - toured if not name.endswith("__init__")} <= {"stage", "compatibility"}
+def test_every_file_of_the_stage_or_its_folder_is_listed(package: str) -> None:
+    listed = translated_purposes([package], "zh-CN")
+    there = {str(path.relative_to(ROOT)) for path in (ROOT / package).rglob("*.py") if path.stem != "__init__"}
+    missing = {Path(path).stem for path in there if described_as(path, listed) not in listed}
+    assert missing <= {"stage", "compatibility"}
+    assert [path for path in listed if not (ROOT / path).exists()] == []
 
 
 def _page(package: str, language: str) -> Path:

@@ -11,7 +11,7 @@ from dts_tools.demo.engine.scenario import Claim, Gap
 from dts_tools.demo.engine.texts import LANGUAGES, Texts, language_of, load
 from dts_tools.lab.stages import load_stages
 
-PHRASES = "dts_tools.cli.phrases"
+PHRASES = "dts_tools.demo.terminal.phrases"
 TOOLS = Path(__file__).parents[2] / "dts_tools"
 PLACEHOLDER = re.compile(r"\{(\w*)\}")
 
@@ -70,6 +70,8 @@ def test_all_phrases_are_used_and_all_used_phrases_exist() -> None:
     ("environ", "language"),
     [
         ({}, "en"),
+        ({"LANG": "C.UTF-8", "LANGUAGE": "zh_CN"}, "zh-CN"),
+        ({"LC_ALL": "C", "LANGUAGE": "zh_CN"}, "en"),
         ({"LANG": "de_DE.UTF-8"}, "en"),
         ({"LANG": "zh_CN.UTF-8"}, "zh-CN"),
         ({"LANG": "zh_CN.UTF-8", "LC_ALL": "C"}, "en"),
@@ -99,10 +101,10 @@ def _columns() -> set[str]:
 
     from common.domain.messages import Heartbeat
     from common.store.keys import Keys
-    from dts_tools.cli.views.panels import panels
     from dts_tools.demo.engine.names import ScenarioNames
     from dts_tools.demo.engine.scenario import AGENTS, BUS, LOGS, MANAGERS, PROCESSES, QUEUES, SCHEDULERS, TASKS
     from dts_tools.demo.engine.snapshot import QueueSnapshot, RegistrySnapshot, SystemSnapshot
+    from dts_tools.demo.terminal.panels import panels
 
     keys = Keys()
     order = (keys.tasks_queue, keys.pending, keys.delayed, keys.dead_letters(keys.tasks_queue))

@@ -2,6 +2,7 @@
 
 import json
 import re
+import subprocess
 
 import pytest
 from redis import Redis
@@ -78,34 +79,25 @@ def test_without_a_stage_nothing_can_be_checked(dts: Dts, as_json: bool) -> None
 
 
 @pytest.mark.long
-def test_without_an_agent_or_without_redis_nothing_can_be_checked(up: Dts, own_redis: OwnRedis) -> None:
-    up("fault", "kill", "agent-1")
-    ended = up("verify", "1")
-    assert ended.returncode == 2
-    assert "agent-1 is dead" in ended.stderr
-    ended = up("verify", "1", "--redis-url", own_redis().url)
-    assert ended.returncode == 2
-    assert "no agent is live" in ended.stderr
-    up("fault", "stop", "redis")
-    ended = up("verify", "1")
-    assert ended.returncode == 2
-    assert "Redis is away" in ended.stderr
+def test_nothing_can_be_checked_without_a_free_slot_an_agent_the_stage_or_redis(up: Dts, own_redis: OwnRedis) -> None:
+    def refused(*options: str) -> "subprocess.CompletedProcess[str]":
+        ended = up("verify", "1", *options)
+        assert (ended.returncode, "✗" in ended.stdout) == (2, False), ended.stdout
+        return ended
 
-
-@pytest.mark.long
-def test_if_all_slots_are_in_use_or_another_stage_runs_nothing_can_be_checked(up: Dts) -> None:
     for _ in range(2):
         assert up("submit", "sleep 600").returncode == 0
     until(lambda: len({one.task_id for one in task_processes(up.home)}) == 2, what="both tasks to run")
-    ended = up("verify", "1", "--within", "1")
-    assert ended.returncode == 2, ended.stdout
-    assert "all 2 slots are taken" in ended.stdout
-    assert "✗" not in ended.stdout
+    assert "all 2 slots are taken" in refused("--within", "1").stdout
     state = Home(up.home).run / "state.json"
     state.write_text(state.read_text().replace('"stage": 1,', '"stage": 2,'))
-    ended = up("verify", "1")
-    assert ended.returncode == 2
-    assert "stage 2" in ended.stderr
+    assert "stage 2" in refused().stderr
+    state.write_text(state.read_text().replace('"stage": 2,', '"stage": 1,'))
+    up("fault", "kill", "agent-1")
+    assert "agent-1 is dead" in refused().stderr
+    assert "no agent is live" in refused("--redis-url", own_redis().url).stderr
+    up("fault", "stop", "redis")
+    assert "Redis is away" in refused().stderr
 
 
 def test_an_unknown_stage_is_answered_with_the_existing_ones(dts: Dts) -> None:

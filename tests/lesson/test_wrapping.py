@@ -2,10 +2,10 @@
 
 from rich.cells import cell_len
 
-from dts_tools.cli.views.values import aligned, format_value
 from dts_tools.demo.engine.texts import load
 from dts_tools.demo.terminal.wrapping import paragraphs
 from dts_tools.lab.stages import stage
+from dts_tools.output.values import aligned, format_value
 
 
 def test_words_are_not_split_and_lines_fit() -> None:
@@ -45,7 +45,7 @@ def test_values_are_formatted_as_one_escaped_line() -> None:
     assert format_value(["PENDING", "RUNNING"]) == "PENDING → RUNNING"
     assert format_value([]) == "–"
     assert format_value(True) == "yes"
-    assert format_value({"alive": False}, load("dts_tools.cli.phrases", "zh-CN")) == "alive=否"
+    assert format_value({"alive": False}, load("dts_tools.demo.terminal.phrases", "zh-CN")) == "alive=否"
     assert len(format_value("x" * 10_000)) < 500
 
 

@@ -8,18 +8,17 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.result import Reason, failure, success
-from stage5_ops.archive.moving.mover import Mover, Timing
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.reading.store import ArchivedStore
+from stage5_ops.history.archive.moving.mover import Mover, Timing
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.store import ArchivedStore
 from tests.stage5.console.conftest import (
     ConsoleBackend,
     StubOverviewService,
-    _slow_answers_are_waited_for,
     browser,
     make_api,
 )
 
-__all__ = ["_slow_answers_are_waited_for", "browser", "make_api"]
+__all__ = ["browser", "make_api"]
 
 
 class ArchivedBackend(ConsoleBackend):
@@ -43,9 +42,3 @@ class ArchivedBackend(ConsoleBackend):
 @pytest.fixture
 def backend(redis: Redis, local_archive: Archive) -> ArchivedBackend:
     return ArchivedBackend(redis, local_archive)
-
-
-@pytest.fixture(autouse=True)
-def _searches_have_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    """On a busy machine, a search would otherwise end early."""
-    monkeypatch.setattr("stage5_ops.log_search.search.SECONDS", 60.0)

@@ -14,9 +14,8 @@ from tests.log_search.test_job_year import add_report, run
 from tests.stage5.console.conftest import MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.test_accessibility import _show, _violations
-from tests.stage5.console.test_layout import FAULTS, chrome
+from tests.stage5.console.test_layout import FAULTS
 
-__all__ = ["chrome"]
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 MENU_LINES = """
@@ -40,11 +39,9 @@ def test_the_pages_work_on_a_laptop_and_on_a_phone_in_the_dark(
     page.type("[name=token]", f"{secret}\n")
     page.shows(".pulse", "live")
     assert page.run(MENU_LINES) == [True, 1, True]
-    chrome.set_script_timeout(120)
     paths = {"/jobs/report": "a.day.cancelled", "/tasks?grep=refused": "mark"}
     for (width, scheme), (path, shown) in product(((1280, "light"), (390, "dark")), paths.items()):
-        screen = {"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": False}
-        chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
+        page.resize(width)
         _show(chrome, scheme)
         page.open(path)
         assert page.text(shown)

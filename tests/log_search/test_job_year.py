@@ -7,14 +7,14 @@ from zoneinfo import ZoneInfo
 import pytest
 import sqlalchemy as sa
 
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql import schema
-from stage5_ops.archive.sql.lists.run_totals import Totals, totals_between
-from stage5_ops.archive.sql.records import ArchivedTask
-from stage5_ops.job_pages.operations import start_of
-from stage5_ops.job_pages.usual import times_usual
-from stage5_ops.job_pages.year import Day
-from stage5_ops.runners.service import RunnerService
+from stage5_ops.automation.job_pages.operations import start_of
+from stage5_ops.automation.job_pages.usual import times_usual
+from stage5_ops.automation.job_pages.year import Day
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql import schema
+from stage5_ops.history.archive.sql.records import ArchivedTask
+from stage5_ops.history.archive.sql.run_totals import Totals, totals_between
+from stage5_ops.system.runners.service import RunnerService
 from tests.log_search.conftest import ArchivedBackend
 from tests.stage5.console.conftest import Browser
 from tests.stage5.job_pages.sample_jobs import PLAIN, play, put
@@ -24,7 +24,8 @@ SHANGHAI = ZoneInfo("Asia/Shanghai")
 
 def run(backend: ArchivedBackend, at: datetime, seconds: float, status: str = "SUCCESS") -> str:
     """Put an earlier run of the job `report` into the archive, as a copy of its first real one."""
-    (model,) = backend.archive.tables.newest([backend.archive.tables.job_runs("report", 1)[0].run[5:]]).values()
+    (newest,) = backend.archive.tables.runs_of_jobs(["report"], 1)["report"]
+    (model,) = backend.archive.tables.newest([newest.run[5:]]).values()
     task_id, end = f"run-{at.timestamp():.0f}", at + timedelta(seconds=seconds)
     began, ended = (one.astimezone(UTC).isoformat(timespec="milliseconds")[:-6] + "Z" for one in (at, end))
     fields = {"taskId": task_id, "status": status, "createdAt": began, "startedAt": began, "finishedAt": ended}

@@ -14,8 +14,8 @@ from common.domain.query import Query
 from dts_client import Client
 from dts_tools.cli.commands.tasks import list_tasks
 from dts_tools.cli.connection import Connection
-from stage5_ops.log_search.operations import StoreSearch
-from stage5_ops.runners.service import RunnerService
+from stage5_ops.history.log_search.operations import StoreSearch
+from stage5_ops.system.runners.service import RunnerService
 from tests.log_search.conftest import ArchivedBackend
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.job_pages.sample_jobs import PLAIN, put, start
@@ -36,7 +36,7 @@ def ask(browser: Browser, **parameters: str) -> tuple[int, Any]:
 
 
 @pytest.mark.parametrize("archived", [True, False])
-def test_both_ends_of_a_log_are_searched_with_and_without_an_archive(backend: ArchivedBackend, archived: bool) -> None:
+def test_a_whole_log_is_searched_with_and_without_an_archive(backend: ArchivedBackend, archived: bool) -> None:
     if not archived:
         backend.redis.flushdb()
         backend = ArchivedBackend(backend.redis, None)
@@ -44,7 +44,7 @@ def test_both_ends_of_a_log_are_searched_with_and_without_an_archive(backend: Ar
     backend.ends(backend.run(backend.submit("gbk", output_encoding="gbk")), text=as_text("连接失败\n".encode("gbk")))
     if archived:
         backend.mover.settle()
-    assert [found(backend, text) for text in ("Beginning", "middle", "THE END")] == [["long"], [], ["long"]]
+    assert [found(backend, text) for text in ("Beginning", "middle", "THE END")] == [["long"]] * 3
     assert found(backend, "连接") == ["gbk"]
 
 
@@ -66,12 +66,16 @@ def test_the_api_returns_the_line_and_explains_bad_input(backend: ArchivedBacken
     backend.mover.settle()
     status, page = ask(browser, grep="REFUSED", status="failed")
     (match,) = page.pop("matches")
-    assert (status, page, match.pop("task")["taskId"]) == (200, {"nextCursor": None, "timedOut": False}, "t")
+    assert (status, page, match.pop("task")["taskId"]) == (
+        200,
+        {"nextCursor": None, "timedOut": False, "unreadable": []},
+        "t",
+    )
     assert match == {"attempt": 1, "line": "Connection refused (111)", "start": 11, "end": 18}
     for bad in ({}, {"grep": " "}, {"grep": "a\nb"}, {"grep": "x" * 201}):
         status, problem = ask(browser, **bad)
         assert (status, problem["parameter"]) == (400, "grep")
-    for cursor in ("x", "archive:x", "live:x"):
+    for cursor in ("x", "archive:x", "live:x", "unarchived:x", "waiting:x"):
         status, problem = ask(browser, grep="a", cursor=cursor)
         assert (status, problem["parameter"]) == (400, "cursor")
 
@@ -81,9 +85,15 @@ def test_a_search_that_is_out_of_time_says_so_and_can_be_continued(
 ) -> None:
     backend.ran("t", "needle\n")
     backend.mover.settle()
-    monkeypatch.setattr("stage5_ops.log_search.search.SECONDS", 0.0)
+    monkeypatch.setattr("stage5_ops.history.log_search.search.SECONDS", 0.0)
+    monkeypatch.setattr("dts_tools.cli.commands.grep.SECONDS", 0.0)
     api = make_api()
-    assert ask(api.browser(), grep="needle")[1] == {"matches": [], "nextCursor": "archive:", "timedOut": True}
+    assert ask(api.browser(), grep="needle")[1] == {
+        "matches": [],
+        "nextCursor": "archive:",
+        "timedOut": True,
+        "unreadable": [],
+    }
     page = api.browser().get("/tasks?grep=needle").text
     assert "Continue the search" in page
     assert "No tasks match" not in page
@@ -101,7 +111,7 @@ def test_a_task_that_ends_between_two_requests_is_found_once(
     backend.ran("old", "needle\n")
     running = backend.run(backend.submit("t"))
     backend.prints(running, "needle\n")
-    monkeypatch.setattr("stage5_ops.log_search.search.SECONDS", 0.0)
+    monkeypatch.setattr("stage5_ops.history.log_search.search.SECONDS", 0.0)
     with Client(make_api().serve()) as dts:
         matches = dts.grep("needle")
         assert next(matches).task.task_id == "t"
@@ -144,8 +154,9 @@ def test_a_runner_searches_only_its_jobs(backend: ArchivedBackend) -> None:
         backend.prints(backend.run(ids[job][0]), "total: 5\n")
         backend.ends(backend.run(ids[job][1]), text="total: 7\n")
     backend.ran("no-job", "total: 9\n")
-    backend.mover.settle()
     runner = RunnerService(backend.service, "sales", ["rep*"])
+    assert [one.task.task_id for one in runner.search_excerpts("total", Query(), 50).matches] == ids["report"]
+    backend.mover.settle()
     matches = runner.search_output("total", Query(), 50, "", ["*"]).matches
     assert [one.task.task_id for one in matches] == ids["report"]
     assert not any(one.task.spec.content == "true" for one in matches)

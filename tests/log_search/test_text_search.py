@@ -1,7 +1,7 @@
 """Searches in the archive's excerpts give the same answers in both databases, with the index and without it."""
 
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 
 import pytest
@@ -9,15 +9,15 @@ import sqlalchemy as sa
 
 from common.domain.query import Query
 from common.domain.status import Status
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql import schema
-from stage5_ops.archive.sql.database import ArchiveDatabase
-from stage5_ops.archive.sql.lists import finding
-from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask
-from stage5_ops.archive.sql.search import text_index
-from stage5_ops.archive.sql.search.excerpts import HEAD, TAIL, excerpt_of
-from stage5_ops.archive.sql.search.search_text import MatchingLine, matching_line
-from stage5_ops.archive.sql.search.text_search import TextSearch
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql import schema
+from stage5_ops.history.archive.sql.database import ArchiveDatabase
+from stage5_ops.history.archive.sql.lists import finding
+from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask
+from stage5_ops.history.archive.sql.search import text_index
+from stage5_ops.history.archive.sql.search.excerpts import HEAD, TAIL, excerpt_of
+from stage5_ops.history.archive.sql.search.search_text import MatchingLine, SearchRequest, matching_line
+from stage5_ops.history.archive.sql.text_search import TextSearch
 
 LOGS = {
     "refused": b"starting\n\x1b[31mConnection \x1b[1mREFUSED\x1b[0m by db-1\r\nbye\n",
@@ -63,13 +63,23 @@ def task(task_id: str, number: int, *logs: bytes, revision: int = 1, **fields: s
 def search(
     tables: ArchiveDatabase, text: str, query: Query | None = None, limit: int = 50, jobs: Sequence[str] | None = None
 ) -> list[tuple[str, MatchingLine]]:
-    found, cursor = list[tuple[str, MatchingLine]](), ""
+    """These logs are short, so a quick search must find the same."""
+    whole, quick = (list(hits(tables, SearchRequest(text, query or Query(), jobs, q), limit)) for q in (False, True))
+    assert whole == quick
+    return whole
+
+
+def hits(tables: ArchiveDatabase, request: SearchRequest, limit: int) -> Iterator[tuple[str, MatchingLine]]:
+    cursor = ""
     while True:
-        hits, cursor = TextSearch(tables, text, query or Query(), jobs).step(limit, cursor)
-        assert len(hits) <= limit
-        found += [(key.task_id, line) for key, line in hits]
+        candidates, cursor = TextSearch(tables, request).candidates(limit, cursor)
+        assert len(candidates) <= limit
+        for candidate in candidates:
+            lines = (matching_line(request.text, log.excerpt, log.attempt) for log in candidate.logs)
+            if line := next(filter(None, lines), None):
+                yield candidate.entry.task_id, line
         if not cursor:
-            return found
+            return
 
 
 def ids(found: Sequence[tuple[str, MatchingLine]]) -> list[str]:
@@ -82,7 +92,7 @@ def short_windows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(finding, "FIRST_WINDOW", 3)
     monkeypatch.setattr(finding, "FEW", 20)
     monkeypatch.setattr(TextSearch, "windows", (10,))
-    monkeypatch.setattr("stage5_ops.archive.sql.search.text_search.INDEX_SECONDS", 8)
+    monkeypatch.setattr("stage5_ops.history.archive.sql.text_search.INDEX_SECONDS", 8)
 
 
 def store_examples(tables: ArchiveDatabase) -> None:
@@ -99,8 +109,9 @@ def test_a_text_is_plain_and_its_case_is_ignored(archive: Archive) -> None:
 @pytest.mark.parametrize("text", ["connection refused", "连接", "败"])
 def test_the_index_finds_an_old_task_in_one_step(archive: Archive, text: str) -> None:
     store_examples(archive.tables)
-    hits, cursor = TextSearch(archive.tables, text, Query(), None).step(5, "")
-    assert ([key.task_id for key, _ in hits], cursor) == (FOUND[text], "")
+    candidates, cursor = TextSearch(archive.tables, SearchRequest(text, Query(), quick=True)).candidates(5, "")
+    found = [one.entry.task_id for one in candidates if matching_line(text, one.logs[0].excerpt, 1)]
+    assert (found, cursor) == (FOUND[text], "")
 
 
 @pytest.mark.parametrize("every", [1, 3, 11])
@@ -156,10 +167,10 @@ def test_searches_work_if_the_user_may_not_create_the_extension(
         store_examples(tables)
         assert "searches in output will be slow" in caplog.text
         assert {text: ids(search(tables, text)) for text in FOUND} == FOUND
-        # The statements of docs/archive.md.
+        # The statements of docs/search.md.
         admin.execute("CREATE EXTENSION pg_trgm")
         admin.execute("CREATE INDEX CONCURRENTLY output_texts_index ON output_texts USING gin (words gin_trgm_ops)")
-        assert TextSearch(tables, "连接", Query(), None).step(5, "")[1] == ""
+        assert TextSearch(tables, SearchRequest("连接", Query(), quick=True)).candidates(5, "")[1] == ""
 
 
 @pytest.mark.parametrize("encoding", ["", "gbk", "utf-16", "utf-16-be", "utf-32", "gb18030"])

@@ -18,9 +18,10 @@ from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
 from tests.conftest import skip_or_fail, started
-from tests.server.running import PROGRAM, ServerProcess
+from tests.server.running import ServerProcess
 from tests.stage5.console.chromium import chromium
 from tests.stage5.console.page import Page
+from tests.stage5.processes import PROGRAM
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "keycloak_realm.py"
 PATIENCE = 240.0

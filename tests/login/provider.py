@@ -54,6 +54,13 @@ class Provider:
     client_id: str = "dts"
     client_secret: str = "secret-of-the-small-provider"
     """Empty for a public client."""
+    device_client: tuple[str, str] | None = None
+    """The id and the secret of the only client that may use the device flow."""
+    secret_in: tuple[str, ...] = ("header", "form")
+    """Where the client is registered to send its secret."""
+    decodes_header: bool = True
+    header: dict[str, Any] = field(default_factory=dict)
+    """Added to the header of each ID token."""
     people: dict[str, Person] = field(default_factory=dict)
     claims: dict[str, Any] = field(default_factory=dict)
     """Replace those of each ID token, like `{"iss": …}` or `{"exp": 1}`. None removes a claim."""
@@ -118,9 +125,9 @@ class Provider:
     def come_back(self) -> None:
         self.listener.start()
 
-    def id_token(self, person: Person, nonce: str = "") -> str:
-        now = int(time.time())
-        usual = {"iss": self.issuer, "aud": self.client_id, "azp": self.client_id, "iat": now, "exp": now + 3600}
+    def id_token(self, person: Person, nonce: str = "", client: str = "") -> str:
+        now, client = int(time.time()), client or self.client_id
+        usual = {"iss": self.issuer, "aud": client, "azp": client, "iat": now, "exp": now + 3600}
         unique = {"jti": secrets.token_hex(8), "nonce": nonce or None}
         self.issued.append(self._signed(_present(usual | unique | _about(person) | self.claims)))
         return self.issued[-1]
@@ -163,7 +170,7 @@ class Provider:
         return back + ("&" if "?" in back else "?") + urlencode(_present(answer | {"state": request.get("state")}))
 
     def begin_device(self, form: Form) -> dict[str, Any]:
-        self._check_client(form)
+        self._check_client(form, DEVICE_GRANT)
         device_code, user_code = secrets.token_urlsafe(), f"{secrets.token_hex(2)}-{secrets.token_hex(2)}".upper()
         self._devices[device_code] = Grant({**form, "user_code": user_code})
         page = f"{self.issuer}/device"
@@ -172,7 +179,7 @@ class Provider:
         return _present(codes | links | self.device)
 
     def token(self, form: Form) -> dict[str, Any]:
-        self._check_client(form)
+        self._check_client(form, form["grant_type"])
         redeem = {"authorization_code": self._redeem_code, DEVICE_GRANT: self._redeem_device}.get(form["grant_type"])
         if redeem is None:
             raise OAuthError("unsupported_grant_type")
@@ -184,7 +191,7 @@ class Provider:
             raise OAuthError("invalid_grant", "PKCE verification failed")
         access = secrets.token_urlsafe()
         self._access[access] = grant.person
-        id_token = self.id_token(grant.person, grant.request.get("nonce", "")) or None
+        id_token = self.id_token(grant.person, grant.request.get("nonce", ""), form["client_id"]) or None
         return _present({"access_token": access, "token_type": "Bearer", "expires_in": 3600, "id_token": id_token})
 
     def userinfo(self, access_token: str) -> dict[str, Any]:
@@ -192,8 +199,10 @@ class Provider:
             raise OAuthError("invalid_token", status=401)
         return _present(_about(self._access[access_token]))
 
-    def _check_client(self, form: Form) -> None:
-        if (form.get("client_id"), form.get("client_secret", "")) != (self.client_id, self.client_secret):
+    def _check_client(self, form: Form, grant_type: str) -> None:
+        client = (grant_type == DEVICE_GRANT and self.device_client) or (self.client_id, self.client_secret)
+        is_misplaced = "client_secret" in form and form["sent_in"] not in self.secret_in
+        if is_misplaced or (form.get("client_id"), form.get("client_secret", "")) != client:
             raise OAuthError("invalid_client", "Invalid client or client credentials", status=401)
 
     def _redeem_code(self, form: Form) -> Grant:
@@ -224,7 +233,7 @@ class Provider:
             return jws.serialize_compact({"alg": "HS256", "kid": key.kid}, payload, secret)
         signer = _key(-1) if self.flaw else key
         header = {"alg": "RS256", "typ": "JWT", "kid": signer.kid if self.flaw == "unknown-key" else key.kid}
-        return jws.serialize_compact(header, payload, signer)
+        return jws.serialize_compact(header | self.header, payload, signer)
 
 
 @contextmanager

@@ -60,13 +60,16 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         provider, address = self.listener.provider, urlsplit(self.path)
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
-        form = dict(parse_qsl(address.query) + parse_qsl(body)) | self._basic_credentials()
+        pairs = parse_qsl(address.query) + parse_qsl(body)
+        form = dict(pairs)
         provider.requests.append((address.path, form))
         self.listener.answering.wait()
         # A client may have given up meanwhile.
         with suppress(ConnectionError):
             try:
-                if address.path in provider.answers:
+                if address.path != "/device" and len(form) < len(pairs):
+                    self._json({"error": "invalid_request", "error_description": "a parameter is repeated"}, 400)
+                elif address.path in provider.answers:
                     self._send(*provider.answers[address.path])
                 else:
                     self._route(provider, address.path, form)
@@ -85,8 +88,8 @@ class _Handler(BaseHTTPRequestHandler):
             "GET /.well-known/openid-configuration": lambda: self._json(provider.discovery()),
             "GET /keys": lambda: self._json(provider.public_keys()),
             "GET /userinfo": lambda: self._json(provider.userinfo(bearer)),
-            "POST /token": lambda: self._json(provider.token(form)),
-            "POST /device/code": lambda: self._json(provider.begin_device(form)),
+            "POST /token": lambda: self._json(provider.token(self._with_client(form))),
+            "POST /device/code": lambda: self._json(provider.begin_device(self._with_client(form))),
             "GET /authorize": lambda: self._ask_who(provider, form),
             "POST /authorize": lambda: self._redirect(provider.authorize(form, form.get("person"))),
             "GET /device": lambda: self._page(_choice(provider, form.get("user_code", ""))),
@@ -95,12 +98,19 @@ class _Handler(BaseHTTPRequestHandler):
         }
         routes.get(f"{self.command} {path}", lambda: self._json({"error": "not_found"}, 404))()
 
-    def _basic_credentials(self) -> dict[str, str]:
+    def _with_client(self, form: dict[str, str]) -> dict[str, str]:
+        """Return the form with the client's credentials, and with `sent_in`: `form` or `header`."""
+        if self.headers.get_content_type() != "application/x-www-form-urlencoded":
+            raise OAuthError("invalid_request", "not a form")
         scheme, _, value = self.headers.get("Authorization", "").partition(" ")
         if scheme != "Basic":
-            return {}
+            return form | {"sent_in": "form"}
         name, _, secret = base64.b64decode(value).decode().partition(":")
-        return {"client_id": unquote_plus(name), "client_secret": unquote_plus(secret)}
+        if self.listener.provider.decodes_header:
+            name, secret = unquote_plus(name), unquote_plus(secret)
+        if not secret or "client_secret" in form or form.get("client_id", name) != name:
+            raise OAuthError("invalid_request", "send the credentials in one way")
+        return form | {"client_id": name, "client_secret": secret, "sent_in": "header"}
 
     def _ask_who(self, provider: "Provider", form: dict[str, str]) -> None:
         if provider.known:

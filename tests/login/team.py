@@ -1,15 +1,15 @@
 """APIs with a console and a login file, on one fake Redis, and the small provider with a few people."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from common.domain.audit import AuditQuery
-from stage5_ops.login.identity import person_name
-from stage5_ops.tokens.store import create_admin_token
+from stage5_ops.access.login.identity import person_name
+from stage5_ops.access.tokens.store import create_admin_token
 from tests.login.provider import Provider, providing
 from tests.stage5.console.conftest import (
     ORIGIN,
@@ -18,13 +18,12 @@ from tests.stage5.console.conftest import (
     ConsoleBackend,
     MakeApi,
     PageResponse,
-    _slow_answers_are_waited_for,
     backend,
     make_api,
 )
 from tests.stage5.tokens.conftest import Managers
 
-__all__ = ["_slow_answers_are_waited_for", "backend", "make_api", "team"]
+__all__ = ["backend", "make_api", "team"]
 
 GROUPS = {
     "admins": "admin",
@@ -73,6 +72,15 @@ class Team:
         assert answer.status == 303, answer.text
         return browser
 
+    def device_login(self, confirm: Callable[[dict[str, Any]], object]) -> Any:
+        """Go through the device flow, and return the last answer of dts. `confirm` gets the first one."""
+        client, path = self.api.app.test_client(), "/api/v1/login/device"
+        begun: Any = client.post(path)
+        if begun.status_code != 201:
+            return begun
+        confirm(begun.json)
+        return client.post(f"{path}/token", json={"deviceCode": begun.json["deviceCode"]})
+
     def start_session(self, id_token: str) -> str:
         """Give an ID token to the API as the device flow does, and return the session's secret."""
         logins: Any = self.api.app.access.logins
@@ -97,9 +105,6 @@ class Team:
 
 
 @pytest.fixture
-def team(backend: ConsoleBackend, make_api: MakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Team]:
-    # On a busy machine, a slow answer would count as none.
-    for limit in ("login.oidc.http.TIMEOUT", "login.sessions.check.TIMEOUT", "tokens.access.TIMEOUT"):
-        monkeypatch.setattr(f"stage5_ops.{limit}", 60.0)
+def team(backend: ConsoleBackend, make_api: MakeApi, tmp_path: Path) -> Iterator[Team]:
     with providing() as provider:
         yield Team(provider, backend, make_api, tmp_path)

@@ -9,10 +9,10 @@ import pytest
 
 from common.domain.audit import REFUSED
 from tests.login.provider import FLAWS
-from tests.login.team import Team, _slow_answers_are_waited_for, backend, make_api, team
+from tests.login.team import Team, backend, make_api, team
 from tests.stage5.console.conftest import Browser, PageResponse
 
-__all__ = ["_slow_answers_are_waited_for", "backend", "make_api", "team"]
+__all__ = ["backend", "make_api", "team"]
 
 RARE_FLAWS: list[dict[str, Any]] = [
     {"aud": "another-client"},

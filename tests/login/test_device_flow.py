@@ -21,11 +21,11 @@ from dts_client.errors import NotAllowed
 from dts_client.login import Login, save_login, saved_login
 from dts_tools.cli.root import root
 from dts_tools.cli.sso import SESSION_PREFIX
-from stage5_ops.login.sessions.check import PREFIX
+from stage5_ops.access.login.session_check import PREFIX
 from tests.login.provider import Provider, providing
-from tests.server.running import PROGRAM
 from tests.servers import FakeRedisServer
 from tests.stage4.api.conftest import ApiBackend, ApiClient
+from tests.stage5.processes import PROGRAM
 
 TOKEN = "a-token-that-only-this-test-knows"
 PATH = "/api/v1/login/device"
@@ -84,10 +84,8 @@ def api_with(**settings: object) -> ApiClient:
 
 @pytest.fixture
 def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
-    # The client's pauses take no time here, and a busy machine must not look like a provider that hangs.
-    monkeypatch.setattr("stage5_ops.login.device.routes.RATE", 0)
-    for limit in ("oidc.http.TIMEOUT", "sessions.check.TIMEOUT"):
-        monkeypatch.setattr(f"stage5_ops.login.{limit}", 60.0)
+    # The client's pauses take no time here.
+    monkeypatch.setattr("stage5_ops.access.login.device.routes.RATE", 0)
     with providing(device={"interval": 5}) as provider:
         provider.add("ada", "ops", "chess")
         provider.add("eve", "visitors")
@@ -214,7 +212,7 @@ def test_a_device_code_works_once_and_only_with_its_verifier(site: Site) -> None
 
 
 def test_one_address_can_not_flood_the_provider(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.login.device.routes.RATE", 0.001)
+    monkeypatch.setattr("stage5_ops.access.login.device.routes.RATE", 0.001)
     assert [site.api("POST", PATH).status for _ in range(2)] == [201, 429]
 
 

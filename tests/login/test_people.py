@@ -7,13 +7,13 @@ import pytest
 
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.process.tokens import NAME
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.login.errors import LoginRefused
-from stage5_ops.login.identity import caller_id, person_name
-from tests.login.team import GROUPS, Team, _slow_answers_are_waited_for, backend, make_api, team
+from stage5_ops.access.login.errors import LoginRefused
+from stage5_ops.access.login.identity import caller_id, person_name
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from tests.login.team import GROUPS, Team, backend, make_api, team
 
-__all__ = ["_slow_answers_are_waited_for", "backend", "make_api", "team"]
+__all__ = ["backend", "make_api", "team"]
 
 ISSUER = "https://id.example.com"
 ALICE = person_name(ISSUER, "1", "alice")

@@ -17,12 +17,12 @@ from joserfc.jwk import ECKey
 from joserfc.jws import JWSRegistry
 
 from dts_tools.lab.until import until
-from stage5_ops.login.errors import LoginRefused, ProviderUnavailable
-from stage5_ops.login.oidc import http
+from stage5_ops.access.login.errors import LoginRefused, ProviderUnavailable
+from stage5_ops.access.login.oidc import http
 from tests.certificates import create_certificate
-from tests.login.team import Team, _slow_answers_are_waited_for, backend, make_api, team
+from tests.login.team import Team, backend, make_api, team
 
-__all__ = ["_slow_answers_are_waited_for", "backend", "make_api", "team"]
+__all__ = ["backend", "make_api", "team"]
 
 
 @pytest.mark.parametrize("trouble", ["go_down", "hang"])

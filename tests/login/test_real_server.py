@@ -14,9 +14,7 @@ from tests.login.provider import Provider, providing
 from tests.login.team import GROUPS, PEOPLE
 from tests.server.running import ServerProcess
 from tests.stage5.console.page import Page
-from tests.stage5.console.test_layout import FAULTS, chrome
-
-__all__ = ["chrome"]
+from tests.stage5.console.test_layout import FAULTS
 
 pytestmark = pytest.mark.long
 

@@ -7,19 +7,19 @@ from contextlib import closing
 import pytest
 from click.testing import CliRunner, Result
 
+from common.domain.timestamps import seconds_between
 from common.service.client import Client as FullClient
 from dts_client import Client
 from dts_client.errors import NotAllowed
 from dts_tools.cli.root import root
 from dts_tools.lab.until import until
-from stage5_ops.backup.selection import KeySelection
-from stage5_ops.console.formats import seconds_between
-from stage5_ops.login.errors import LoginRefused
-from stage5_ops.login.sessions.store import MAX_OF_PERSON
-from tests.login.team import Team, _slow_answers_are_waited_for, backend, make_api, team
+from stage5_ops.access.login.errors import LoginRefused
+from stage5_ops.access.login.session_store import MAX_OF_PERSON
+from stage5_ops.hosting.backup.selection import KeySelection
+from tests.login.team import Team, backend, make_api, team
 from tests.stage5.console.test_live import first_content
 
-__all__ = ["_slow_answers_are_waited_for", "backend", "make_api", "team"]
+__all__ = ["backend", "make_api", "team"]
 
 
 def id_of(team: Team, secret: str) -> str:
@@ -37,9 +37,9 @@ def test_the_store_has_no_secret_all_its_keys_expire_and_no_backup_has_them(team
     stored = repr([keys, redis.hgetall("login:sessions"), team.managers.calls, team.audit("session")])
     assert team.name("ada") in stored
     assert [one for one in (secret[7:50], team.provider.issued[0].rpartition(".")[2]) if one in stored] == []
-    assert [(redis.ttl(key) > 0, selection.is_ours(key), selection.is_data(key)) for key in keys] == [
-        (True, True, False)
-    ] * 4
+    assert [
+        (redis.zscore("clock:deletions", key) > 0, selection.is_ours(key), selection.is_data(key)) for key in keys
+    ] == [(True, True, False)] * 4
 
 
 def test_an_id_token_starts_one_session_also_after_that_has_ended(team: Team) -> None:
@@ -72,6 +72,15 @@ def test_a_session_expires_and_a_later_login_removes_it(team: Team) -> None:
     assert (refusal.status_code, "dts login" in refusal.json["detail"], team.sessions()) == (401, True, [])
     team.session("vera")
     assert (redis.hlen("login:sessions"), redis.zcard("login:ends")) == (1, 1)
+
+
+def test_after_a_jump_of_the_clock_a_login_removes_no_session(team: Team) -> None:
+    team.session("ada")
+    redis = team.backend.redis
+    redis.zadd("login:ends", {team.sessions()[0]["sessionId"]: 1})
+    redis.hset("clock", "seen", 1)
+    team.session("ada")
+    assert (redis.hlen("login:sessions"), {redis.ttl(key) for key in redis.keys("login:*")}) == (2, {-1})
 
 
 @pytest.mark.long
@@ -136,7 +145,7 @@ def test_logging_out_ends_the_session_also_for_a_copy_of_the_cookie(team: Team) 
 
 @pytest.mark.long
 def test_a_session_survives_an_outage_of_the_store(team: Team, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.login.sessions.check.MAX_AGE", 0)
+    monkeypatch.setattr("stage5_ops.access.login.session_check.MAX_AGE", 0)
     browser, leaving, secret = team.browser("ada"), team.browser("vera"), team.session("ada")
     key, team.managers.away = leaving.form_key(), "no task-manager answers"
     assert (browser.get("/me").status, team.ask(secret).status_code, team.attempt("ada")[1].status) == (503, 503, 503)
@@ -147,7 +156,7 @@ def test_a_session_survives_an_outage_of_the_store(team: Team, monkeypatch: pyte
 
 @pytest.mark.long
 def test_many_requests_of_a_session_share_one_call(team: Team, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.login.sessions.check.MAX_AGE", 600)
+    monkeypatch.setattr("stage5_ops.access.login.session_check.MAX_AGE", 600)
     secret = team.session("ada")
     with ThreadPoolExecutor(8) as pool:
         assert set(pool.map(lambda _: team.ask(secret, "GET /api/v1/counts").status_code, range(16))) == {200}

@@ -11,13 +11,13 @@ import pytest
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from stage4_api.api.access import listen_address
-from stage5_ops.login import doctor
-from stage5_ops.login.config import read_config
+from stage5_ops.access.login import doctor
+from stage5_ops.access.login.config import read_config
 from tests.house.pages import ROOT
-from tests.login.team import Team, _slow_answers_are_waited_for, backend, make_api, team
+from tests.login.team import Team, backend, make_api, team
 from tests.systemd.test_service import dts, home, server_unit
 
-__all__ = ["_slow_answers_are_waited_for", "backend", "home", "make_api", "server_unit", "team"]
+__all__ = ["backend", "home", "make_api", "server_unit", "team"]
 
 VALID = {"issuer": "https://id.example", "clientId": "dts", "url": "https://dts.example", "groups": {"a": "admin"}}
 
@@ -39,6 +39,8 @@ def written(folder: Path, **fields: Any) -> Path:
         ({"clientId": 12345}, "clientId: must be a text"),
         ({"client_id": "dts"}, "did you mean clientId?"),
         ({"clientSecret": "not-for-messages"}, "DTS_OIDC_CLIENT_SECRET_FILE"),
+        ({"deviceClientSecret": "not-for-messages"}, "DTS_OIDC_DEVICE_CLIENT_SECRET_FILE"),
+        ({"allowUnverified": "false"}, "must be true or false"),
         ({"groups": {}}, "at least one group"),
         ({"groups": {"a": "root"}}, "groups: a: write viewer, operator, admin or"),
         ({"groups": {"a": "runner"}}, "the role runner needs the jobs"),
@@ -83,7 +85,7 @@ from tests.stage5.console.conftest import *
 from common.process.plugins import plugin_modules
 api = ConsoleApp(ConsoleBackend(FakeRedisServer().client()).service, Settings.load({}))
 assert api.browser().get("/sessions").status == 200 and plugin_modules("doctor") and plugin_modules("commands")
-print([name for name in sys.modules if name.startswith(("authlib", "joserfc", "stage5_ops.login.service"))])
+print([name for name in sys.modules if name.startswith(("authlib", "joserfc", "stage5_ops.access.login.service"))])
 """
     done = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.stdout == "[]\n", done.stderr
@@ -96,7 +98,12 @@ def test_the_doctor_names_what_is_wrong(team: Team) -> None:
         return [f"{one.verdict} {one.name}" for one in found]
 
     assert findings(oidc_config=None) == []
-    assert findings() == ["ok login file", "ok login provider", "ok login client"]
+    assert findings() == ["ok login file", "ok login provider", "ok login client", "ok login --sso"]
+    team.provider.device_client = ("dts-cli", "")
+    assert findings()[3] == "warn login --sso"
+    team.configure(deviceClientId="dts-cli", groupsClaim="preferred_username")
+    assert [found for found in findings() if not found.startswith("ok")] == ["warn login roles"]
+    team.configure()
     assert findings(oidc_client_secret="wrong")[2] == "bad login client"
     assert findings(oidc_client_secret="")[2] == "warn login client"
     team.provider.metadata = {"device_authorization_endpoint": None}

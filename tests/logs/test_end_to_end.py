@@ -2,8 +2,6 @@
 
 import json
 import os
-import subprocess
-import sys
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -14,6 +12,7 @@ from common.domain.status import Status
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import until
+from tests.forks import DTS
 from tests.stage4.clients import ClusterApis
 
 ONE_OF_EACH = RoleCounts(agents=1, schedulers=1, managers=1, apis=1)
@@ -30,7 +29,9 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="module")
 def apis(home: Path, binary_of: Callable[[str], Path]) -> Iterator[ClusterApis]:
     binary_of("embedded")
-    with Cluster.owned(home, stage("5"), sizes=ONE_OF_EACH) as cluster:
+    with Cluster.owned(
+        home, stage("5"), sizes=ONE_OF_EACH, env={"DTS_SESSION": "60", "DTS_RPC_TIMEOUT": "30"}
+    ) as cluster:
         apis = ClusterApis(cluster)
         yield apis
         apis.redis.close()
@@ -41,14 +42,8 @@ def traced(home: Path, task_id: str, last: str) -> list[Mapping[str, Any]]:
     kept = {name: value for name, value in os.environ.items() if not name.startswith("DTS_")}
 
     def response() -> list[Mapping[str, Any]]:
-        ran = subprocess.run(
-            [Path(sys.executable).parent / "dts", "trace", task_id, "--json"],
-            env={**kept, "DTS_HOME": str(home)},
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=True,
-        )
+        ran = DTS.run(["trace", task_id, "--json"], {**kept, "DTS_HOME": str(home)}, 60)
+        assert ran.returncode == 0, ran.stderr
         events: list[Mapping[str, Any]] = json.loads(ran.stdout)["events"]
         assert last in what(events, "manager-1")
         return events

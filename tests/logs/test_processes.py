@@ -66,6 +66,8 @@ def test_an_agent_and_its_fence_can_log_in_json(
     # The result is stored before the line about it is written.
     until(lambda: "reported: SUCCESS" in agent.log, within=30)
     agent.body.send(signal.SIGKILL)
+    agent.says("the agent died; ")
+    real_client.expire_lease()
     until(lambda: agent.log.count("ready: ") == 2, within=30)
     agent.term()
     assert agent.exit_code() == 0

@@ -18,12 +18,13 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.limits import limits_of
 from common.store.tasks import TaskStore
-from stage5_ops.notifications.delivery.sender import NotificationSender, default_receivers
-from stage5_ops.notifications.notifier import Notifier
-from stage5_ops.notifications.planner import NotificationPlanner
-from stage5_ops.notifications.store import NotificationStore
+from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
+from stage5_ops.automation.notifications.notifier import Notifier
+from stage5_ops.automation.notifications.planner import NotificationPlanner
+from stage5_ops.automation.notifications.store import NotificationStore
 from tests.certificates import NAMES, CertificateFiles, create_certificate
 from tests.notifications.receiver import WebhookReceiver, receiving
+from tests.patience import PATIENCE
 from tests.servers import FakeRedisServer
 from tests.store.task_driver import TaskDriver
 
@@ -38,7 +39,7 @@ class NotificationHarness:
         self.redis = FakeRedisServer().client()
         self.set(**settings)
 
-    def set(self, within: float = 5.0, environ: dict[str, str] | None = None, **settings: Any) -> None:
+    def set(self, within: float = PATIENCE, environ: dict[str, str] | None = None, **settings: Any) -> None:
         """Start the task-manager with these settings, and with the proxies in `environ`."""
         known = Settings.load({}, **{"notify_secret": SECRET, "notify_networks": ("127.0.0.1",)} | settings)
         courier = NotificationSender(known, cast(Clock, SimpleNamespace(time=lambda: self.now)), within, environ or {})

@@ -3,6 +3,7 @@
 import json
 import ssl
 import threading
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -25,7 +26,11 @@ class WebhookReceiver:
     """A slow receiver answers when this is set."""
     slow: bool = False
     paths: list[str] = field(default_factory=list)
+    pings: list[str] = field(default_factory=list)
+    """The paths of GET requests."""
     got: list[tuple[Mapping[str, str], bytes]] = field(default_factory=list)
+    times: list[float] = field(default_factory=list)
+    """When each request arrived, in seconds since 1970."""
 
     @property
     def said(self) -> list[Any]:
@@ -45,10 +50,11 @@ def receiving(tls: ssl.SSLContext | None = None) -> Iterator[WebhookReceiver]:
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers["Content-Length"]))
+            receiver.times.append(time.time())
             receiver.paths.append(self.path)
             receiver.got.append(({name.lower(): value for name, value in self.headers.items()}, body))
             if receiver.slow:
-                receiver.goes_on.wait(10)
+                receiver.goes_on.wait(60)
             self.send_response(receiver.status)
             for name, value in receiver.headers.items():
                 self.send_header(name, value)
@@ -57,6 +63,12 @@ def receiving(tls: ssl.SSLContext | None = None) -> Iterator[WebhookReceiver]:
             with suppress(ConnectionError):
                 self.end_headers()
                 self.wfile.write(receiver.answer)
+
+        def do_GET(self) -> None:
+            # The status comes first, because a test may change it as soon as it sees the ping.
+            self.send_response(receiver.status)
+            receiver.pings.append(self.path)
+            self.end_headers()
 
         def log_request(self, *_: object) -> None:
             """Say nothing."""

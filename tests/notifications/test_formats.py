@@ -10,8 +10,14 @@ import pytest
 from common.clock import SystemClock
 from common.domain.notify_options import detect_format
 from common.process.settings import Settings
-from stage5_ops.notifications.delivery.formats import FORMATS, chat_error, message_lines, render_body, with_link
-from stage5_ops.notifications.delivery.sender import NotificationSender
+from stage5_ops.automation.notifications.delivery.formats import (
+    FORMATS,
+    chat_error,
+    message_lines,
+    render_body,
+    with_link,
+)
+from stage5_ops.automation.notifications.delivery.sender import NotificationSender
 from tests.notifications.conftest import NotificationHarness
 from tests.notifications.receiver import WebhookReceiver
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import BadSetting
-from stage5_ops.notifications.delivery.mail import MailServer
+from stage5_ops.automation.notifications.delivery.mail import MailServer
 from tests.certificates import create_certificate
 from tests.notifications.conftest import NotificationHarness
 from tests.notifications.servers import SmtpServer, server_context, serving

@@ -8,7 +8,7 @@ from common.domain.errors import BadSetting, InvalidTask, Rejected
 from common.domain.notify import Notify
 from common.domain.task import Submission
 from common.process.settings import Settings
-from stage5_ops.notifications.delivery.sender import default_receiver
+from stage5_ops.automation.notifications.delivery.sender import default_receiver
 from tests.notifications.conftest import NotificationHarness
 from tests.notifications.receiver import WebhookReceiver
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from dts_tools.lab.ports import LOOPBACK
-from stage5_ops.notifications.delivery.proxies import Proxies
+from stage5_ops.automation.notifications.delivery.proxies import Proxies
 from tests.certificates import CertificateFiles
 from tests.notifications.conftest import NotificationHarness
 from tests.notifications.receiver import WebhookReceiver, receiving
@@ -119,6 +119,8 @@ def test_trouble_with_the_proxy_is_named_without_its_password(
         ("a.example", "mega.example", False),
         ("192.0.2.0/24", "192.0.2.7", True),
         ("[2001:db8::1]", "2001:db8::1", True),
+        ("2001:db8::443", "2001:db8::443", True),
+        ("bücher.example", "xn--bcher-kva.example", True),
         ("", "a.example", False),
         ("", "localhost", True),
     ],
@@ -126,3 +128,8 @@ def test_trouble_with_the_proxy_is_named_without_its_password(
 def test_no_proxy_names_hosts_domains_and_networks(no_proxy: str, host: str, direct: bool) -> None:
     proxies = Proxies({"HTTPS_PROXY": "http://proxy.example:3128", "no_proxy": no_proxy})
     assert (proxies.proxy_for("https", host, 443) is None) == direct
+
+
+def test_an_empty_no_proxy_in_lower_case_overrides_that_in_upper_case() -> None:
+    proxies = Proxies({"HTTPS_PROXY": "http://proxy.example:3128", "no_proxy": "", "NO_PROXY": "*"})
+    assert proxies.proxy_for("https", "a.example", 443)

@@ -10,7 +10,7 @@ from common.domain.result import success
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
 from common.process.settings import Settings
-from stage5_ops.notifications.delivery.sender import default_receivers
+from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from tests.notifications.conftest import NotificationHarness
 from tests.notifications.receiver import WebhookReceiver, receiving
 

@@ -8,11 +8,12 @@ from email.utils import formatdate
 import pytest
 
 from common.domain.errors import Unanswered
+from dts_client.proxy import ascii_host
 from dts_tools.lab.ports import LOOPBACK
 from dts_tools.lab.until import until
 from stage4_api.manager import notifier
-from stage5_ops.notifications.delivery.addresses import ascii_host, is_allowed_address, parse_networks
-from stage5_ops.notifications.delivery.signing import parse_secrets, signature_headers
+from stage5_ops.automation.notifications.delivery.addresses import is_allowed_address, parse_networks
+from stage5_ops.automation.notifications.delivery.signing import parse_secrets, signature_headers
 from tests.certificates import CertificateFiles, create_certificate
 from tests.notifications.conftest import SECRET, NotificationHarness
 from tests.notifications.receiver import WebhookReceiver, receiving
@@ -75,7 +76,6 @@ def test_sending_ends_after_a_day(harness: NotificationHarness) -> None:
 
 
 def test_a_slow_receiver_delays_no_other(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
-    harness.set(within=60)
     with receiving() as slow:
         slow.slow = True
         harness.ends("slow", notify={"url": slow.url})

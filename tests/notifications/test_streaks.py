@@ -9,8 +9,8 @@ from common.domain.term import Term
 from common.domain.versions import STAGE_5_FEATURES
 from common.domain.workflows.workflow import Workflow
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.notifications.conftest import NotificationHarness
 from tests.notifications.receiver import WebhookReceiver, receiving
 
@@ -83,6 +83,25 @@ def test_a_missed_run_of_a_job_goes_to_the_receivers_of_its_task(harness: Notifi
     while not ScheduleScan(harness.store, Term("scheduler-1", 1), SystemClock()).step():
         pass
     assert events(harness) == [("schedule.missed", "hourly")]
+
+
+def test_times_that_a_jump_of_the_clock_skips_go_only_to_a_schedules_own_receivers(
+    harness: NotificationHarness,
+) -> None:
+    def pass_hours(hours: int) -> None:
+        harness.now += hours * 3600
+        while not ScheduleScan(harness.store, Term("scheduler-1", 1), SystemClock()).step():
+            pass
+
+    harness.set(notify_url=HOOK["url"])
+    harness.store.announce_and_watch_clock("scheduler s1", STAGE_5_FEATURES, [], 600)
+    schedule = {"cron": "0 * * * *", "catchUp": "none", "task": {"content": "true"}}
+    harness.service.put_schedule("plain", Schedule.of(schedule), "tester")
+    harness.service.put_schedule("own", Schedule.of(schedule | {"notify": HOOK}), "tester")
+    pass_hours(72)
+    assert events(harness) == [("schedule.missed", "own")]
+    pass_hours(3)
+    assert ("schedule.missed", "plain") in events(harness)
 
 
 def test_a_workflow_is_reported_once_as_a_whole(harness: NotificationHarness) -> None:

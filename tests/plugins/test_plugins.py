@@ -13,12 +13,14 @@ import urllib3
 
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.lab.ports import LOOPBACK
 from dts_tools.lab.until import until
-from stage5_ops.notifications.store import Outcome, notification
+from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.automation.notifications.store import Outcome, notification
+from tests.house.pages import ROOT
 from tests.servers import RedisServer
 from tests.stage5.roles import WITHIN, roles
+from tests.upgrade.releases import RELEASES
 
 DTS = str(Path(sys.executable).with_name("dts"))
 WIKI = "https://example.com/wiki"
@@ -57,7 +59,11 @@ def test_the_doctor_knows_the_keys_of_a_plug_in(redis_at: RedisServer, tmp_path:
 
 
 @pytest.mark.long
-def test_a_plug_in_is_used_by_command_api_and_console(redis_at: RedisServer, tmp_path: Path) -> None:
+@pytest.mark.parametrize("written_for", ["today", "0.5.0"])
+def test_a_plug_in_is_used_by_command_api_and_console(redis_at: RedisServer, tmp_path: Path, written_for: str) -> None:
+    if written_for in RELEASES:
+        example = ["git", "archive", f"{RELEASES[written_for]}:tests/plugins", "dts_bookmarks"]
+        subprocess.run(["tar", "-x", "-C", tmp_path], input=subprocess.check_output(example, cwd=ROOT), check=True)
     environ = install(tmp_path)
     with roles(tmp_path, environ | {"DTS_REDIS_URL": redis_at.url, "DTS_RPC_SECRET": "x" * 32}) as running:
         running.start("manager-1", "api-1")
@@ -93,7 +99,9 @@ AGENT = """
 from common.process.running import Signals
 from common.process.settings import Settings
 from common.transports.redis.client import connect
-from stage5_ops.__main__ import FenceLink, compose_agent, compose_scheduler, partial
+from functools import partial
+from stage1_mvp.agent.safety.fence_link import FenceLink
+from stage5_ops.__main__ import compose_agent, compose_scheduler
 settings = Settings.load()
 compose_agent(settings, partial(connect, settings.redis_url), Signals(), FenceLink())
 compose_scheduler(settings, partial(connect, settings.redis_url))
@@ -109,11 +117,11 @@ def test_agents_load_no_plug_in_and_the_help_only_commands(
     code += "\nimport json, os, sys; print(json.dumps(sorted(sys.modules)), flush=True); os._exit(0)"
     done = run(environ, sys.executable, "-c", code)
     assert done.returncode == 0, done.stderr
-    packages = ("dts_bookmarks", "stage5_ops.notifications")
+    packages = ("dts_bookmarks", "stage5_ops.automation.notifications")
     loaded = [name for name in json.loads(done.stdout.splitlines()[-1]) if name.startswith(packages)]
     assert loaded == [package + part for package in packages for part in parts]
     if not parts:
-        assert not re.search(r"stage5_ops\.(approvals|calendars|late_runs|login|webhooks)", done.stdout)
+        assert not re.search(r"stage5_ops\.\w+\.(approvals|calendars|late_runs|login|webhooks)", done.stdout)
 
 
 def test_the_store_and_its_keys_still_have_the_methods_for_notifications(redis_at: RedisServer) -> None:

@@ -10,6 +10,7 @@ import pytest
 
 from dts_tools.cli.linux_only import LINUX_ONLY
 from dts_tools.cli.root import root
+from dts_tools.lab.until import until
 from tests.house.pages import ROOT
 from tests.macos import run_on_macos
 from tests.portable.commands import run_all
@@ -54,6 +55,8 @@ WITH_A_SERVER = {
     "workflow retry flow": 0,
     "workflow cancel unknown": 3,
     "late": 0,
+    "status": 0,
+    "silence no-leader --for 1h": 3,
     "notify list": 0,
     "notify test": 1,
     "apply job.yaml": 0,
@@ -108,6 +111,7 @@ WITH_A_REDIS = {
 ALONE = {
     "docs platforms": 0,
     "diff 1 2": 0,
+    "read 2": 0,
     "completion zsh": 0,
     "simulate --seeds 1 --load 5": 0,
     "secret new-key secret.key": 0,
@@ -181,6 +185,9 @@ def test_the_client_commands_and_the_client_work_with_a_server_on_linux(tmp_path
     for name, text in FILES.items():
         (tmp_path / name).write_text(text)
     with ServerProcess(tmp_path / "linux").start() as server:
+        with server.client() as client:
+            # The list may have `no-leader` for some seconds after the start.
+            until(lambda: not client.problems(), within=60)
         token = server.data / "admin-token"
         lines = {line.format(url=server.url, token=token): code for line, code in WITH_A_SERVER.items()}
         assert assert_exit_codes(lines, tmp_path)["run greet --wait"].count("hello\n") == 1

@@ -26,12 +26,14 @@ def processes_in(folder: Path) -> list[psutil.Process]:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_right_agent_passes_and_leaves_no_process(tmp_path: Path) -> None:
     assert learn(tmp_path, "1.5", solutions_of(1, 5)["agent"].read_text())["code"] == 0
     assert not processes_in(tmp_path)
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_processes_that_outlive_their_shell_are_found_and_ended(tmp_path: Path) -> None:
     right = solutions_of(1, 5)["agent"].read_text()
     assert "os.killpg(" in right

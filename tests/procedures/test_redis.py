@@ -1,4 +1,4 @@
-"""Runs the procedures for Redis in docs/deployment.md and docs/security.md, and restarts the servers afterwards."""
+"""Runs the procedures for Redis in the docs (backup, deployment, security), and restarts the servers afterwards."""
 
 import shutil
 from collections.abc import Iterator
@@ -29,9 +29,9 @@ def binary(request: pytest.FixtureRequest, binary_of: BinaryOf) -> Path:
     return binary_of(request.param)
 
 
-@pytest.fixture(params=["alone", "with Sentinels"])
-def durable(request: pytest.FixtureRequest, binary: Path, tmp_path: Path) -> Iterator[RedisDeployment]:
-    with site(binary, tmp_path, DURABLE, watched=request.param != "alone") as found:
+@pytest.fixture
+def durable(profile: str, servers: str, binary_of: BinaryOf, tmp_path: Path) -> Iterator[RedisDeployment]:
+    with site(binary_of(profile), tmp_path, DURABLE, watched=servers == "with Sentinels") as found:
         yield found
 
 
@@ -70,16 +70,25 @@ def doctor(there: RedisDeployment, check: str) -> list[str]:
     return next([row[0], *row[3:]] for row in rows if row[1:2] == [check])
 
 
-@pytest.mark.parametrize("disks", ["kept", "lost"])
+# Each value meets each of the other columns.
+@pytest.mark.parametrize(
+    ("profile", "servers", "disks"),
+    [
+        ("real", "alone", "kept"),
+        ("real", "with Sentinels", "lost"),
+        ("embedded", "alone", "lost"),
+        ("embedded", "with Sentinels", "kept"),
+    ],
+)
 def test_a_backup_is_restored_and_survives_a_restart(durable: RedisDeployment, disks: str) -> None:
     create_the_user(durable)
     durable.follow(section("security.md", "The user default"))
     store(durable, "before")
     assert may_lead(durable, epoch=900)
     assert not may_lead(durable, epoch=1)
-    durable.follow(section("deployment.md", "Back up"))
+    durable.follow(section("backup.md", "Fetch a snapshot"))
     store(durable, "after")
-    restore = section("deployment.md", "Restore")
+    restore = section("backup.md", "Load a snapshot")
     durable.follow(restore[:3])
     if disks == "lost":
         for machine in durable.machines:
@@ -101,11 +110,11 @@ def test_a_damaged_backup_replaces_nothing(binary: Path, tmp_path: Path) -> None
     with site(binary, tmp_path, DURABLE) as there:
         create_the_user(there)
         store(there, "before")
-        there.follow(section("deployment.md", "Back up"))
+        there.follow(section("backup.md", "Fetch a snapshot"))
         store(there, "after")
         there.shell.run('truncate --size=-100 "$BACKUP"')
         with pytest.raises(AssertionError, match="RDB ERROR DETECTED"):
-            there.follow(section("deployment.md", "Restore"))
+            there.follow(section("backup.md", "Load a snapshot"))
         there.crash_and_restart()
         assert stored(there) == {"before", "after"}
 
@@ -115,7 +124,7 @@ def test_the_doctor_warns_if_redis_has_ignored_the_backup(binary: Path, tmp_path
         (machine,) = there.machines
         create_the_user(there)
         store(there, "before")
-        there.follow(section("deployment.md", "Back up"))
+        there.follow(section("backup.md", "Fetch a snapshot"))
         machine.stop()
         there.shell.run(f'rm -r {machine.data}/appendonlydir; cp "$BACKUP" {machine.data}/dump.rdb')
         there.crash_and_restart()
@@ -124,6 +133,7 @@ def test_the_doctor_warns_if_redis_has_ignored_the_backup(binary: Path, tmp_path
         assert "Redis has not loaded the backup" in advice
 
 
+@pytest.mark.parametrize(("profile", "servers"), [("real", "with Sentinels"), ("embedded", "alone")])
 def test_users_and_passwords_are_changed_without_losing_anything(durable: RedisDeployment) -> None:
     store(durable, "first")
     create_the_user(durable)

@@ -24,7 +24,8 @@ def emit(event: str, at: float, **more: Any) -> None:
     sys.stdout.flush()
 
 
-def hold(member: str, boot: str) -> None:
+def main() -> None:
+    member, boot = sys.argv[1:]
     registry = registry_by(os.environ)
     registration = registry.register(GROUP, member, {"boot": boot})
     over = threading.Event()
@@ -52,4 +53,4 @@ def hold(member: str, boot: str) -> None:
 
 
 if __name__ == "__main__":
-    hold(*sys.argv[1:])
+    main()

@@ -3,17 +3,22 @@
 import json
 import os
 import signal
-import subprocess
-import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from dts_tools.lab.processes import find
 from dts_tools.lab.until import until
+from tests.forks import ROOT, Program
 
-ROOT = Path(__file__).parents[2]
+MEMBER = Program(
+    "member",
+    "tests.registries.member_process:main",
+    "tests.registries.member_process",
+    "common.registries.zookeeper.registry",
+)
 WITHIN = 45.0
 
 
@@ -22,14 +27,10 @@ class MemberProcess:
 
     def __init__(self, told: Path, member: str, boot: str, settings: Mapping[str, str]) -> None:
         self._told = told
-        with told.open("wb") as out:
-            self._process = subprocess.Popen(
-                [sys.executable, "-m", "tests.registries.member_process", member, boot],
-                env={"PATH": os.environ["PATH"], **settings},
-                cwd=ROOT,
-                stdin=subprocess.PIPE,
-                stdout=out,
-            )
+        reading, writing = os.pipe()
+        self._stdin = os.fdopen(writing, "wb")
+        with told.open("wb") as out, os.fdopen(reading):
+            self._process = MEMBER.start([member, boot], settings, ROOT, out.fileno(), 2, reading)
 
     def events(self, event: str) -> list[dict[str, Any]]:
         """Return all events of a kind so far."""
@@ -47,15 +48,14 @@ class MemberProcess:
     def freeze(self) -> None:
         """Stop all of its threads before returning."""
         os.kill(self._process.pid, signal.SIGSTOP)
-        os.waitid(os.P_PID, self._process.pid, os.WSTOPPED)
+        until(lambda: (process := find(self._process.pid)) and process.frozen(), every=0.001)
 
     def thaw(self) -> None:
         os.kill(self._process.pid, signal.SIGCONT)
 
     def close(self) -> None:
         """Let it end normally, without waiting."""
-        assert self._process.stdin
-        self._process.stdin.close()
+        self._stdin.close()
 
     def end(self) -> None:
         self.close()

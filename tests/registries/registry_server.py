@@ -35,7 +35,10 @@ class RegistryServer:
     at_the_end: ExitStack
 
     def handle(self, session: float | None = None) -> Registry:
-        registry = registry_by({**self.settings, "DTS_SESSION": str(session)} if session else self.settings)
+        """Without `session`, it has a long one, but renews it as often as a short one."""
+        registry = registry_by({**self.settings, "DTS_SESSION": str(session or LONG_SESSION)})
+        if not session:
+            registry._pace = lambda: SESSION / 8  # type: ignore[attr-defined]
         self.at_the_end.callback(registry.close)
         return registry
 

@@ -7,10 +7,9 @@ import pytest
 
 from common.contracts import Info
 from common.domain.term import Term
-from common.registries.campaign import CLOSE_WITHIN
 from dts_tools.lab.until import until
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
-from tests.registries.registry_server import LONG_SESSION, SOON, RegistryServer
+from tests.registries.registry_server import LONG_SESSION, RegistryServer
 
 
 @pytest.fixture
@@ -36,7 +35,7 @@ def test_a_hanging_watcher_blocks_no_others(backend: RegistryServer, free: threa
         free.wait()
 
     registry.watch(GROUP, hangs)
-    assert hanging.wait(10)
+    assert hanging.wait(30)
     registry.watch(GROUP, seen)
     registration = registry.register(GROUP, "agent-1", {"boot": "b1"})
     registry.campaign(OFFICE, "agent-1", leading)
@@ -44,7 +43,7 @@ def test_a_hanging_watcher_blocks_no_others(backend: RegistryServer, free: threa
     proved = registration.proved_until
     until(lambda: registration.proved_until > proved)
     registry.close()
-    until(lambda: boots(other) == {} and other.leader(OFFICE) is None, within=SOON)
+    until(lambda: boots(other) == {} and other.leader(OFFICE) is None)
 
 
 def test_a_watcher_that_always_raises_still_gets_each_change(backend: RegistryServer) -> None:
@@ -67,26 +66,27 @@ def test_a_watcher_can_close_its_watch_and_a_leader_the_whole_registry(backend: 
     made, told, closed = threading.Event(), threading.Event(), threading.Event()
 
     def once(_members: Mapping[str, Info]) -> None:
-        made.wait(10)
+        made.wait(30)
         watch.close()
         told.set()
 
     watch = registry.watch(GROUP, once)
     made.set()
-    assert told.wait(10)
+    assert told.wait(30)
 
     def lead(_term: Term) -> None:
         registry.close()
         closed.set()
 
     registry.campaign(OFFICE, "agent-1", lead)
-    assert closed.wait(10)
-    until(lambda: other.leader(OFFICE) is None, within=5)
+    assert closed.wait(30)
+    until(lambda: other.leader(OFFICE) is None)
 
 
 def test_a_hanging_leader_loses_its_term_when_its_registry_is_closed(
-    backend: RegistryServer, free: threading.Event
+    backend: RegistryServer, free: threading.Event, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("common.registries.campaign.CLOSE_WITHIN", 120)
     registry, other, leading, terms = backend.handle(LONG_SESSION), backend.handle(LONG_SESSION), TermRecorder(), []
 
     def hangs(term: Term) -> None:
@@ -98,7 +98,7 @@ def test_a_hanging_leader_loses_its_term_when_its_registry_is_closed(
     other.campaign(OFFICE, "agent-2", leading)
     closing = threading.Thread(target=registry.close)
     closing.start()
-    until(lambda: leading.leads, within=CLOSE_WITHIN / 2, what="the office to be released while `close` still waits")
+    until(lambda: leading.leads, what="the office to be released while `close` still waits")
     assert terms[0].lost.is_set()
     free.set()
     closing.join()

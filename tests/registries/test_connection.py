@@ -7,7 +7,7 @@ import pytest
 from common.domain.errors import Unavailable
 from common.registries.zookeeper.client import _Connection
 from dts_tools.lab.until import until
-from tests.registries.observers import GROUP
+from tests.registries.observers import GROUP, boots
 from tests.registries.registry_server import RegistryServer
 
 
@@ -26,7 +26,7 @@ def test_a_request_before_the_connection_waits_for_it(
     with pytest.raises(Unavailable):
         registry.members(GROUP)
     begin.set()
-    until(lambda: registry.members(GROUP) == {})
+    until(lambda: boots(registry) == {})
 
 
 def test_a_failed_connection_is_started_again(in_zookeeper: RegistryServer, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -39,5 +39,5 @@ def test_a_failed_connection_is_started_again(in_zookeeper: RegistryServer, monk
 
     monkeypatch.setattr(_Connection, "zk_loop", at_first_not)
     registry = in_zookeeper.handle()
-    assert gave_up.wait(10)
-    until(lambda: registry.members(GROUP) == {})
+    assert gave_up.wait(30)
+    until(lambda: boots(registry) == {})

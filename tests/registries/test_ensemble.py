@@ -32,7 +32,7 @@ def test_if_the_ensemble_loses_its_leader_members_stay_and_a_scheduler_leads_wit
     ensemble: Cluster, backend: RegistryServer, fault: str, cure: str
 ) -> None:
     seen, everybody = WatchRecorder(), [TermRecorder() for _ in range(3)]
-    registries = [backend.handle() for _ in everybody]
+    registries = [backend.handle(SESSION) for _ in everybody]
     registrations = [
         registry.register(GROUP, f"agent-{number}", {"boot": f"b{number}"})
         for number, registry in enumerate(registries)

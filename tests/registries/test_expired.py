@@ -9,7 +9,7 @@ from kazoo.client import KazooClient
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots, led_one_after_the_other
-from tests.registries.registry_server import SESSION, RegistryServer
+from tests.registries.registry_server import RegistryServer
 
 
 def expire(registry: ZooKeeperRegistry, hosts: str) -> None:
@@ -25,8 +25,8 @@ def expire(registry: ZooKeeperRegistry, hosts: str) -> None:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(zk._connection, "_connect", later)
-        thief = KazooClient(hosts, client_id=session, timeout=SESSION)
-        thief.start(timeout=10)
+        thief = KazooClient(hosts, client_id=session, timeout=30)
+        thief.start(timeout=30)
         assert dropped.wait(30)
         thief.stop()
         thief.close()

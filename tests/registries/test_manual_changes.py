@@ -14,7 +14,7 @@ from common.domain.term import Term
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
-from tests.registries.registry_server import LONG_SESSION, RegistryServer, raw_client
+from tests.registries.registry_server import LONG_SESSION, SESSION, RegistryServer, raw_client
 
 RUBBISH = (b"", b"\xff\xfe\x00", b'{"boot":', b'["boot"]', b"1" * 5000, b"[" * 50_000, b'{"boot": {"b1": []}}')
 
@@ -163,7 +163,7 @@ def test_a_key_of_another_type_is_waited_for(in_redis: RegistryServer, redis_of:
     redis = redis_of("real").client()  # type: ignore[operator]
     redis.set(f"office:{OFFICE}", "rubbish")
     redis.set(f"registry:{GROUP}", "rubbish")
-    registry, leading, seen = in_redis.handle(), TermRecorder(), WatchRecorder()
+    registry, leading, seen = in_redis.handle(SESSION), TermRecorder(), WatchRecorder()
     registry.register(GROUP, "agent-1", {"boot": "b1"})
     registry.watch(GROUP, seen)
     registry.campaign(OFFICE, "agent-1", leading)

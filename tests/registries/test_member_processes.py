@@ -1,12 +1,11 @@
 """Processes that are members and leaders are frozen, killed and replaced. The others notice in time."""
 
-import time
-
 import pytest
 
 from common.contracts import Registry
 from common.registries.watching import POLL_INTERVAL
 from dts_tools.lab.until import until
+from tests.background import passed
 from tests.registries.member_processes import StartMember
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots
 from tests.registries.registry_server import LONG_SESSION, SESSION, SOON, RegistryServer
@@ -21,6 +20,7 @@ def nobody_leads_and_nobody_is_there(registry: Registry) -> bool:
     return registry.leader(OFFICE) is None and not registry.members(GROUP)
 
 
+@pytest.mark.timed
 def test_a_frozen_process_disappears_in_time_and_finds_its_term_lost_afterwards(
     backend: RegistryServer, start: StartMember
 ) -> None:
@@ -43,7 +43,7 @@ def test_a_frozen_process_disappears_in_time_and_finds_its_term_lost_afterwards(
 
 
 def test_a_frozen_process_that_was_replaced_stays_away(backend: RegistryServer, start: StartMember) -> None:
-    other, session = backend.handle(LONG_SESSION), 10
+    other, session = backend.handle(LONG_SESSION), 40
     frozen = start("agent-1", "b1", DTS_SESSION=str(session))
     frozen.told("proved")
     frozen.freeze()
@@ -56,6 +56,7 @@ def test_a_frozen_process_that_was_replaced_stays_away(backend: RegistryServer, 
     assert boots(other) == {"agent-1": "b2"}
 
 
+@pytest.mark.timed
 def test_a_killed_process_disappears_in_time(backend: RegistryServer, start: StartMember) -> None:
     other, leading = backend.handle(LONG_SESSION), TermRecorder()
     killed = start("agent-1", "b1")
@@ -74,10 +75,11 @@ def test_a_process_that_ends_disappears_at_once(backend: RegistryServer, start: 
     ending.told("proved")
     other.campaign(OFFICE, "agent-2", leading)
     ending.close()
-    until(lambda: leading.leads and boots(other) == {}, within=5)
+    until(lambda: leading.leads and boots(other) == {})
     assert ending.told("lost")["at"] < leading.began[0]
 
 
+@pytest.mark.timed
 def test_of_two_processes_with_the_same_id_the_later_one_stays(backend: RegistryServer, start: StartMember) -> None:
     other, seen = backend.handle(LONG_SESSION), WatchRecorder()
     earlier = start("agent-1", "b1")
@@ -87,7 +89,6 @@ def test_of_two_processes_with_the_same_id_the_later_one_stays(backend: Registry
     later = start("agent-1", "b2")
     later.told("proved")
     earlier.told("unproved")
-    over = time.monotonic() + SESSION
-    until(lambda: time.monotonic() > over)
+    passed(SESSION)
     assert seen.told == [{"agent-1": "b1"}, {"agent-1": "b2"}]
     assert not later.events("unproved")

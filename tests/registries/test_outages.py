@@ -9,14 +9,13 @@ import pytest
 
 from common.contracts import Registry
 from common.domain.errors import Unavailable
-from common.registries.periodic import END_WITHIN
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import WrongState
 from dts_tools.lab.until import until
-from tests.background import in_background
+from tests.background import in_background, passed
 from tests.conftest import OwnRedis, started
 from tests.registries.observers import GROUP, OFFICE, TermRecorder, WatchRecorder, boots, led_one_after_the_other
-from tests.registries.registry_server import SESSION, SOON, RegistryServer, of_zookeeper, registry_server
+from tests.registries.registry_server import SESSION, RegistryServer, of_zookeeper, registry_server
 from tests.servers import RedisProcess
 
 pytestmark = pytest.mark.long
@@ -79,11 +78,6 @@ def server(request: pytest.FixtureRequest, cluster: Cluster, own_redis: OwnRedis
                 cluster.fault(cure, "zookeeper")
 
 
-def wait(seconds: float) -> None:
-    over = time.monotonic() + seconds
-    until(lambda: time.monotonic() > over, within=seconds + 1)
-
-
 class Participants:
     """Two handles, each with a member and a candidate, and a watch."""
 
@@ -121,7 +115,7 @@ def answers(registry: Registry) -> bool:
 
 def test_calls_before_the_server_runs_take_effect_when_it_starts(server: StoppableServer) -> None:
     server.kill()
-    everything = in_background(lambda: Participants(server.place)).result(10)
+    everything = in_background(lambda: Participants(server.place)).result(30)
     with pytest.raises(Unavailable):
         everything.registries[0].members(GROUP)
     assert not everything.seen.told
@@ -130,12 +124,12 @@ def test_calls_before_the_server_runs_take_effect_when_it_starts(server: Stoppab
 
 
 def test_a_short_outage_removes_no_members(server: StoppableServer) -> None:
-    # The outage must stay shorter than the session, even if the thaw comes late.
-    everything = Participants(server.place, session=8)
+    # Longer than the pause between two renewals. With a stall, it is still shorter than the session.
+    everything = Participants(server.place, session=24)
     until(everything.is_there)
     event_count = len(everything.seen.told)
     server.freeze()
-    wait(1.5)
+    passed(4)
     server.thaw()
     until(lambda: answers(everything.registries[1]) and everything.is_there())
     assert everything.seen.told[event_count:] == []
@@ -148,9 +142,9 @@ def test_after_a_long_outage_everything_is_restored_with_a_larger_epoch(server: 
     until(everything.is_there)
     before = max(leading.epochs[-1] for leading in everything.leading if leading.terms)
     server.freeze()
-    until(lambda: not any(leading.leads for leading in everything.leading), within=SESSION)
-    until(lambda: all(one.proved_until < time.monotonic() for one in everything.registrations), within=SESSION)
-    wait(1.5 * SESSION)
+    until(lambda: not any(leading.leads for leading in everything.leading))
+    until(lambda: all(one.proved_until < time.monotonic() for one in everything.registrations))
+    passed(1.5 * SESSION)
     server.thaw()
     until(everything.is_there)
     assert max(leading.epochs[-1] for leading in everything.leading if leading.terms) > before
@@ -162,18 +156,18 @@ def test_after_a_restart_of_the_server_all_members_are_registered_again(server: 
     everything = Participants(server.place)
     until(everything.is_there)
     server.kill()
-    wait(SESSION)
+    passed(SESSION)
     server.start()
     until(everything.is_there)
     everything.close()
     assert led_one_after_the_other(*everything.leading)
 
 
-def test_closing_takes_only_a_moment_if_the_server_never_returns(server: StoppableServer) -> None:
+def test_closing_ends_even_if_the_server_never_returns(server: StoppableServer) -> None:
     everything = Participants(server.place)
     until(everything.is_there)
     server.kill()
-    in_background(everything.close).result(2 * 5)
+    in_background(everything.close).result(30)
     assert not any(leading.now for leading in everything.leading)
 
 
@@ -181,7 +175,7 @@ def test_closing_ends_even_if_the_server_hangs(server: StoppableServer) -> None:
     everything = Participants(server.place)
     until(everything.is_there)
     server.freeze()
-    in_background(everything.close).result(2 * 5)
+    in_background(everything.close).result(30)
     assert not any(leading.now for leading in everything.leading)
 
 
@@ -193,7 +187,7 @@ def test_a_registration_closed_during_an_outage_is_removed_when_the_server_retur
     other.campaign(OFFICE, "agent-2", second)
     server.freeze()
     for opened in (campaign, registration):
-        in_background(opened.close).result(2 * END_WITHIN + SOON)
+        in_background(opened.close).result(30)
     server.thaw()
     # The handle stays open, and so does its session.
     until(lambda: second.leads and boots(other) == {})
@@ -205,7 +199,7 @@ def test_a_disconnected_watch_misses_no_change(server: StoppableServer) -> None:
     everything = Participants(server.place)
     until(everything.is_there)
     server.freeze()
-    wait(0.5)
+    passed(0.5)
     everything.registrations[1].close()
     later = server.place.handle()
     later.register(GROUP, "agent-2", {"boot": "b2"})

@@ -23,7 +23,7 @@ def caller(
     server = shared_servers("real")
     server.empty()
     home = tmp_path_factory.mktemp("home")
-    with closing(AgentProcess(server.url, home, 1, slots=1, lease=30, cgroups=cgroups)) as agent:
+    with closing(AgentProcess(server.url, home, 1, slots=1, cgroups=cgroups)) as agent:
         agent.ready()
         yield Caller(server.client())
         agent.term()

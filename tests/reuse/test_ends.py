@@ -73,6 +73,7 @@ def untouched(caller: Caller) -> Any:
     return caller.value(PROBE, reuse=False)
 
 
+@pytest.mark.parametrize("cgroups", ["auto"], indirect=True)
 @pytest.mark.long
 @pytest.mark.parametrize("code", ENDS.values(), ids=list(ENDS))
 def test_a_call_ends_as_without_reuse_and_the_next_one_notices_nothing(

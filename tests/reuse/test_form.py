@@ -1,6 +1,6 @@
 """`reuse` in the console's form."""
 
-from stage5_ops.console.fields import form_values, submission_of
+from stage5_ops.system.pages.fields import form_values, submission_of
 
 FORM = {"type": "CALL", "content": "shop:charge", "reuse": "worker"}
 

@@ -10,13 +10,13 @@ from tests.conftest import OwnRedis
 from tests.reuse.calls import Caller, Family
 from tests.stage1.conftest import StartAgent
 from tests.stage1.processes import end, gone
-from tests.stage1.test_fence import boot_of
 
 pytestmark = pytest.mark.long
-LEASE = 2
 
 
-@pytest.mark.parametrize("fault", ["frozen", "killed", "fence killed", "both killed"])
+@pytest.mark.parametrize(
+    "fault", [pytest.param("frozen", marks=pytest.mark.timed), "killed", "fence killed", "both killed"]
+)
 def test_all_workers_have_ended_before_the_next_attempt(
     own_redis: OwnRedis,
     agents: StartAgent,
@@ -24,19 +24,23 @@ def test_all_workers_have_ended_before_the_next_attempt(
     fault: str,
 ) -> None:
     server = own_redis()
-    caller, agent, family = Caller(server.client()), agents(server.url, lease=LEASE).ready(), Family(tmp_path)
-    boot, idle, used = boot_of(caller), caller.worker(env={"OTHER": "1"}), caller.worker()
+    caller, family = Caller(server.client()), Family(tmp_path)
+    agent = agents(server.url, lease=3 if fault == "frozen" else 60).ready()
+    boot, idle, used = caller.boot(), caller.worker(env={"OTHER": "1"}), caller.worker()
     task_id = caller.start(family.code)
     pids = [idle, *family.pids()]
     assert pids[-1] == used
 
     faults = {"frozen": agent.freeze, "fence killed": agent.process.kill, "both killed": agent.kill}
     faults.get(fault, lambda: agent.body.send(signal.SIGKILL))()
-    if fault != "both killed":
-        until(lambda: boot_of(caller) != boot, every=0.001)
+    if fault == "frozen":
+        until(lambda: caller.boot() != boot, every=0.001)
         assert [pid for pid in pids if not gone(pid)] == []
+    else:
+        until(lambda: fault == "both killed" or all(map(gone, pids)))
+        caller.expire_lease()
     if fault in ("fence killed", "both killed"):
-        agents(server.url, lease=LEASE)
+        agents(server.url)
 
     (task,) = caller.succeeded(task_id)
     assert (task.attempt, task.lost) == (2, 1)
@@ -50,7 +54,7 @@ def test_an_agent_without_a_fence_ends_its_workers_when_it_loses_its_lease(
 ) -> None:
     server = own_redis()
     caller, family = Caller(server.client()), Family(tmp_path)
-    agents(server.url, lease=LEASE, fenced=False).ready()
+    agents(server.url, fenced=False).ready()
     idle, _ = caller.worker(env={"OTHER": "1"}), caller.worker()
     caller.start(family.code)
     # Without a fence, nothing can find the daemon.

@@ -16,7 +16,7 @@ from dts_tools.lab.until import until
 from tests.archives import local_variables
 from tests.joined.servers import Site
 from tests.reuse.calls import PID, Family, call_of
-from tests.server.running import OWN_USER
+from tests.server.running import OWN_USER, QUICK
 from tests.stage1.processes import gone
 from tests.users.agents import SYSTEM_PYTHON
 
@@ -124,7 +124,21 @@ def test_files_and_needed_results_belong_to_their_call(client: Client, tmp_path:
     assert value(client, "value = [os.getpid(), os.getenv('TASK_NEEDS')]") == [*workers, None]
 
 
-def test_in_an_outage_only_the_worker_of_a_call_that_waits_lives_on(site: Site, client: Client, tmp_path: Path) -> None:
+@pytest.fixture
+def impatient(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Site, Client]]:
+    """A server with short leases, and its client."""
+    with Site(tmp_path_factory.mktemp("site"), QUICK) as site:
+        agent = site.start().join("app1")
+        with site.client() as client:
+            yield site, client
+        agent.stop()
+
+
+@pytest.mark.timed
+def test_in_an_outage_only_the_worker_of_a_call_that_waits_lives_on(
+    impatient: tuple[Site, Client], tmp_path: Path
+) -> None:
+    site, client = impatient
     family, go = Family(tmp_path), tmp_path / "go"
     used = value(client, PID, on_agent_lost="wait")
     requeued = client.submit(**call_of(family.code)).task_id
@@ -144,4 +158,6 @@ def test_in_an_outage_only_the_worker_of_a_call_that_waits_lives_on(site: Site, 
         1,
         "before\nafter\n",
     )
-    assert client.wait(requeued, 60).attempt == 2
+    # Attempt 2 is taken back without a start if the agent has not renewed its lease by then.
+    again = client.wait(requeued, 60)
+    assert (again.status, again.attempt in (2, 3)) == ("SUCCESS", True)

@@ -12,7 +12,8 @@ from common.clock import SystemClock
 from common.domain.errors import Unanswered, Unavailable
 from common.domain.ids import IdGenerator
 from common.registries.memory import MemoryBroker, MemoryRegistry
-from common.rpc.client import Providers, RpcClient, RpcConnection
+from common.rpc.client import Providers, RpcClient
+from common.rpc.connections import RpcConnection
 from common.rpc.providers import provider_addresses, provider_group, register_provider
 from common.rpc.server import RpcServer
 from dts_tools.lab.until import until
@@ -39,7 +40,7 @@ class PatientConnection(RpcConnection):
 class RecordingClient:
     """A caller, and the connections that it opened. `within` does not apply to the address `patient_with`."""
 
-    def __init__(self, *addresses: str, within: float = 5.0, patient_with: str = "") -> None:
+    def __init__(self, *addresses: str, within: float = 30, patient_with: str = "") -> None:
         self._patient_with = patient_with
         self.addresses: Sequence[str] = addresses
         self.dialled: list[str] = []
@@ -48,7 +49,7 @@ class RecordingClient:
     def _dial(self, address: str) -> RpcConnection:
         self.dialled.append(address)
         kind = PatientConnection if address == self._patient_with else RpcConnection
-        return kind(address, SECRET, SERVICE, 5)
+        return kind(address, SECRET, SERVICE, 30)
 
     def ask(self, method: str = "who", *, again: bool = True, **arguments: Any) -> Any:
         return self.caller.call(method, arguments, again=again)
@@ -80,18 +81,18 @@ def test_a_busy_provider_gets_fewer_calls(serve: Serve, released: threading.Even
 
     def hang(_: Any) -> None:
         begun.set()
-        released.wait(20)
+        released.wait(60)
 
     slow, quick = serve(who=lambda _: "slow", hang=hang), serve(who=lambda _: "quick", hang=hang)
     many = RecordingClient(slow.address)
     with closing(many):
         busy = threading.Thread(target=lambda: many.ask("hang"), daemon=True)
         busy.start()
-        assert begun.wait(5)
+        assert begun.wait(30)
         many.addresses = [slow.address, quick.address]
         assert {many.ask() for _ in range(6)} == {"quick"}
         released.set()
-        busy.join(5)
+        busy.join(30)
 
 
 def test_a_missing_provider_costs_no_call(serve: Serve) -> None:
@@ -111,7 +112,7 @@ def test_without_any_provider_nothing_was_carried_out() -> None:
 def test_without_a_registered_provider_the_error_says_what_to_do() -> None:
     with (
         closing(RecordingClient()) as many,
-        pytest.raises(Unavailable, match="start one: python -m stage4_api manager"),
+        pytest.raises(Unavailable, match="If the server is starting, try again"),
     ):
         many.ask()
 
@@ -119,7 +120,7 @@ def test_without_a_registered_provider_the_error_says_what_to_do() -> None:
 def test_after_a_lost_answer_a_repeatable_call_goes_to_another_provider(
     serve: Serve, released: threading.Event
 ) -> None:
-    hung = serve(who=lambda _: released.wait(20))
+    hung = serve(who=lambda _: released.wait(60))
     (well,) = named(serve, "b")
     many = RecordingClient(hung.address, well.address, within=0.3, patient_with=well.address)
     with closing(many):
@@ -133,7 +134,7 @@ def test_after_a_lost_answer_other_calls_report_that_they_may_have_been_carried_
 
     def hang(_: Any) -> None:
         asked.append(1)
-        released.wait(20)
+        released.wait(60)
 
     first, second = serve(do=hang), serve(do=hang)
     with closing(RecordingClient(first.address, second.address, within=0.3)) as many, pytest.raises(Unanswered):
@@ -144,10 +145,10 @@ def test_after_a_lost_answer_other_calls_report_that_they_may_have_been_carried_
 def test_a_second_unavailable_provider_does_not_hide_that_the_first_may_have_acted(
     serve: Serve, released: threading.Event
 ) -> None:
-    hung = serve(who=lambda _: released.wait(20))
+    hung = serve(who=lambda _: released.wait(60))
     many = RecordingClient(hung.address, within=0.3)
     with closing(many):
-        many.caller._mark_suspect(GONE, Unavailable("it was away before"))  # so that it is called last
+        many.caller._pool._mark_suspect(GONE, Unavailable("it was away before"))  # so that it is called last
         many.addresses = [hung.address, GONE]
         with pytest.raises(Unanswered):
             many.ask()
@@ -175,7 +176,7 @@ def test_a_stopping_provider_loses_no_calls(
     until(lambda: len(answers) > seen + 50)
     stop.set()
     for thread in threads:
-        thread.join(5)
+        thread.join(30)
         assert not thread.is_alive()
     assert {many.ask(again=False) for _ in range(20)} == {"b"}
 
@@ -191,6 +192,7 @@ def test_connections_to_a_restarted_provider_are_not_reused(serve: Serve) -> Non
         assert not raised.value.may_have_happened
 
 
+@pytest.mark.long
 def test_fifty_threads_share_the_connections(two: tuple[RecordingClient, list[RpcServer]]) -> None:
     many, _ = two
     answers: list[Any] = []

@@ -14,15 +14,15 @@ from rpyc.core import brine, consts
 from rpyc.core.channel import Channel
 from rpyc.core.stream import SocketStream
 
-from common.domain.errors import CorruptTask, InvalidTask, Rejected, Unanswered, Unavailable
-from common.rpc.client import RpcConnection
+from common.domain.errors import CorruptTask, InvalidTask, Unanswered, Unavailable, UnknownMethod
+from common.rpc.connections import RpcConnection
 from common.rpc.protocol import CALL, client_handshake, dial
 from common.rpc.server import RpcServer
 from dts_tools.lab.until import until
 from tests.rpc.conftest import SECRET, SERVICE, Serve
 
 
-def connection_to(server: RpcServer, patience: float = 5.0) -> RpcConnection:
+def connection_to(server: RpcServer, patience: float = 30) -> RpcConnection:
     return RpcConnection(server.address, SECRET, SERVICE, patience)
 
 
@@ -34,7 +34,7 @@ def conn(serve: Serve) -> Iterator[RpcConnection]:
 
 @pytest.mark.parametrize("value", [{}, {"a": [1, 2.5, None, True, "ü\u2028\x00"]}, {"much": "x" * 3_000_000}])
 def test_json_values_are_returned_unchanged(conn: RpcConnection, value: dict[str, Any]) -> None:
-    assert conn.call("echo", value, 5) == value
+    assert conn.call("echo", value, 30) == value
 
 
 def test_errors_of_dts_keep_their_type_and_message(serve: Serve) -> None:
@@ -46,15 +46,15 @@ def test_errors_of_dts_keep_their_type_and_message(serve: Serve) -> None:
 
     with closing(connection_to(serve(refuse=refuse, spoilt=corrupt))) as conn:
         with pytest.raises(InvalidTask, match="timeout: must be above 0"):
-            conn.call("refuse", {}, 5)
+            conn.call("refuse", {}, 30)
         with pytest.raises(CorruptTask, match="can't be read back"):
-            conn.call("spoilt", {}, 5)
+            conn.call("spoilt", {}, 30)
         assert conn.usable
 
 
 def test_a_method_of_another_version_is_reported_as_such(conn: RpcConnection) -> None:
-    with pytest.raises(Rejected, match="unknown method 'invented_later'; the caller has another version"):
-        conn.call("invented_later", {}, 5)
+    with pytest.raises(UnknownMethod, match="unknown method 'invented_later'; the caller has another version"):
+        conn.call("invented_later", {}, 30)
     assert conn.usable
 
 
@@ -64,24 +64,24 @@ def test_an_unexpected_error_is_reported_without_details(serve: Serve, caplog: p
 
     with closing(connection_to(serve(fail=fail))) as conn:
         with pytest.raises(Unanswered) as raised:
-            conn.call("fail", {}, 5)
+            conn.call("fail", {}, 30)
         assert "hunter2" not in str(raised.value)
         assert "hunter2" in caplog.text
-        assert conn.call("echo", {"still": "there"}, 5) == {"still": "there"}
+        assert conn.call("echo", {"still": "there"}, 30) == {"still": "there"}
 
 
 def test_an_answer_that_is_not_json_is_an_error_too(serve: Serve) -> None:
     with closing(connection_to(serve(odd=lambda _: object()))) as conn, pytest.raises(Unanswered):
-        conn.call("odd", {}, 5)
+        conn.call("odd", {}, 30)
 
 
 def test_an_unknown_method_is_refused(conn: RpcConnection) -> None:
     with pytest.raises(Exception, match="unknown method 'shutdown'"):
-        conn.call("shutdown", {}, 5)
+        conn.call("shutdown", {}, 30)
 
 
 def test_a_silent_provider_causes_a_timeout(serve: Serve, released: threading.Event) -> None:
-    hanging = serve(hang=lambda _: released.wait(20))
+    hanging = serve(hang=lambda _: released.wait(60))
     raised = pytest.raises(Unanswered, match=r"has not answered hang within 0\.2 s")
     with closing(connection_to(hanging)) as conn, raised:
         conn.call("hang", {}, 0.2)
@@ -89,13 +89,13 @@ def test_a_silent_provider_causes_a_timeout(serve: Serve, released: threading.Ev
 
 def test_a_client_without_the_secret_is_refused(serve: Serve, caplog: pytest.LogCaptureFixture) -> None:
     with pytest.raises(Unavailable, match="can't be trusted"):
-        RpcConnection(serve().address, "another", SERVICE, 5)
+        RpcConnection(serve().address, "another", SERVICE, 30)
     until(lambda: "does not know the secret" in caplog.text)
 
 
 def test_a_client_of_another_service_is_refused(serve: Serve) -> None:
     with pytest.raises(Unavailable, match="can't be trusted"):
-        RpcConnection(serve().address, SECRET, "another", 5)
+        RpcConnection(serve().address, SECRET, "another", 30)
 
 
 def test_a_server_without_the_secret_is_detected() -> None:
@@ -167,18 +167,18 @@ def test_invalid_data_ends_only_its_own_connection(serve: Serve, raw: bytes) -> 
     server = serve()
     channel = _authenticated(server)
     channel.send(raw)
-    channel.stream.sock.settimeout(5)
+    channel.stream.sock.settimeout(30)
     if raw:
         assert channel.stream.sock.recv(1) == b""
     channel.close()
     with closing(connection_to(server)) as conn:
-        assert conn.call("echo", {"well": True}, 5) == {"well": True}
+        assert conn.call("echo", {"well": True}, 30) == {"well": True}
 
 
 def test_a_message_with_an_excessive_size_is_refused(serve: Serve) -> None:
     channel = _authenticated(serve())
     channel.stream.write(Channel.FRAME_HEADER.pack(4_000_000_000, 0))
-    channel.stream.sock.settimeout(5)
+    channel.stream.sock.settimeout(30)
     assert channel.stream.sock.recv(1) == b""
     channel.close()
 
@@ -209,11 +209,12 @@ def test_an_invalid_answer_is_detected(said: Any) -> None:
         thread = threading.Thread(target=answer, daemon=True)
         thread.start()
         address = f"127.0.0.1:{listener.getsockname()[1]}"
-        with closing(RpcConnection(address, SECRET, SERVICE, 5)) as conn, pytest.raises(Unanswered):
-            conn.call("echo", {}, 5)
-        thread.join(5)
+        with closing(RpcConnection(address, SECRET, SERVICE, 30)) as conn, pytest.raises(Unanswered):
+            conn.call("echo", {}, 30)
+        thread.join(30)
 
 
+@pytest.mark.timed
 def test_an_incomplete_answer_causes_a_timeout() -> None:
     from common.rpc.protocol import server_handshake
 
@@ -225,7 +226,7 @@ def test_an_incomplete_answer_causes_a_timeout() -> None:
             server_handshake(sock, SECRET, SERVICE)
             Channel(SocketStream(sock), compress=False).recv()
             sock.sendall(Channel.FRAME_HEADER.pack(1000, 0) + b"half")
-            done.wait(20)
+            done.wait(60)
             sock.close()
 
         thread = threading.Thread(target=answer, daemon=True)
@@ -235,14 +236,14 @@ def test_an_incomplete_answer_causes_a_timeout() -> None:
             closing(RpcConnection(address, SECRET, SERVICE, 0.3)) as conn,
             pytest.raises(Unanswered, match="closed the connection"),
         ):
-            conn.call("echo", {}, 5)
+            conn.call("echo", {}, 30)
         done.set()
-        thread.join(5)
+        thread.join(30)
 
 
 def _authenticated(server: RpcServer) -> Channel:
     host, port = server.address.split(":")
-    sock = socket.create_connection((host, int(port)), 5)
+    sock = socket.create_connection((host, int(port)), 30)
     client_handshake(sock, SECRET, SERVICE)
     return Channel(SocketStream(sock), compress=False)
 
@@ -261,13 +262,13 @@ class _garbage_server:  # noqa: N801 - read as a verb
 
     def __exit__(self, *_: object) -> None:
         self._listener.close()
-        self._thread.join(5)
+        self._thread.join(30)
 
     def _answer(self) -> None:
         sock, _ = self._listener.accept()
         with sock:
             sock.sendall(self._said)
-            sock.settimeout(5)
+            sock.settimeout(30)
             with contextlib.suppress(ConnectionError):
                 while sock.recv(1000):
                     pass

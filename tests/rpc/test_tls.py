@@ -12,7 +12,7 @@ import pytest
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, Unavailable
 from common.process.service import ServiceHost
-from common.rpc.client import RpcConnection
+from common.rpc.connections import RpcConnection
 from common.rpc.server import RpcServer
 from common.transports.tls import Tls
 from dts_tools.lab.cluster.fault_proxy import FaultProxy
@@ -48,7 +48,7 @@ def serving(ours: CertificateFiles) -> Tls:
 
 
 def line(address: str, tls: ssl.SSLContext | None) -> RpcConnection:
-    return RpcConnection(address, SECRET, SERVICE, 5.0, tls)
+    return RpcConnection(address, SECRET, SERVICE, 30, tls)
 
 
 def test_large_values_are_transferred_and_encrypted(start: Start, ours: CertificateFiles) -> None:
@@ -76,20 +76,21 @@ def test_a_provider_with_another_name_is_refused(start: Start, ours: Certificate
         line(f"localhost:{other.address.rpartition(':')[2]}", Tls("rpc", ca=ours.ca).client())
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_a_client_without_tls_is_refused(start: Start, ours: CertificateFiles) -> None:
     server = start(serving(ours))
     with pytest.raises(Unavailable, match="can't be trusted"):
-        line(server.address, None)
+        RpcConnection(server.address, SECRET, SERVICE, 1)
     with closing(line(server.address, Tls("rpc", ca=ours.ca).client())) as opened:
-        assert opened.call("echo", {"after": "it"}, 5) == {"after": "it"}
+        assert opened.call("echo", {"after": "it"}, 30) == {"after": "it"}
 
 
 def test_with_a_ca_a_manager_accepts_only_clients_with_a_certificate(start: Start, ours: CertificateFiles) -> None:
     both = Tls("rpc", ours.ca, ours.certificate, ours.key)
     server = start(both)
     with closing(line(server.address, both.client())) as opened:
-        assert opened.call("echo", {}, 5) == {}
+        assert opened.call("echo", {}, 30) == {}
     with pytest.raises(Unavailable):
         line(server.address, Tls("rpc", ca=ours.ca).client())
 
@@ -107,7 +108,7 @@ def test_a_stopping_server_closes_its_connections(start: Start, ours: Certificat
         assert opened.usable
         server.close()
         with pytest.raises(Unavailable):
-            opened.call("echo", {}, 5)
+            opened.call("echo", {}, 30)
     with pytest.raises(OSError, match="refused"), closing(socket.create_connection(("127.0.0.1", _port(server)))):
         pass
 

@@ -11,9 +11,6 @@ from tests.runners.world import Visitor, World
 
 @pytest.fixture
 def world(redis: Redis, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
-    for limit in ("WITHIN", "IN_TROUBLE"):
-        # On a busy machine, pages would otherwise show an error.
-        monkeypatch.setattr(f"stage5_ops.console.caching_service.{limit}", 60.0)
     # A stream without output then sends its second part at once.
     monkeypatch.setattr("stage4_api.api.output.KEEPALIVE_EVERY", 0.0)
     made = World(redis, tmp_path)

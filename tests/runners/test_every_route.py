@@ -3,6 +3,7 @@
 The routes come from the running application. roles.txt says who may use each, apart from the code that decides it.
 """
 
+import io
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -10,8 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from stage5_ops.runners.rules import PAGES, ROUTES
+from stage5_ops.console.security import FORM
+from stage5_ops.system.runners.rules import PAGES, ROUTES
 from tests.runners.world import MARK, Seen, Visitor, World
+from tests.stage5.console.conftest import ORIGIN
 
 LIVE = {"X-Live": "1", "X-Live-Since": "0"}
 MAY = {
@@ -98,7 +101,7 @@ def test_every_route_and_page_has_a_rule(world: World) -> None:
 def test_each_caller_is_admitted_where_its_role_is_listed_and_nowhere_else(
     world: World, caller: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stage5_ops.webhooks.routes.REFUSAL_TAKES", 0.0)
+    monkeypatch.setattr("stage5_ops.automation.webhooks.routes.REFUSAL_TAKES", 0.0)
     visitor, listed, wrong = Visitor(world, caller), roles(), []
     for endpoint, path, object_id in requests(world):
         if str(endpoint) == "POST /login":
@@ -163,3 +166,21 @@ def test_a_viewer_sees_what_is_hidden_from_the_runner(world: World) -> None:
     paths = [f"/api/v1/tasks/{one}{part}" for one in world.own["task"] for part in ("", "/explain")]
     shown = set(re.findall(rf"{MARK}-(\w+)", "".join(viewer.call(path).text for path in paths)))
     assert shown >= {"command", "env", "directory", "label", "limit", "secret", "agent", "reason", "step"}
+
+
+# Werkzeug does not close the file of an upload that it has cut off.
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+@pytest.mark.parametrize("chunked", [False, True])
+def test_nothing_reads_a_large_body_from_a_caller_without_a_token(world: World, chunked: bool) -> None:
+    largest = {"POST /api/v1/hooks/<jobId>": 1_048_576}
+    client, too_much = world.app.test_client(), []
+    part = b'--b\r\nContent-Disposition: form-data; name="a"; filename="a"\r\n\r\n' + b"x" * 2_000_000 + b"\r\n--b--"
+    for one in endpoints(world):
+        if one.method == "POST" or "anyone" in roles()[str(one)]:
+            body, kind = io.BytesIO(part), "multipart/form-data; boundary=b" if one.is_page else "application/json"
+            length = {"CONTENT_LENGTH": "", "HTTP_TRANSFER_ENCODING": "chunked", "wsgi.input_terminated": True}
+            request = {"input_stream": body, "content_type": kind, "environ_overrides": length if chunked else {}}
+            answer = client.open(one.path_of("report"), method=one.method, headers={"Origin": ORIGIN}, **request)
+            if answer.status_code == 500 or body.tell() > 1 + largest.get(str(one), FORM if one.is_page else 16_384):
+                too_much.append(str(one))
+    assert too_much == []

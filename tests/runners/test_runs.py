@@ -6,8 +6,9 @@ from itertools import islice
 import pytest
 
 from common.domain.errors import InvalidTask
+from common.domain.result import Reason, Result, failure
 from common.domain.status import Status
-from stage5_ops.jobs.starting import JobStarter
+from stage5_ops.automation.jobs.starting import JobStarter
 from tests.runners.world import MARK, Visitor, World
 
 RUNS = "/api/v1/jobs/report/runs"
@@ -94,6 +95,46 @@ def test_queries_that_name_foreign_objects_find_nothing(world: World, runner: Vi
     assert MARK not in "".join(one.text for one in answers).replace(task, "").replace(workflow, "")
 
 
+@pytest.mark.parametrize(
+    ("result", "shown"),
+    [
+        (failure(Reason.EXIT_CODE, "exit code 3; ran as the user zebra", exit_code=3), "exit code 3"),
+        (failure(Reason.EXIT_CODE, "exit code 127: the task has a PATH, /zebra", exit_code=127), "exit code 127"),
+        (failure(Reason.SIGNAL, "ended by SIGTERM; its processes met zebra", exit_code=143), "ended by SIGTERM"),
+        (failure(Reason.TIMEOUT, "stopped; ran as the user zebra"), "stopped at its time limit of 3600 s"),
+        (Result(Status.SUCCESS, error="warning: zebra has no output"), "an operator can see the details"),
+    ],
+)
+def test_an_error_has_only_how_the_run_ended(world: World, runner: Visitor, result: Result, shown: str) -> None:
+    task_id = world.start("report")
+    world.redis.hset(world.keys.task(task_id), mapping={"input": "none", "withheld": "zebra-step"})
+    world.ends(world.run(task_id), result)
+    assert MARK in Visitor(world, "viewer").call(f"/api/v1/tasks/{task_id}").json["error"]
+    assert runner.call(f"/api/v1/tasks/{task_id}").json["error"] == shown
+    assert MARK not in runner.call("/api/v1/tasks").text + runner.page(f"/tasks/{task_id}").text
+
+
+def test_an_approval_does_not_say_who_wrote_the_job(world: World, runner: Visitor) -> None:
+    world.put("report-approved", task={"content": "true"}, approval={})
+    key = world.keys.task(task_id := world.start("report-approved"))
+    names = {"writtenBy": ["zebra-author"], "scheduledBy": ["zebra-author"]}
+    world.redis.hset(key, "approval", json.dumps(json.loads(str(world.redis.hget(key, "approval"))) | names))
+    seen = runner.call(f"/api/v1/tasks/{task_id}")
+    assert (seen.json["job"]["approval"]["state"], MARK in seen.text) == ("waiting", False)
+
+
+def test_the_definition_of_a_foreign_step_can_be_neither_read_nor_guessed(world: World, runner: Visitor) -> None:
+    step = world.own["task"][-1]
+    world.prints(world.run(step), "working")
+    task = runner.call(f"/api/v1/tasks/{step}").json
+    assert (task["name"], list(task["tags"]), task["timeout"]) == ("step", ["workflow"], 3600)
+    search = "/api/v1/tasks:search?grep=working&"
+    for guess in ("name=zebra", "search=zebra-na", "tag=team:zebra-tag", "job=zebra-part"):
+        assert step not in runner.call(f"/api/v1/tasks?{guess}").text + runner.call(search + guess).text, guess
+    for shown in ("name=step", "job=report-nested"):
+        assert (listed(runner, shown), step in runner.call(search + shown).text) == ([step], True)
+
+
 def test_cancelling_many_tasks_leaves_foreign_ones_alone(world: World, runner: Visitor) -> None:
     own, foreign = world.own["task"][3], world.foreign["task"][3]
     answer = runner.call("/api/v1/tasks:cancel", "POST", {"taskIds": [foreign, own, "none"]})
@@ -109,10 +150,11 @@ def test_a_damaged_foreign_task_is_not_found(world: World, runner: Visitor) -> N
 
 
 def test_the_console_of_a_runner_has_only_jobs_and_no_alarms(world: World, runner: Visitor) -> None:
-    world.service.around = {"unplaceable": {"count": 7}}
-    assert 'class="alarm"><strong>Tasks that' in Visitor(world, "viewer").page("/").text
+    world.service.around = {"leader": None, "schedulers": []}
+    world.service.find_problems(world.store)
+    assert 'class="alarm"><strong>No scheduler' in Visitor(world, "viewer").page("/").text
     page = runner.page("/").text
-    assert "Tasks that" not in page
+    assert [text for text in ("No scheduler", "/problems", "DTS_NOTIFY_URL") if text in page] == []
     assert page.partition('<nav id="menu"')[2].partition("</nav>")[0].count("<a ") == 1
 
 

@@ -22,10 +22,10 @@ from common.process.tokens import Role, append_token, new_token
 from common.registries.redis_lease import RedisLeaseRegistry
 from common.store.attempts import Deferral
 from stage4_api.api.app import create_app
-from stage5_ops.console.blueprint import add_to
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.metrics.api import routes as metric_routes
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.system.metrics.api import routes as metric_routes
+from stage5_ops.system.pages.blueprint import add_to
 from tests.secrets.conftest import add_keyring
 from tests.stage5.console.conftest import ORIGIN, ConsoleBackend
 
@@ -110,7 +110,8 @@ class World(ConsoleBackend):
         self.service.put_schedule("zebra-schedule", Schedule.of({"cron": "0 0 1 1 *", "task": PRIVATE}), "zebra-author")
         steps = {"zebra-step": PRIVATE, "middle": {"job": "report", "needs": ["zebra-step"]}}
         assert self.service.submit_workflow("outer", Workflow.of({"tasks": steps}), "api-1/somebody").answer.done
-        self.put("report-nested", workflow={"tasks": {"step": {"job": "zebra-job"}}})
+        self.put("zebra-part", task=PRIVATE | {"name": "zebra-name", "tags": {"team": "zebra-tag"}, "timeout": 77})
+        self.put("report-nested", workflow={"tasks": {"step": {"job": "zebra-part"}}})
         self.own["task"] += ["outer.middle", f"{self.start('report-nested')}.step"]
         self.foreign["task"] += ["zebra-task", "outer.zebra-step"]
         self.foreign["workflow"].append("outer")

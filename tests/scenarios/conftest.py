@@ -13,6 +13,8 @@ from dts_tools.lab.stages import StageSpec, stage
 
 SHARING_A_PROCESS = {"DTS_LEASE": "5", "DTS_SESSION": "5"}
 """All roles wait for one lock of Python. On a busy machine, they would miss the short leases of a demo."""
+LONG_LEASES = {"DTS_LEASE": "60", "DTS_SESSION": "60"}
+"""For tests that wait for no lease to end."""
 
 
 @pytest.fixture(autouse=True)
@@ -44,6 +46,6 @@ def profile(request: pytest.FixtureRequest, binary_of: Callable[[str], Path]) ->
 @pytest.fixture
 def inside(spec: StageSpec, scenario: Scenario) -> Iterator[InProcessWorld]:
     """A system in this process, without servers, which is the fastest."""
-    with private_world(spec, IN_PROCESS, {**scenario.settings, **SHARING_A_PROCESS}) as running:
+    with private_world(spec, IN_PROCESS, {**scenario.settings, **LONG_LEASES}) as running:
         assert isinstance(running, InProcessWorld)
         yield running

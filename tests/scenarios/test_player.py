@@ -95,20 +95,14 @@ def test_a_step_that_stops_or_starts_something_is_private_automatically() -> Non
 @pytest.mark.long
 def test_the_commands_of_a_killed_agent_end_with_it_and_run_again(inside: InProcessWorld) -> None:
     hang = Push("hang", "[ $TASK_ATTEMPT -gt 1 ] || exec sleep 600")
-    player(inside, RecordingAudience()).play(
-        [
-            Beat("run", Do(hang), Claim("runs", process("hang", 1, lives=True)), look=()),
-            Beat(
-                "kill", Disrupt(InjectFault("kill", "agent-1")), Claim("gone", process("hang", 1, lives=False)), look=()
-            ),
-            Beat(
-                "start",
-                Do(InjectFault("start", "agent-1")),
-                Claim("again", fields("hang", status="SUCCESS", attempt="2")),
-                look=(),
-            ),
-        ]
+    run = Beat("run", Do(hang), Claim("runs", process("hang", 1, lives=True)), look=())
+    kill = Beat(
+        "kill", Disrupt(InjectFault("kill", "agent-1")), Claim("gone", process("hang", 1, lives=False)), look=()
     )
+    player(inside, RecordingAudience()).play([run, kill])
+    inside.redis.delete("agent:agent-1")
+    again = Claim("again", fields("hang", status="SUCCESS", attempt="2"))
+    player(inside, RecordingAudience()).play([Beat("start", Do(InjectFault("start", "agent-1")), again, look=())])
     assert observer_of(inside).look().member("agent-1")
 
 

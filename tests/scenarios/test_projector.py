@@ -2,16 +2,21 @@
 
 import http.client
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
 import pytest
+from click.testing import CliRunner
 
+from dts_tools.cli.root import root
+from dts_tools.demo.engine.api_endpoint import ApiEndpoint
 from dts_tools.demo.engine.in_process import InProcessWorld
 from dts_tools.demo.engine.scenario import Scenario
 from dts_tools.demo.projector.projector import open_projector
+from dts_tools.demo.projector.recording import Recorder
 from dts_tools.demo.projector.view import ProjectorView
 from dts_tools.lab.stages import StageSpec
 from tests.scenarios.recording import observer_of, player
@@ -87,6 +92,31 @@ def test_only_its_own_page_may_use_it(projector: Projector) -> None:
     assert projector.ask("../") == 404
     assert projector.ask("en.toml") == 404
     assert projector.keys == [" "]
+
+
+def test_a_recording_has_the_stops_of_a_lesson_but_no_folder_or_token(
+    inside: InProcessWorld, spec: StageSpec, scenario: Scenario
+) -> None:
+    inside.api = ApiEndpoint(token="private-token")
+    recorder = Recorder(spec, scenario, "en", inside, observer_of(inside).look)
+    with recorder.watching():
+        player(inside, recorder).play(scenario.beats[:1])
+        recorder.doing(f"cat {inside.home}/log private-token </script>", hurts=True)
+    [recording] = re.findall(r'id="recording">(.*?)</script>', recorder.html())
+    changes = json.loads(recording)["changes"]
+    assert [change["waits"] for change in changes if change.get("waits")] == ["next", "next", "guess", "over"]
+    assert "cat .dts/log $DTS_API_TOKEN </script>" in str(changes)
+    assert inside.home.name not in recording
+
+
+@pytest.mark.parametrize(
+    ("options", "advice"),
+    [("a.html --web", "leave out --web"), ("a.mp4", "ends in .html"), ("no/such/a.html", "create that folder")],
+)
+def test_a_recording_that_cannot_work_is_refused_before_the_demo_starts(options: str, advice: str) -> None:
+    done = CliRunner().invoke(root, ["demo", "1", "--record", *options.split()])
+    assert done.exit_code == 2
+    assert advice in done.output
 
 
 def _states(document: dict[str, Any]) -> dict[str, str]:

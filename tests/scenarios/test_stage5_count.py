@@ -13,7 +13,7 @@ from dts_tools.lab.stages import load_stages
 from stage5_ops.scenario import SCENARIO
 from tests.scenarios.recording import RecordingAudience, player
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.timed]
 
 COUNT = next(beat for beat in SCENARIO.beats if beat.id == "count")
 

@@ -12,17 +12,16 @@ from tests.scenarios.conftest import SHARING_A_PROCESS
 from tests.scenarios.recording import RecordingAudience, player
 from tests.shared_stage import stage_on_shared_servers
 
-LESSONS = [number for number, spec in load_stages().items() if spec.scenario]
+pytestmark = [pytest.mark.long, pytest.mark.timed]
+
+# tests/lesson/test_demo.py plays stage 1 on its server, which is the same in both profiles.
+LATER = [number for number, spec in load_stages().items() if spec.scenario and number != "1"]
 HURTS_NO_SERVER = "4"
-LONG = [
-    # Without ZooKeeper and Kafka, stage 1 has the same servers in both profiles.
-    *((number, "real") for number in LESSONS[1:] if number != HURTS_NO_SERVER),
+RUNS = [
+    *((number, "real") for number in LATER if number != HURTS_NO_SERVER),
+    *((number, "embedded") for number in LATER),
     # Within this process: the stage with one role, and one with all roles.
     *((number, IN_PROCESS) for number in ("1", "4")),
-]
-RUNS = [
-    *((number, "embedded") for number in LESSONS),
-    *(pytest.param(number, profile, marks=pytest.mark.long) for number, profile in LONG),
 ]
 
 
@@ -31,7 +30,6 @@ def test_all_claims_are_true_and_all_gaps_exist(number: str, profile: str) -> No
     _check_lesson(load_stages()[number], profile)
 
 
-@pytest.mark.long
 def test_all_claims_of_a_lesson_that_hurts_no_server_are_true_on_shared_ones(
     plain_topics: Callable[[str], str],
 ) -> None:

@@ -5,14 +5,14 @@ from dts_tools.demo.engine.snapshot import TopicSnapshot
 from dts_tools.demo.engine.worlds import IN_PROCESS, private_world
 from dts_tools.lab.stages import stage
 from dts_tools.lab.until import until
-from tests.scenarios.conftest import SHARING_A_PROCESS
+from tests.scenarios.conftest import LONG_LEASES
 from tests.scenarios.recording import observer_of
 
 PATIENCE = 60.0
 
 
 def test_reports_wait_in_their_topic_while_no_manager_reads_it() -> None:
-    with private_world(stage("3"), IN_PROCESS, SHARING_A_PROCESS) as world:
+    with private_world(stage("3"), IN_PROCESS, LONG_LEASES) as world:
         observer = observer_of(world)
 
         def status() -> TopicSnapshot:

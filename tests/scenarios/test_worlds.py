@@ -1,5 +1,6 @@
 """The private system of a scenario leaves nothing behind."""
 
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -12,39 +13,25 @@ from dts_tools.demo.engine.worlds import IN_PROCESS, AttachedWorld, private_worl
 from dts_tools.demo.probes.members import process
 from dts_tools.lab.errors import NoSuchMember, NoSuchStage, WrongState
 from dts_tools.lab.stages import SERVERS_ONLY, StageSpec
+from tests.scenarios.conftest import LONG_LEASES
 from tests.scenarios.recording import RecordingAudience, player
 
 HANG = Beat("hang", Do(Push("hang", "sleep 600")), Claim("runs", process("hang", 1, lives=True)), look=())
-KILL = Beat("kill", Disrupt(InjectFault("kill", "agent-1")), look=())
 
 
 # With other servers, the same code removes the cluster.
 @pytest.mark.long
 @pytest.mark.parametrize("profile", [IN_PROCESS, "embedded"], indirect=True)
-@pytest.mark.parametrize("beats", [[], [HANG], [HANG, KILL]], ids=["idle", "at work", "killed at work"])
+@pytest.mark.parametrize("victim", ["agent-1", "nobody"], ids=["killed at work", "an error at work"])
 def test_nothing_is_left_after_the_block(
-    spec: StageSpec,
-    scenario: Scenario,
-    profile: str,
-    beats: list[Beat],
-    monkeypatch: pytest.MonkeyPatch,
-    tmp_path: Path,
+    spec: StageSpec, scenario: Scenario, profile: str, victim: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    with private_world(spec, profile, scenario.settings) as world:
-        player(world, RecordingAudience()).play(beats)
-    assert list(tmp_path.iterdir()) == []
-    assert task_processes(tmp_path) == []
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("profile", [IN_PROCESS, "embedded"], indirect=True)
-def test_after_an_error_in_the_block_nothing_is_left(
-    spec: StageSpec, scenario: Scenario, profile: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    with pytest.raises(NoSuchMember), private_world(spec, profile, scenario.settings) as world:
-        player(world, RecordingAudience()).play([HANG, Beat("odd", Disrupt(InjectFault("kill", "agent-7")), look=())])
+    with (
+        pytest.raises(NoSuchMember) if victim == "nobody" else nullcontext(),
+        private_world(spec, profile, {**scenario.settings, **LONG_LEASES}) as world,
+    ):
+        player(world, RecordingAudience()).play([HANG, Beat("kill", Disrupt(InjectFault("kill", victim)), look=())])
     assert list(tmp_path.iterdir()) == []
     assert task_processes(tmp_path) == []
 

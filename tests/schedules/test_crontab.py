@@ -6,8 +6,8 @@ from pathlib import Path, PurePath
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.schedules.crontab import CrontabEntry, parse_crontab
-from common.domain.schedules.crontab_users import system_by_place
+from dts_tools.crontab.parsing import CrontabEntry, parse_crontab
+from dts_tools.crontab.users import system_by_place
 
 CRONTAB = """\
 # m h dom mon dow command

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from common.domain.schedules.crontab import parse_crontab
-from common.domain.schedules.crontab_plan import ImportOptions, ImportPlan, plan_import
+from dts_tools.crontab.parsing import parse_crontab
+from dts_tools.crontab.plan import ImportOptions, ImportPlan, plan_import
 
 ALL, SMALL, REPORT = "0 1 * * * /opt/backup --all", "0 2 * * * /opt/backup --small", "0 3 * * * /opt/report"
 

@@ -15,12 +15,12 @@ from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.service.store_service import StoreService
 from common.store.attempts import Assignment
 from common.store.leases import Leases
-from stage5_ops.secrets.gate import SecretGate
-from stage5_ops.secrets.key_file import add_keys, new_key
-from stage5_ops.secrets.keyring import Keyring
-from stage5_ops.secrets.models import SecretChange
-from stage5_ops.secrets.operations import StoreSecrets
-from stage5_ops.secrets.vault import Vault
+from stage5_ops.access.secrets.gate import SecretGate
+from stage5_ops.access.secrets.key_file import add_keys, new_key
+from stage5_ops.access.secrets.keyring import Keyring
+from stage5_ops.access.secrets.models import SecretChange
+from stage5_ops.access.secrets.operations import StoreSecrets
+from stage5_ops.access.secrets.vault import Vault
 from tests.stage4.api.conftest import ApiBackend, api, make_api
 
 __all__ = ["api", "make_api"]

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.until import until
-from tests.joined.servers import Site, site  # noqa: F401
+from tests.joined.servers import Site
 from tests.live_files import files_with
 
 VALUE = "Zq7-correct/horse+battery"
@@ -14,7 +14,8 @@ OWN_MEMORY = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" /dev/shm && e
 
 
 @pytest.mark.long
-def test_live_output_is_masked_and_the_next_boot_removes_the_files_of_a_crash(site: Site) -> None:  # noqa: F811
+def test_live_output_is_masked_and_the_next_boot_removes_the_files_of_a_crash(own_site: Site) -> None:
+    site = own_site
     agent, memory = site.agent("db1"), site.home / "memory"
     memory.mkdir()
     agent.wrapper = [*OWN_MEMORY, str(memory)]
@@ -32,6 +33,7 @@ def test_live_output_is_masked_and_the_next_boot_removes_the_files_of_a_crash(si
     assert masked == ["***", "***"]
     file = memory / Path(path).relative_to("/dev/shm")
     agent.kill()
+    site.end_lease(agent)
     assert file.read_text() == VALUE
     site.wait_for(agent.run())
 

@@ -2,10 +2,12 @@
 
 import json
 import logging
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 
 from common.clock import SystemClock
 from common.domain.audit import AuditQuery
@@ -14,7 +16,8 @@ from common.process.tokens import Role, append_token, new_token
 from dts_client.errors import BadSetting
 from dts_client.http import Http
 from dts_client.secrets import check_confidential
-from stage5_ops.secrets.transport import is_confidential
+from dts_tools.cli.root import root
+from stage5_ops.access.secrets.transport import is_confidential
 from tests.secrets.conftest import VALUE, Manager
 from tests.stage4.api.conftest import ApiClient, MakeApi
 from tests.stage5.console.conftest import Browser, ConsoleApp
@@ -143,3 +146,15 @@ def test_a_refused_form_says_why_and_has_no_value(
     assert says in page.text.partition('role="alert"')[2].partition("</p>")[0]
     assert VALUE not in page.text
     assert backend.value("db") == "the-first-value"
+
+
+@pytest.mark.parametrize(
+    ("prefix", "advice"),
+    [("", "there is no secret 'db'; a new one needs a value"), ("/old", "this API has no secrets")],
+)
+def test_a_command_tells_a_missing_secret_from_an_api_without_secrets(
+    backend: Manager, prefix: str, advice: str
+) -> None:
+    with closing(ConsoleApp(backend.service, Settings.load({}, api_listen="127.0.0.1:0"))) as app:
+        env = {"DTS_API_URL": app.serve() + prefix}
+        assert advice in CliRunner().invoke(root, ["secret", "allow", "db", "--any-task"], env=env).stderr

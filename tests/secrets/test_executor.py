@@ -15,11 +15,11 @@ import pytest
 
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import Reason, Result
-from common.domain.secret_values import SecretValues
+from common.domain.stage5.secret_values import SecretValues
 from common.domain.task import Task
-from stage5_ops.secrets.agent import files
-from stage5_ops.secrets.agent.executor import SecretsExecutor
-from stage5_ops.secrets.agent.wiring import owner_of
+from stage5_ops.agents.secrets import files
+from stage5_ops.agents.secrets.executor import SecretsExecutor
+from stage5_ops.agents.secrets.wiring import owner_of
 from tests.executors.conftest import Attempt, Content, task_of
 from tests.live_files import files_with
 from tests.users.agents import SYSTEM_PYTHON, Agent, open_folder

@@ -16,7 +16,7 @@ from common.domain.task import Submission
 from common.domain.tracing import Caller, called_by
 from common.strategies.lookup import load_strategies
 from stage2_zk.scheduler.placement import Placement
-from stage5_ops.secrets.placement import SecretLabels
+from stage5_ops.access.secrets.placement import SecretLabels
 from tests.secrets.conftest import BOOT, VALUE, Manager
 from tests.stage4.api.conftest import ApiClient
 

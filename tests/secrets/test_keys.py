@@ -8,10 +8,10 @@ import pytest
 from redis import Redis
 
 from common.domain.errors import BadSetting, Unanswered
-from stage5_ops.secrets import rotation
-from stage5_ops.secrets.key_file import add_keys, read_keys
-from stage5_ops.secrets.server import ensure_key_file
-from stage5_ops.secrets.store import SecretError, SecretStore
+from stage5_ops.access.secrets import rotation
+from stage5_ops.access.secrets.key_file import add_keys, read_keys
+from stage5_ops.access.secrets.server import ensure_key_file
+from stage5_ops.access.secrets.store import SecretError, SecretStore
 from tests.secrets.conftest import VALUE, Manager, key_file
 
 

@@ -1,9 +1,7 @@
 """Searches everything that a whole system stores, sends and shows for the value of a secret."""
 
 import json
-import re
 import secrets
-import subprocess
 import zipfile
 from base64 import b64encode
 from collections.abc import Callable, Iterator
@@ -22,12 +20,14 @@ from dts_client import Client
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
+from tests import patience
 from tests.executors.test_spans import Collector, collector
 from tests.joined.servers import JoinedAgent
 from tests.live_files import contents_of
 from tests.secrets.conftest import key_file
-from tests.server.running import PROGRAM
 from tests.shared_stage import on_shared_servers
+from tests.stage5.console.login import log_in
+from tests.stage5.processes import run_dts
 
 __all__ = ["collector"]
 
@@ -83,17 +83,10 @@ def shown(url: str, token: str) -> dict[str, bytes]:
         answers = [
             pool.request("GET", f"{url}/api/v1{one}", headers={"Authorization": f"Bearer {token}"}) for one in paths
         ]
-        login = pool.request("GET", f"{url}/login")
-        form = {"token": token, "form_key": re.findall(r'name="form_key" value="([^"]+)"', login.data.decode())[0]}
-        headers = {"Cookie": _cookies(login), "Origin": url}
-        entered = pool.request_encode_body("POST", f"{url}/login", form, headers, encode_multipart=False)
-        pages = [pool.request("GET", url + one, headers={"Cookie": _cookies(entered)}) for one in PAGES]
+        session = {"Cookie": log_in(url.removeprefix("http://"), token)}
+        pages = [pool.request("GET", url + one, headers=session) for one in PAGES]
     assert {one.status for one in (*answers, *pages)} == {200}
     return {"API": b"".join(one.data for one in answers), "console": b"".join(one.data for one in pages)}
-
-
-def _cookies(response: urllib3.BaseHTTPResponse) -> str:
-    return "; ".join(one.partition(";")[0] for one in response.headers.getlist("Set-Cookie"))
 
 
 @pytest.mark.long
@@ -103,7 +96,7 @@ def test_the_value_reaches_tasks_on_both_kinds_of_agent_and_nothing_else(
     binary_of("real")
     value, home, signals = f"pw-{secrets.token_hex(12)}", tmp_path / "home", tmp_path / "signals"
     signals.mkdir()
-    env = {"DTS_SECRET_KEYS": str(key_file(tmp_path / "keys")), **VERBOSE}
+    env = {"DTS_SECRET_KEYS": str(key_file(tmp_path / "keys")), **VERBOSE, **patience.SETTINGS}
     with (
         on_shared_servers(server_address, home, "5", RoleCounts(1, 1, 1, 1), env) as cluster,
         JoinedAgent("far", tmp_path / "far", VERBOSE) as joined,
@@ -133,7 +126,7 @@ def test_the_value_reaches_tasks_on_both_kinds_of_agent_and_nothing_else(
         until(lambda: b"joined" in (got := collector.got.SerializeToString()) and b"direct" in got, within=60)
         places |= shown(url, token) | {"traces": collector.got.SerializeToString(), "Kafka": b"".join(topics(cluster))}
         known = {name: cluster.environment[name] for name in ("DTS_REDIS_URL", "DTS_NAMESPACE")}
-        subprocess.run([PROGRAM, "backup", tmp_path / "backup"], env=known, check=True, capture_output=True)
+        run_dts(["backup", tmp_path / "backup"], known, tmp_path).check_returncode()
         with zipfile.ZipFile(tmp_path / "backup") as backup:
             places["backup"] = b"".join(map(backup.read, backup.namelist()))
         redis.save()

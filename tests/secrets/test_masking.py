@@ -14,10 +14,10 @@ import pytest
 
 from common.domain.result import Result
 from common.domain.status import Status
-from stage5_ops.secrets.agent import patterns
-from stage5_ops.secrets.agent.forms import SHORTEST_MASKED, is_masked, printed_forms
-from stage5_ops.secrets.agent.output import MaskedOutput
-from stage5_ops.secrets.agent.results import ResultMasker
+from stage5_ops.access.secrets.forms import SHORTEST_MASKED, is_masked, printed_forms
+from stage5_ops.agents.secrets import patterns
+from stage5_ops.agents.secrets.output import MaskedOutput
+from stage5_ops.agents.secrets.results import ResultMasker
 
 VALUE = "pä55 w/rd'\"\\<&>?~密"
 KEY = "-----BEGIN KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQEFAASC\n  BKcwggSjAgEAAoIBAQC7\nend\n"

@@ -1,23 +1,20 @@
 """A receiver in a secret, and hidden URLs, with a real server and a joined agent."""
 
 import json
-import re
-import ssl
 from collections.abc import Iterator
 from typing import Any
-from urllib.parse import urlencode
-from urllib.request import HTTPCookieProcessor, HTTPSHandler, ProxyHandler, Request, build_opener
 
 import pytest
 import urllib3
 
 from common.domain.notify import check_notify
 from dts_tools.lab.until import until
-from stage5_ops.notifications.delivery.secret_receivers import parse_receiver
-from stage5_ops.notifications.delivery.signing import parse_secrets, signature_headers
+from stage5_ops.automation.notifications.delivery.secret_receivers import parse_receiver
+from stage5_ops.automation.notifications.delivery.signing import parse_secrets, signature_headers
 from tests.joined.servers import Site
 from tests.live_files import files_with
 from tests.notifications.receiver import WebhookReceiver, receiving
+from tests.stage5.console.login import log_in
 
 KEY = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 FAILS = {"content": "exit 3"}
@@ -49,13 +46,6 @@ def test_a_secret_receiver_has_a_name_and_no_headers_beside_it() -> None:
         check_notify({"url": "secret:ops", "headers": {"X-Forwarded-Host": "other"}})
 
 
-@pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("site"), {"DTS_NOTIFY_NETWORKS": "127.0.0.1"}) as made:
-        made.start().join("a1")
-        yield made
-
-
 @pytest.fixture
 def receiver() -> Iterator[WebhookReceiver]:
     with receiving() as started:
@@ -70,17 +60,8 @@ def call(site: Site, method: str, path: str, body: Any = None) -> Any:
 
 def console_pages(site: Site, token: str, *paths: str) -> list[str]:
     """Log in to the console, and return these pages."""
-    browser = build_opener(
-        HTTPCookieProcessor(), ProxyHandler({}), HTTPSHandler(context=ssl.create_default_context(cafile=site.ca))
-    )
-
-    def load(path: str, **form: str) -> str:
-        sent = Request(site.url + path, urlencode(form).encode() or None, {"Origin": site.url})
-        with browser.open(sent, timeout=30) as page:
-            return str(page.read().decode())
-
-    load("/login", **dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', load("/login"))), token=token)
-    return [load(path) for path in paths]
+    session = {"Cookie": log_in(site.url.removeprefix("http://"), token)}
+    return [urllib3.request("GET", site.url + path, headers=session).data.decode() for path in paths]
 
 
 def tried(site: Site, about: str) -> dict[str, Any]:
@@ -115,15 +96,15 @@ def test_a_secret_gives_the_url_the_headers_and_the_key_and_is_stored_nowhere(
 
 @pytest.mark.long
 def test_a_secret_for_some_jobs_notifies_only_of_their_runs(site: Site, receiver: WebhookReceiver) -> None:
-    call(site, "PUT", "secrets/sales", {"value": receiver.url, "jobs": ["report*"]})
+    call(site, "PUT", "secrets/sales", {"value": receiver.url, "jobs": ["digest*"]})
     notify = {"notify": "secret:sales"}
-    call(site, "PUT", "jobs/report", {"task": FAILS | notify})
-    call(site, "PUT", "jobs/reports", {"workflow": {"tasks": {"a": FAILS}, **notify}})
+    call(site, "PUT", "jobs/digest", {"task": FAILS | notify})
+    call(site, "PUT", "jobs/digests", {"workflow": {"tasks": {"a": FAILS}, **notify}})
 
-    task = call(site, "POST", "jobs/report/runs", {})["taskId"]
-    workflow = call(site, "POST", "jobs/reports/runs", {})["workflowId"]
+    task = call(site, "POST", "jobs/digest/runs", {})["taskId"]
+    workflow = call(site, "POST", "jobs/digests/runs", {})["workflowId"]
     refusals = [
-        site.request("POST", "/api/v1/tasks", FAILS | notify | {"name": "report"}),
+        site.request("POST", "/api/v1/tasks", FAILS | notify | {"name": "digest"}),
         site.request("POST", "/api/v1/workflows", {"tasks": {"a": FAILS}, **notify}),
         site.request("PUT", "/api/v1/schedules/s", {"every": "1d", "task": FAILS, **notify}),
     ]

@@ -5,8 +5,6 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -14,27 +12,18 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.until import until
-from stage5_ops.secrets.key_file import read_keys
-from stage5_ops.server.children import die_with
-from tests.joined.machines import SERVER, Network
+from stage5_ops.access.secrets.key_file import read_keys
+from stage5_ops.base.children import die_with
+from tests.joined.machines import SERVER, Network, run_nginx
 from tests.joined.servers import Site
 from tests.secrets.conftest import VALUE, key_file
-from tests.server.running import PROGRAM, ServerProcess
+from tests.server.running import QUICK, ServerProcess
 
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("site")) as started:
-        started.start().join("db1", "role=db")
-        yield started
-
-
 def dts(site: Site, line: str, given: str = "", code: int = 0) -> str:
-    done = site.server.run(*line.split(), given=given)
-    assert done.returncode == code, done.stdout + done.stderr
-    return done.stdout + done.stderr
+    return site.server.succeeds(*line.split(), given=given, code=code)
 
 
 def arrives(site: Site, name: str, value: str) -> bool:
@@ -54,6 +43,13 @@ def test_only_a_single_line_loses_its_newline_and_an_argument_is_no_value(site: 
     assert "pin\tremoved" in dts(site, "secret remove pin")
 
 
+def test_a_run_that_leaves_its_secret_in_an_artifact_has_a_warning(site: Site) -> None:
+    with site.client() as client:
+        client.put_secret("left", VALUE, any_task=True)
+        task = client.wait(client.submit('env > "$TASK_ARTIFACTS/env.txt"', secrets={"A": "left"}).task_id, 60)
+    assert [warning.kind for warning in task.warnings] == ["secret-in-artifact"]
+
+
 def test_a_task_waits_for_an_agent_that_may_have_its_secret(site: Site) -> None:
     dts(site, "secret set web --any-task --label role=web", VALUE)
     dts(site, "submit --task-id waits --secret PASSWORD=web true")
@@ -63,16 +59,17 @@ def test_a_task_waits_for_an_agent_that_may_have_its_secret(site: Site) -> None:
         assert client.wait("waits", 60).status == "SUCCESS"
 
 
-def test_a_running_task_outlasts_the_server_and_its_secret(site: Site, tmp_path: Path) -> None:
-    with site.client() as client:
+@pytest.mark.timed
+def test_a_running_task_outlasts_the_server_and_its_secret(tmp_path: Path) -> None:
+    with Site(tmp_path, QUICK) as site, site.start().client() as client:
+        agent = site.join("db1")
         client.put_secret("once", VALUE, any_task=True)
         script = f"touch {tmp_path}/runs; until [ -e {tmp_path}/stop ]; do sleep 0.1; done"
         task_id = client.submit(script, secrets={"A": "once"}, on_agent_lost="wait").task_id
         until((tmp_path / "runs").exists, within=60)
         client.remove_secret("once")
         site.server.kill()
-        log = site.home / "db1" / "log"
-        until(lambda: "lease lost" in log.read_text(), within=60)
+        until(lambda: "lease lost" in agent.log, within=60)
         site.start()
         # No other task starts until the agent has asked again for this one.
         assert client.wait(client.submit("true").task_id, 60).status == "SUCCESS"
@@ -115,15 +112,15 @@ def test_no_value_crosses_a_network_without_tls(tmp_path: Path) -> None:
         network.add("far")
 
         def run(machine: str, url: str, *words: str) -> str:
-            command, env = [*network.on(machine), str(PROGRAM), *words], site.server.env | {"DTS_API_URL": url}
-            done = subprocess.run(command, env=env, input=VALUE, capture_output=True, text=True, check=False)
+            done = network.dts(machine, words, site.server.env | {"DTS_API_URL": url}, VALUE)
             return done.stdout + done.stderr
 
         near, plain = ("server", "http://127.0.0.1:8080"), ("far", f"http://{SERVER}:8080")
         assert "the value was not sent" in run(*plain, "secret", "set", "db")
         assert "may be used by any task" in run(*near, "secret", "set", "db", "--any-task")
         # A proxy on the agent's machine, which forwards its requests over the network as they are.
-        with forwarding(network, tmp_path / "proxy"):
+        forwarding = f"server {{ listen 127.0.0.1:8080; location / {{ proxy_pass http://{SERVER}:8080; }} }}"
+        with run_nginx(tmp_path / "proxy", forwarding, network.on("far")):
             agent = site.agent("far")
             agent.wrapper = network.on("far")
             site.wait_for(
@@ -144,7 +141,7 @@ while True:
 CALLER = f"""
 from common.domain.errors import Rejected
 from common.domain.tracing import Caller, called_by
-from common.rpc.client import RpcConnection
+from common.rpc.connections import RpcConnection
 from common.rpc.privacy import SECRET, is_on_this_machine
 line = RpcConnection("{SERVER}:7000", "s", "test", 30)
 print(is_on_this_machine(line.address), line.call("exposed", {{}}, 30))
@@ -171,19 +168,3 @@ def test_rpc_without_tls_is_only_private_within_a_machine() -> None:
             finally:
                 manager.kill()
     assert (near, far) == (["True", "False", "True"], ["False", "True", "True", "refused"])
-
-
-@contextmanager
-def forwarding(network: Network, home: Path) -> Iterator[None]:
-    home.mkdir()
-    folders = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    server = f"listen 127.0.0.1:8080; location / {{ proxy_pass http://{SERVER}:8080; }}"
-    main = "daemon off; master_process off; pid pid; events {}"
-    (home / "nginx.conf").write_text(f"{main} http {{ access_log off; {folders} server {{ {server} }} }}")
-    command = [*network.on("far"), "nginx", "-p", str(home), "-c", "nginx.conf", "-e", "errors"]
-    with subprocess.Popen(command, preexec_fn=partial(die_with, os.getpid())) as process:  # noqa: PLW1509
-        try:
-            until(lambda: network.listening("far"), within=30, what="nginx")
-            yield
-        finally:
-            process.kill()

@@ -4,10 +4,8 @@ import os
 import pwd
 import re
 import subprocess
-import sys
-from collections.abc import Mapping
-from contextlib import ExitStack, suppress
-from functools import partial
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Self
 from urllib.parse import urlsplit
@@ -16,16 +14,18 @@ import psutil
 
 from common.domain.errors import BadSetting
 from common.process.environment import without_settings
+from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.lab.until import until
-from stage5_ops.server.addresses import Address
-from stage5_ops.server.children import die_with
-from stage5_ops.server.data_directory import DataDirectory
+from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.hosting.server.addresses import Address
+from tests import patience
+from tests.stage5.processes import PROGRAM, Process, in_test, run_dts, start
 
-PROGRAM = Path(sys.executable).with_name("dts")
 QUICK = {"DTS_LEASE": "3", "DTS_SESSION": "3", "DTS_JOINED_LEASE": "3"}
-"""After a kill, the next start waits this long for the leases of the last one."""
+"""For tests that wait for the end of a lease. They need the mark `timed`."""
 OWN_USER = pwd.getpwuid(os.geteuid()).pw_name
 AS_OWN_USER = {"DTS_TASK_USER": OWN_USER, "DTS_USERS": OWN_USER}
 """Lets tasks use the test's folders and its Python, also if the tests run as root."""
@@ -37,11 +37,12 @@ class ServerProcess:
     def __init__(self, home: Path, data: Path | None = None, env: Mapping[str, str] | None = None) -> None:
         home.mkdir(parents=True, exist_ok=True)
         self.home, self.data = home, data or home / "data"
-        self.env = without_settings(os.environ) | {"XDG_CONFIG_HOME": str(home), **AS_OWN_USER, **(env or {})}
+        usual = {"XDG_CONFIG_HOME": str(home), **AS_OWN_USER, **(patience.SETTINGS if in_test() else {})}
+        self.env = without_settings(os.environ) | usual | dict(env or {})
         self.env["PATH"] = f"{PROGRAM.parent}:{self.env['PATH']}"
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: Process | None = None
         self.url = ""
-        self.wrapper: list[str] = []
+        self.wrapper: Sequence[str] = ()
         """A command that ends by executing its arguments."""
         self._port = ExitStack()
 
@@ -54,15 +55,11 @@ class ServerProcess:
         self._port.close()
 
     def launch(self, *options: str) -> None:
-        with (self.home / "log").open("wb") as log, (self.home / "errors").open("wb") as errors:
-            self.process = subprocess.Popen(
-                [*self.wrapper, PROGRAM, "server", "--data", self.data, "--listen", "127.0.0.1:0", *options],
-                env=self.env,
-                cwd=self.home,
-                stdout=log,
-                stderr=errors,
-                preexec_fn=partial(die_with, os.getpid()),  # noqa: PLW1509
-            )
+        log, errors = self.home / "log", self.home / "errors"
+        for file in (log, errors):
+            file.write_text("")
+        words = ["dts", "server", "--data", str(self.data), "--listen", "127.0.0.1:0", *options]
+        self.process = start(words, self.env, self.home, log, errors, self.wrapper)
 
     def start(self, *options: str) -> Self:
         self.launch(*options)
@@ -134,14 +131,29 @@ class ServerProcess:
 
     def run(self, *words: str | Path, given: str = "") -> subprocess.CompletedProcess[str]:
         """Run `dts` as the server's user."""
-        return subprocess.run(
-            [PROGRAM, *words], env=self.env, cwd=self.home, input=given, capture_output=True, text=True, check=False
-        )
+        return run_dts(words, self.env, self.home, given)
+
+    def succeeds(self, *words: str | Path, given: str = "", code: int = 0) -> str:
+        """Run `dts`, check its exit code, and return its output and its messages."""
+        done = self.run(*words, given=given)
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    @contextmanager
+    def store(self) -> Iterator[TaskStore]:
+        """Open the server's store."""
+        with DataDirectory(self.data).store() as settings, connect(settings.redis_url) as redis:
+            yield TaskStore(redis)
 
     def is_stub(self, task_id: str) -> bool:
         """Return whether a task has left the running server's store for the archive."""
-        with DataDirectory(self.data).store() as settings, connect(settings.redis_url) as redis:
-            return bool(redis.hget(f"task:{task_id}", "stub"))
+        with self.store() as store:
+            return bool(store.redis.hget(f"task:{task_id}", "stub"))
+
+    def wake(self, agent: str) -> None:
+        """Let an agent's poll look again. Otherwise it learns of a revocation only with its next request."""
+        with self.store() as store:
+            Wakeups(store.redis, store.keys).ring([agent])
 
     @property
     def token(self) -> str:

@@ -7,7 +7,7 @@ import pytest
 
 from common.process.settings import Settings
 from stage4_api.api.server import listen
-from stage5_ops.server.addresses import Address
+from stage5_ops.hosting.server.addresses import Address
 
 
 def test_a_reserved_port_is_taken_for_others_but_not_for_the_api_and_its_restarts() -> None:

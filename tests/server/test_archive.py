@@ -11,12 +11,12 @@ from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
-from stage5_ops.server.archive import load_settings, refuse_if_archived, with_archive
-from stage5_ops.server.data_directory import DataDirectory
-from stage5_ops.server.local_agent.environment import SETTINGS
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.hosting.server.archive import load_settings, refuse_if_archived, with_archive
+from stage5_ops.hosting.server.local_agent.environment import SETTINGS
 from tests.archives import local_variables, opened
 from tests.conftest import OwnRedis
-from tests.server.running import QUICK, ServerProcess
+from tests.server.running import ServerProcess
 from tests.stage5.console.login import log_in
 from tests.upgrade.releases import unpack
 
@@ -71,13 +71,14 @@ def test_a_store_with_an_archive_refuses_a_server_without_it(directory: DataDire
 @pytest.mark.long
 def test_a_directory_of_0_4_0_is_archived_at_the_first_start_and_that_release_then_refuses_it(tmp_path: Path) -> None:
     release = unpack("0.4.0", tmp_path)
-    with ServerProcess(tmp_path / "home", env={**QUICK, "PYTHONPATH": str(release)}) as server:
+    with ServerProcess(tmp_path / "home", env={"PYTHONPATH": str(release)}) as server:
         with server.start().client() as client:
             before = client.run("echo from 0.4.0")
         assert "dts 0.4.0 starts" in server.log
         server.stop()
         earlier = server.env
-        server.env = {**earlier, "PYTHONPATH": "", "DTS_RETENTION": "1"}
+        server.env = earlier | {"DTS_RETENTION": "1"}
+        del server.env["PYTHONPATH"]
         with server.start().client() as client:
             until(lambda: server.is_stub(before.task_id), within=60)
             after = client.task(before.task_id)
@@ -102,7 +103,7 @@ def test_an_external_redis_gets_no_archive_unless_one_is_named_and_then_needs_th
     own_redis: OwnRedis, tmp_path: Path
 ) -> None:
     redis = own_redis()
-    with ServerProcess(tmp_path, env={**QUICK, "DTS_REDIS_URL": redis.url, "DTS_API_DRAIN": "0"}) as server:
+    with ServerProcess(tmp_path, env={"DTS_REDIS_URL": redis.url, "DTS_API_DRAIN": "0"}) as server:
         assert "no archive: ended tasks are deleted after 7 days" in server.start("--no-agent").log
         assert json.loads((server.data / "server.json").read_text())["format"] == 1
         server.stop()

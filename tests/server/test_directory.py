@@ -10,9 +10,9 @@ from click.testing import CliRunner
 
 from common.domain.errors import BadSetting, Unready
 from common.transports.redis.client import connect
-from stage5_ops.server.addresses import Address
-from stage5_ops.server.commands import server
-from stage5_ops.server.data_directory import DataDirectory, DirectoryInUse, default_path
+from stage5_ops.base.data_directory import DataDirectory, DirectoryInUse, default_path
+from stage5_ops.hosting.server.addresses import Address
+from stage5_ops.hosting.server.commands import server
 
 NOBODY = 65534
 

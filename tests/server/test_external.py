@@ -11,10 +11,10 @@ import pytest
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from dts_client import Client, Status
-from stage5_ops.server.addresses import Address, rpc_host
-from stage5_ops.server.admission import Admission, check_store_kind
-from stage5_ops.server.data_directory import DataDirectory
-from stage5_ops.server.shared_keys import SharedKeys, parse_export
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.hosting.server.addresses import Address, rpc_host
+from stage5_ops.hosting.server.admission import Admission, check_store_kind
+from stage5_ops.hosting.server.shared_keys import SharedKeys, parse_export
 from tests.conftest import OwnRedis
 from tests.server.running import QUICK, ServerProcess
 from tests.servers import RedisProcess
@@ -72,6 +72,7 @@ def test_calls_stay_on_loopback_if_all_servers_are_there() -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_further_server_needs_one_step_and_takes_over_when_the_first_dies(
     own_redis: OwnRedis, tmp_path: Path
 ) -> None:
@@ -102,7 +103,7 @@ def test_after_a_reset_the_store_accepts_new_keys(own_redis: OwnRedis, tmp_path:
 
 @pytest.mark.long
 def test_the_commands_in_the_refusal_move_the_data_to_an_external_redis(own_redis: OwnRedis, tmp_path: Path) -> None:
-    with ServerProcess(tmp_path, env=QUICK) as server:
+    with ServerProcess(tmp_path) as server:
         with server.start().client() as client:
             task_id = client.run("true").task_id
         server.stop()

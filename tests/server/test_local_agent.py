@@ -13,23 +13,17 @@ import pytest
 from common.domain.errors import BadSetting
 from dts_client import Status
 from dts_tools.lab.until import until
-from stage5_ops.server.local_agent.files import IDENTITY, read_identity
+from stage5_ops.hosting.server.local_agent.files import IDENTITY, read_identity
 from tests.conftest import OwnRedis
 from tests.joined.servers import JoinedAgent
-from tests.server.running import PROGRAM, ServerProcess
+from tests.server.running import ServerProcess
+from tests.stage5.processes import PROGRAM
 
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[ServerProcess]:
     with ServerProcess(tmp_path / "server") as process:
         yield process
-
-
-def as_admin(server: ServerProcess, *words: str) -> str:
-    server.env |= {"DTS_API_URL": server.url, "DTS_API_TOKEN": server.token}
-    done = server.run(*words)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
 
 
 def output_of(server: ServerProcess, command: str, **fields: Any) -> str:
@@ -61,7 +55,6 @@ def test_as_root_its_tasks_cannot_read_the_directory_and_it_has_the_servers_labe
 
 @pytest.mark.long
 def test_after_kill_9_tasks_start_before_any_old_lease_has_expired(server: ServerProcess) -> None:
-    server.env |= {"DTS_SESSION": "120", "DTS_LEASE": "120", "DTS_JOINED_LEASE": "120"}
     with server.start().client() as client:
         interrupted = client.submit('test "$TASK_ATTEMPT" -gt 1 || exec sleep 1000')
     server.part("sleep")
@@ -73,9 +66,9 @@ def test_after_kill_9_tasks_start_before_any_old_lease_has_expired(server: Serve
 
 @pytest.mark.long
 def test_a_revoked_local_agent_stays_away_until_its_file_is_deleted(server: ServerProcess) -> None:
-    server.env["DTS_JOINED_LEASE"] = "3"
     output_of(server.start(), "true")
-    as_admin(server, "agent", "revoke", socket.gethostname())
+    server.succeeds("agent", "revoke", socket.gethostname(), "--data", server.data)
+    server.wake(socket.gethostname())
     until(lambda: "the local agent is revoked" in server.log)
     until(lambda: "dts-fence" not in server.names())
     assert server.stop() == 0

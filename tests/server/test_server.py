@@ -15,14 +15,15 @@ import urllib3
 from common.executors.containment.cgroups import hierarchies
 from dts_client import Client, Status
 from dts_tools.lab.until import until
-from stage5_ops.server.supervisor import Backoff
+from stage5_ops.hosting.server.supervisor import Backoff
 from tests.certificates import create_certificate
 from tests.server.running import QUICK, ServerProcess, runs
+from tests.stage5.processes import AS_INSTALLED
 
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[ServerProcess]:
-    with ServerProcess(tmp_path, tmp_path / "my data", QUICK) as process:
+    with ServerProcess(tmp_path, tmp_path / "my data") as process:
         yield process
 
 
@@ -35,6 +36,7 @@ def run_printed_commands(server: ServerProcess) -> str:
 
 
 def test_the_server_runs_a_task_and_leaves_no_process_when_it_stops(server: ServerProcess) -> None:
+    server.wrapper = AS_INSTALLED
     with server.start().client() as client:
         assert client.run("true").status is Status.SUCCESS
     assert urllib3.request("GET", f"{server.url}/api/v1/tasks").status == 401
@@ -65,6 +67,7 @@ def test_the_printed_commands_work_and_everything_survives_kill_9(server: Server
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_each_part_that_dies_is_started_again(server: ServerProcess) -> None:
     def serves() -> bool:
         # The new API listens only some time after its process has started.
@@ -72,6 +75,7 @@ def test_each_part_that_dies_is_started_again(server: ServerProcess) -> None:
             return urllib3.request("GET", f"{server.url}/readyz").status == 200
         return False
 
+    server.env |= QUICK
     with server.start().client() as client:
         for name in ("dts-manager", "dts-api", "dts-fence", "valkey-server"):
             killed = server.part(name)
@@ -91,9 +95,9 @@ def test_the_pause_before_a_restart_doubles_up_to_a_limit_and_is_forgotten() -> 
 @pytest.mark.long
 def test_a_stop_waits_for_running_tasks_until_a_second_signal(server: ServerProcess) -> None:
     with server.start().client() as client:
-        finishing = client.submit(f"touch {server.home}/runs; until [ -e {server.home}/go ]; do true; done")
-        client.submit("exec sleep 1000")
-    endless = server.part("sleep")
+        finishing = client.submit(f"touch {server.home}/runs; until [ -e {server.home}/go ]; do sleep 0.05; done")
+        client.submit("exec tail -f /dev/null")
+    endless = server.part("tail")
     until((server.home / "runs").exists)
     assert server.process
     server.process.send_signal(signal.SIGINT)

@@ -4,31 +4,50 @@ import secrets
 import shutil
 import socket
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import urllib3
 
+from common.process.settings import Settings
 from dts_client import Status
+from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.hosting.server.endpoint import Endpoint
 from tests.server.kills import kill_under_load
-from tests.server.running import QUICK, ServerProcess
+from tests.server.running import ServerProcess
 from tests.stage1.small_disk import small_disk
 from tests.stage5.console.login import log_in
 
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[ServerProcess]:
-    with ServerProcess(tmp_path, env=QUICK) as process:
+    with ServerProcess(tmp_path) as process:
         yield process
 
 
+@pytest.mark.long
 def test_a_port_that_is_taken_is_named_with_the_way_out(server: ServerProcess) -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:
         address = f"127.0.0.1:{other.getsockname()[1]}"
         error = server.refused("--listen", address)
     assert f"can't listen at {address}" in error
     assert "choose another port with --listen" in error
+
+
+def test_a_start_waits_for_the_port_of_a_server_that_is_ending(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    directory = DataDirectory(tmp_path / "data")
+    directory.create()
+    with socket.create_server((LOOPBACK, next(free_ports()))) as old, ExitStack() as stack:
+        address = f"{LOOPBACK}:{old.getsockname()[1]}"
+        directory.update(listen=address)
+        endpoint = Endpoint(directory, Settings(api_listen=address), (), proxied=False)
+        monkeypatch.setattr("stage5_ops.hosting.server.endpoint.time", Mock(monotonic=int, sleep=lambda _: old.close()))
+        endpoint.reserve(stack)
+    assert str(endpoint.address) == address
 
 
 @pytest.mark.long
@@ -67,7 +86,7 @@ def test_a_damaged_last_block_is_repaired_after_a_copy_but_lost_files_are_not(se
 
 @pytest.mark.long
 def test_a_full_disk_gives_503_and_a_banner_and_all_goes_on_when_there_is_room(tmp_path: Path) -> None:
-    with small_disk(tmp_path / "disk", 8 << 20) as disk, ServerProcess(tmp_path, disk.path / "data", QUICK) as server:
+    with small_disk(tmp_path / "disk", 8 << 20) as disk, ServerProcess(tmp_path, disk.path / "data") as server:
         headers = {"Authorization": f"Bearer {server.start().token}"}
         session = log_in(server.url.removeprefix("http://"), server.token)
 
@@ -98,5 +117,6 @@ def test_a_full_disk_gives_503_and_a_banner_and_all_goes_on_when_there_is_room(t
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_kills_at_random_moments_under_load_lose_nothing(tmp_path: Path) -> None:
     assert kill_under_load(tmp_path, kills=3, seed=secrets.randbelow(1_000_000)) > 0

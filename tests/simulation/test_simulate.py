@@ -6,30 +6,34 @@ import sys
 import pytest
 
 from simulation.plan import ClusterSize
-from simulation.worker_pool import SimulationRequest, environment, run_seeds
+from simulation.worker_pool import Outcome, SimulationRequest, environment, run_seeds
 
 FEW = ClusterSize(tasks=40)
 
 
-@pytest.mark.parametrize("stage", [1, *(pytest.param(stage, marks=pytest.mark.long) for stage in (2, 3, 5)), 4])
-def test_no_seed_breaks_an_invariant(stage: int) -> None:
-    found = list(run_seeds(SimulationRequest(seeds=2, stage=stage, sizes=FEW, processes=2 if stage == 1 else 1)))
-    assert sorted(one["seed"] for one in found) == [1, 2]
+def simulated(stage: int, first: int, seeds: int, processes: int = 1) -> dict[int, Outcome]:
+    """Return the outcome of each seed, after checking that all tasks ran and no invariant was broken."""
+    found = list(run_seeds(SimulationRequest(first, seeds, stage, FEW, processes=processes)))
+    assert sorted(one["seed"] for one in found) == list(range(first, first + seeds))
     assert not [violation for one in found for violation in one["violations"]]
     assert all(one["tasks"] >= FEW.tasks and one["attempts"] for one in found)
+    return {one["seed"]: one for one in found}
 
 
+def test_seeds_are_divided_among_processes() -> None:
+    simulated(1, first=1, seeds=2, processes=2)
+
+
+# Stage 3 has no start gate. With seed 8, its leader must stop a command that started while its task was cancelled.
 @pytest.mark.long
-def test_the_leader_stops_commands_that_started_while_their_tasks_were_cancelled() -> None:
-    # Stage 3 has no start gate. In this run it happens.
-    found = list(run_seeds(SimulationRequest(first=8, seeds=1, stage=3, sizes=FEW)))
-    assert not [violation for one in found for violation in one["violations"]]
+@pytest.mark.parametrize(("stage", "first"), [(2, 1), (3, 7), (5, 1)])
+def test_no_seed_breaks_an_invariant(stage: int, first: int) -> None:
+    simulated(stage, first, seeds=2)
 
 
 @pytest.mark.long
 def test_a_seed_is_always_the_same_run() -> None:
-    first, again = (list(run_seeds(SimulationRequest(first=5, seeds=1, sizes=ClusterSize(tasks=15)))) for _ in range(2))
-    assert first == again
+    assert simulated(4, first=1, seeds=2)[2] == simulated(4, first=2, seeds=1)[2]
 
 
 @pytest.mark.long
@@ -59,3 +63,30 @@ def test_a_schedule_has_an_outcome_for_each_night_of_years() -> None:
     (found,) = run_seeds(SimulationRequest(seeds=1, years=True))
     assert not found["violations"]
     assert found["attempts"] > 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("stage", [2, 5])
+def test_a_schedule_goes_on_after_a_wrong_clock_is_corrected(stage: int) -> None:
+    found = run_seeds(SimulationRequest(seeds=2, stage=stage, processes=1, clocks=True))
+    assert [one["violations"] for one in found] == [[], []]
+
+
+@pytest.mark.long
+def test_no_role_logs_an_error_in_a_run_without_faults() -> None:
+    """Roles log an exception and continue, so an outdated replacement would silently switch a service off."""
+    program = """
+import logging
+from simulation.plan import ClusterSize, Plan, TaskKind
+from simulation.run import run_plan, simulation
+
+with simulation():
+    logging.basicConfig()
+    logging.disable(logging.WARNING)
+    for stage in range(1, 6):
+        run_plan(Plan(1, stage, ClusterSize(tasks=6), kinds=[TaskKind(3.0)]))
+"""
+    ended = subprocess.run(
+        [sys.executable, "-c", program], env=environment(), capture_output=True, text=True, check=True
+    )
+    assert ended.stderr == ""

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from dataclasses import replace
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -12,6 +11,8 @@ import pytest
 
 from stage1_mvp.agent.backend import RedisBackend
 from tests.servers import USUAL, RedisServer, SharedDatabase
+from tests.stage1.forked_agent import renewing_often
+from tests.stage1.journal import Journal
 from tests.stage1.processes import AgentProcess
 from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import ThreadAgent, settings_of
@@ -76,8 +77,7 @@ def thread_agents(redis_at: RedisServer, queue_client: QueueClient, tmp_path: Pa
 @pytest.fixture
 def frequent_renewals(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let agents in this process notice a lost lease soon. A short lease would also run out on a busy machine."""
-    timing = RedisBackend.timing
-    monkeypatch.setattr(RedisBackend, "timing", lambda backend: replace(timing(backend), renew_after=0.3))
+    monkeypatch.setattr(RedisBackend, "timing", renewing_often)
 
 
 @pytest.fixture
@@ -113,3 +113,8 @@ def agents(tmp_path: Path) -> Iterator[StartAgent]:
 def bare_agents(agents: StartAgent) -> StartAgent:
     """The same without a fence, to test what the agent itself does."""
     return partial(agents, fenced=False)
+
+
+@pytest.fixture
+def journal(tmp_path: Path) -> Journal:
+    return Journal(tmp_path)

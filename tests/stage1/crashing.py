@@ -41,7 +41,7 @@ def survives(
     journal, reached = Journal(home), home / "reached"
     lease = LEASE if action == "freeze" else 60
     agent = agents(server.url, lease=lease, max_lost=MAX_LOST, failpoint=f"{point}:{action}:{reached}").ready()
-    boot = boot_of(real_client)
+    boot = real_client.boot()
 
     ids = []
     if action != "lose":
@@ -58,7 +58,7 @@ def survives(
         if action == "kill":
             agent.says("the agent died; ")
             real_client.expire_lease()
-        until(lambda: boot_of(real_client) != boot, WITHIN, every=0.001, what="the lease to expire")
+        until(lambda: real_client.boot() != boot, WITHIN, every=0.001, what="the lease to expire")
         assert [pid for pid in pids if not gone(pid)] == []
         # If no task was running, the agent may still be frozen, because there was nothing to fence.
         with suppress(ProcessLookupError):
@@ -84,10 +84,6 @@ def survives(
     assert task_processes(home) == []
     agent.term()
     assert agent.exit_code() == 0
-
-
-def boot_of(real_client: QueueClient) -> str:
-    return str(real_client.redis.hget(real_client.keys.agent("agent-1"), "boot") or "")
 
 
 def unstored(home: Path) -> list[tuple[str, int, str]]:

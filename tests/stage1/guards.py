@@ -14,7 +14,7 @@ from pathlib import Path
 
 import click
 
-from dts_tools.cli.views.console import print_table
+from dts_tools.output.console import print_table
 
 ROOT = Path(__file__).parents[2]
 COPIED = ("common", "dts_client", "dts_start", "dts_tools", "stage*_*", "tests", "pyproject.toml")
@@ -77,7 +77,7 @@ GUARDS = (
     ),
     Guard(
         "unsettled messages are delivered again",
-        "common/transports/redis/list.py",
+        "common/messaging/redis/list.py",
         (("for message_id, body in held.items())", "for message_id, body in ())"),),
         _crashing("kill-push-received"),
     ),
@@ -230,7 +230,8 @@ def _red_without(guard: Guard) -> list[str]:
         environ = os.environ | {"PYTHONPATH": folder}
         completed = subprocess.run(command, cwd=root, env=environ, capture_output=True, text=True, check=False).stdout
     failed = [line.split()[1] for line in completed.splitlines() if line.startswith(("FAILED", "ERROR"))]
-    return [name.rpartition("::")[2] for name in failed]
+    # A file that can't be imported shows nothing about the guard.
+    return [name.rpartition("::")[2] for name in failed if "::" in name]
 
 
 if __name__ == "__main__":

@@ -37,9 +37,10 @@ class AgentProcess:
     ) -> None:
         """`modules` is a directory whose Python modules replace installed ones.
 
-        With them, a crash point or `new_python`, it starts by its command line. Otherwise it is forked.
+        With them or `new_python`, it starts by its command line. Otherwise it is forked.
         """
-        usual = {"agent": "agent-1", "slots": 4, "lease": 6, "drain": 10, "grace": 0.3, "redis_url": url, "home": home}
+        usual: dict[str, object] = {"agent": "agent-1", "slots": 4, "lease": 60, "drain": 60, "grace": 0.3}
+        usual |= {"redis_url": url, "home": home}
         given = {f"DTS_{name.upper()}": str(value) for name, value in (usual | settings).items()}
         self.home = home
         self._log = home / f"agent.{number}.log"
@@ -47,7 +48,7 @@ class AgentProcess:
         env = {"PATH": os.environ["PATH"], "PYTHONPATH": modules, **given}
         self.process: subprocess.Popen[bytes] | Fork
         with self._log.open("wb") as log:
-            if new_python or modules or "failpoint" in settings:
+            if new_python or modules:
                 command = [sys.executable, "-m", "stage1_mvp", *args]
                 self.process = subprocess.Popen(command, env=env, cwd=ROOT, stdout=log, stderr=log)
             else:

@@ -81,6 +81,16 @@ class QueueClient:
     def cancel(self, task_id: str) -> Answer:
         return self.store.cancel([task_id], "person")[0]
 
+    def boot(self, agent: str = "agent-1") -> str:
+        """Return the boot that holds the agent's lease, or ''."""
+        return str(self.redis.hget(self.keys.agent(agent), "boot") or "")
+
+    def renewed(self) -> None:
+        """Wait until the agent renews its lease."""
+        lease = self.keys.agent("agent-1")
+        assert self.redis.persist(lease)
+        until(lambda: self.redis.pttl(lease) > 0, WITHIN, what="a renewal")
+
     def expire_lease(self, agent: str = "agent-1") -> None:
         """End the lease of a dead agent now. On a busy machine, a short lease would run out while its agent lives."""
         self.redis.delete(self.keys.agent(agent))
@@ -91,6 +101,11 @@ class QueueClient:
     def printed(self, task_id: str, text: str, attempt: int = 1) -> None:
         """Wait until the task's log contains `text`."""
         until(lambda: text in self.log(task_id, attempt), WITHIN, what=f"{text!r} in the log of {task_id}")
+
+    def pid_of(self, task_id: str) -> int:
+        """Wait for the pid that a task prints first."""
+        self.printed(task_id, "\n")
+        return int(self.log(task_id).split()[0])
 
     def verbs(self, task_id: str) -> list[str]:
         return [entry["verb"] for entry in self.store.history(task_id)]
@@ -103,12 +118,10 @@ class QueueClient:
     def buried(self, count: int = 1) -> list[dict[str, str]]:
         """Wait until there are so many dead letters."""
 
-        def there() -> list[dict[str, str]]:
-            letters = self.dead_letters()
-            assert len(letters) == count, letters
-            return letters
-
-        return until(there, WITHIN)
+        until(lambda: self.redis.llen(self.keys.dead_letters(self.keys.tasks_queue)) >= count, WITHIN)
+        letters = self.dead_letters()
+        assert len(letters) == count, letters
+        return letters
 
     def settled(self, agent: str = "agent-1") -> None:
         """Wait until nothing is under way and the stored data is consistent."""

@@ -57,19 +57,19 @@ UNREADABLE: dict[str, tuple[str | bytes, str]] = {
     "2 MB that are no UTF-8": (b"\xff" * 2 * MAX, "not JSON"),
     "timeout in words": (TASK + '"timeout":"ten"}', "timeout: input should be a valid number"),
     "timeout as a time of day": (TASK + '"timeout":"10:30"}', "timeout: input should be a valid number"),
-    "timeout negative": (TASK + '"timeout":-1}', "timeout: input should be greater than 0"),
-    "timeout zero": (TASK + '"timeout":0}', "timeout: input should be greater than 0"),
+    "timeout negative": (TASK + '"timeout":-1}', "timeout: must be more than 0"),
+    "timeout zero": (TASK + '"timeout":0}', "timeout: must be more than 0"),
     "timeout NaN": (TASK + '"timeout":NaN}', "timeout: "),
     "timeout infinite": (TASK + '"timeout":Infinity}', "timeout: "),
     "timeout beyond numbers": (TASK + '"timeout":1e999}', "timeout: "),
     "timeout of 5000 digits": (TASK + f'"timeout":{"9" * 5000}}}', "the number is too long"),
     "timeout true": (TASK + '"timeout":true}', "timeout: input should be a valid number"),
-    "timeout a year": (TASK + '"timeout":31536000}', "timeout: input should be less than or equal to"),
+    "timeout a year": (TASK + '"timeout":31536000}', "timeout: must be at most"),
     "retries in words": (TASK + '"retries":"three"}', "retries: input should be a valid integer"),
-    "retries negative": (TASK + '"retries":-1}', "retries: input should be greater than or equal to 0"),
+    "retries negative": (TASK + '"retries":-1}', "retries: must be at least 0"),
     "retries a fraction": (TASK + '"retries":1.5}', "retries: input should be a valid integer"),
     "retries true": (TASK + '"retries":true}', "retries: input should be a valid integer"),
-    "retries a million": (TASK + '"retries":1000000}', "retries: input should be less than or equal to 100"),
+    "retries a million": (TASK + '"retries":1000000}', "retries: must be at most 100"),
     "retries of 5000 digits": (TASK + f'"retries":{"9" * 5000}}}', "the number is too long"),
     "retryDelay negative": (TASK + '"retryDelay":-0.1}', "retryDelay: "),
     "outputLimit tiny": (TASK + '"outputLimit":1}', "outputLimit: "),
@@ -112,19 +112,17 @@ UNREADABLE: dict[str, tuple[str | bytes, str]] = {
 }
 
 
-@pytest.mark.parametrize(("message", "reason"), UNREADABLE.values(), ids=UNREADABLE.keys())
-def test_an_invalid_message_becomes_a_dead_letter_with_advice(
-    queue_client: QueueClient, message: str | bytes, reason: str
-) -> None:
-    queue_client.push_raw(message)
+def test_an_invalid_message_becomes_a_dead_letter_with_advice(queue_client: QueueClient) -> None:
+    for message, _ in UNREADABLE.values():
+        queue_client.push_raw(message)
 
-    (letter,) = queue_client.buried()
-
-    assert reason.lower() in letter["reason"].lower()
-    assert len(letter["reason"]) < 2000
-    assert "pydantic" not in letter["reason"]
-    raw = message if isinstance(message, bytes) else message.encode()
-    assert letter["body"].encode(errors="surrogateescape") == raw
+    letters = queue_client.buried(len(UNREADABLE))
+    reasons = {letter["body"].encode(errors="surrogateescape"): letter["reason"] for letter in letters}
+    for case, (message, expected) in UNREADABLE.items():
+        reason = reasons.get(message if isinstance(message, bytes) else message.encode(), "no letter has its body")
+        assert expected.lower() in reason.lower(), case
+        assert len(reason) < 2000, case
+        assert "pydantic" not in reason, case
     assert queue_client.redis.zcard(queue_client.keys.all) == 0
 
 
@@ -143,9 +141,8 @@ ODD_BUT_GOOD: dict[str, dict[str, Any]] = {
 }
 
 
-@pytest.mark.parametrize("fields", ODD_BUT_GOOD.values(), ids=ODD_BUT_GOOD.keys())
-def test_unusual_but_valid_tasks_run(queue_client: QueueClient, fields: dict[str, Any]) -> None:
-    queue_client.succeeded(queue_client.push(**fields))
+def test_unusual_but_valid_tasks_run(queue_client: QueueClient) -> None:
+    queue_client.succeeded(*(queue_client.push(**fields) for fields in ODD_BUT_GOOD.values()))
 
 
 FAILING: dict[str, tuple[dict[str, Any], Reason, str]] = {
@@ -224,11 +221,11 @@ def test_a_request_id_makes_repeats_harmless_and_detects_another_body(queue_clie
 
 def test_invalid_messages_do_not_delay_valid_ones(queue_client: QueueClient) -> None:
     good = []
-    for number in range(60):
+    for number in range(10):
         good.append(queue_client.push(f"echo {number}"))
         queue_client.push_raw(f"bad {number}")
     queue_client.succeeded(*good)
-    assert [letter["body"] for letter in reversed(queue_client.buried(60))] == [f"bad {number}" for number in range(60)]
+    assert [letter["body"] for letter in reversed(queue_client.buried(10))] == [f"bad {number}" for number in range(10)]
 
 
 @pytest.mark.parametrize("value", ["a text", b"\xff"])

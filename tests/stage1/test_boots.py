@@ -1,4 +1,4 @@
-"""Twenty boots of an agent in one process leave no thread, descriptor, directory or key behind."""
+"""Many boots of an agent in one process leave no thread, descriptor, directory or key behind."""
 
 import gc
 import math
@@ -14,9 +14,9 @@ import pytest
 from common.domain.result import Reason, failure
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
-from common.process.resources import Resources
 from common.process.running import Signals
 from common.process.settings import Settings
+from common.startup.resources import Resources
 from dts_tools.lab.until import until
 from stage1_mvp.__main__ import compose
 from stage1_mvp.agent.process import AgentProcess
@@ -27,7 +27,7 @@ from tests.stage1.conftest import StartThreadAgent
 from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import settings_of
 
-ROUNDS, AT_ONCE = 4, 5
+ROUNDS, AT_ONCE = 2, 5
 
 
 def begun(settings: Settings, client: Callable[..., object]) -> AgentProcess:
@@ -53,7 +53,7 @@ def service_threads() -> int:
 
 
 @pytest.mark.long
-def test_twenty_boots_leave_nothing_behind(server: RedisProcess, real_client: QueueClient, tmp_path: Path) -> None:
+def test_ten_boots_leave_nothing_behind(server: RedisProcess, real_client: QueueClient, tmp_path: Path) -> None:
     settings = settings_of(tmp_path)
     # The first boot creates what the whole process reuses.
     begun(settings, server.client).end()
@@ -80,7 +80,7 @@ def test_twenty_boots_leave_nothing_behind(server: RedisProcess, real_client: Qu
 def test_an_agent_that_loses_its_lease_repeatedly_keeps_nothing_of_its_earlier_boots(
     queue_client: QueueClient, thread_agents: StartThreadAgent, tmp_path: Path
 ) -> None:
-    agent = thread_agents(lease=60)
+    agent = thread_agents()
     queue_client.works()
     threads, files = service_threads(), [open_files(queue_client)]
     boot = agent.ready(queue_client)

@@ -45,12 +45,6 @@ def patient(own_redis: OwnRedis, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     agent.stop()
 
 
-def pid_in(queue_client: QueueClient, task_id: str) -> int:
-    """Return the pid that a task prints."""
-    queue_client.printed(task_id, "\n")
-    return int(queue_client.log(task_id).split()[0])
-
-
 def test_a_waiting_task_is_cancelled_at_once_and_never_starts(queue_client: QueueClient) -> None:
     running = [queue_client.push("sleep 60") for _ in range(4)]
     for task_id in running:
@@ -70,7 +64,7 @@ def test_a_waiting_task_is_cancelled_at_once_and_never_starts(queue_client: Queu
 
 def test_a_running_task_with_an_invalid_field_can_be_cancelled(queue_client: QueueClient) -> None:
     task_id = queue_client.push("echo $$; exec sleep 60")
-    pid = pid_in(queue_client, task_id)
+    pid = queue_client.pid_of(task_id)
     queue_client.redis.hset(queue_client.keys.task(task_id), "timeout", "an hour")
     assert queue_client.cancel(task_id) is Answer.REQUESTED
     until(lambda: gone(pid))
@@ -80,7 +74,7 @@ def test_a_running_task_with_an_invalid_field_can_be_cancelled(queue_client: Que
 
 def test_a_running_task_is_ended_without_waiting_for_a_check_or_the_grace_period(patient: QueueClient) -> None:
     task_id = patient.push(f"echo $$; exec sleep {NEVER}")
-    pid = pid_in(patient, task_id)
+    pid = patient.pid_of(task_id)
 
     assert patient.cancel(task_id) is Answer.REQUESTED
 
@@ -96,7 +90,7 @@ def test_a_task_can_clean_up_during_the_grace_period(patient: QueueClient, tmp_p
     go = tmp_path / "go"
     clean_up = f"echo asked; until [ -e {go} ]; do sleep 0.05; done; echo cleaned; exit"
     task_id = patient.push(f"trap '{clean_up}' TERM; echo $$; while :; do sleep 0.05; done")
-    pid_in(patient, task_id)
+    patient.pid_of(task_id)
 
     patient.cancel(task_id)
 
@@ -109,7 +103,7 @@ def test_a_task_can_clean_up_during_the_grace_period(patient: QueueClient, tmp_p
 
 def test_a_task_that_ignores_sigterm_is_killed_after_the_grace_period(queue_client: QueueClient) -> None:
     task_id = queue_client.push("trap '' TERM; echo $$; while :; do sleep 0.05; done")
-    pid = pid_in(queue_client, task_id)
+    pid = queue_client.pid_of(task_id)
 
     queue_client.cancel(task_id)
 
@@ -119,7 +113,7 @@ def test_a_task_that_ignores_sigterm_is_killed_after_the_grace_period(queue_clie
 
 def test_processes_in_another_session_end_with_their_task(queue_client: QueueClient) -> None:
     task_id = queue_client.push("trap '' TERM; setsid sh -c 'echo $$; exec sleep 60' & wait; wait")
-    pid = pid_in(queue_client, task_id)
+    pid = queue_client.pid_of(task_id)
     queue_client.cancel(task_id)
     queue_client.ended(task_id)
     assert gone(pid)
@@ -127,14 +121,14 @@ def test_processes_in_another_session_end_with_their_task(queue_client: QueueCli
 
 def test_a_task_that_succeeds_in_spite_of_a_cancel_is_cancelled(queue_client: QueueClient) -> None:
     task_id = queue_client.push("trap 'exit 0' TERM; echo $$; while :; do sleep 0.05; done")
-    pid_in(queue_client, task_id)
+    queue_client.pid_of(task_id)
     queue_client.cancel(task_id)
     assert queue_client.ended(task_id).status is Status.CANCELLED
 
 
 def test_a_cancelled_task_is_not_retried(queue_client: QueueClient) -> None:
     task_id = queue_client.push("trap 'exit 1' TERM; echo $$; while :; do sleep 0.05; done", retries=5, retryDelay=0)
-    pid_in(queue_client, task_id)
+    queue_client.pid_of(task_id)
     queue_client.cancel(task_id)
     task = queue_client.ended(task_id)
     assert (task.status, task.attempt) == (Status.CANCELLED, 1)
@@ -152,7 +146,7 @@ def test_an_unknown_task_can_not_be_cancelled(queue_client: QueueClient) -> None
 
 def test_cancelling_again_changes_nothing(queue_client: QueueClient) -> None:
     task_id = queue_client.push("trap '' TERM; echo $$; while :; do sleep 0.05; done")
-    pid_in(queue_client, task_id)
+    queue_client.pid_of(task_id)
     assert [queue_client.cancel(task_id) for _ in range(3)] == [Answer.REQUESTED, Answer.SAME, Answer.SAME]
     assert queue_client.ended(task_id).status is Status.CANCELLED
     assert queue_client.cancel(task_id) is Answer.SAME
@@ -197,13 +191,11 @@ def test_a_cancel_request_is_found_while_other_notifications_arrive(queue_client
         chattering.join()
 
 
-@pytest.mark.parametrize("garbage", ["", "x" * 100_000, b"\xff\0\n", "a:history"], ids=["", "long", "bytes", "colon"])
-def test_invalid_notifications_are_ignored(
-    patient: QueueClient, garbage: str | bytes, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_invalid_notifications_are_ignored(patient: QueueClient, caplog: pytest.LogCaptureFixture) -> None:
     """On a server of its own, because a channel reaches the agents of all databases."""
     task_id = patient.running(patient.push(f"sleep {NEVER}")).task_id
-    assert patient.redis.publish(patient.keys.control("agent-1"), garbage) == 1
+    for garbage in ("", "x" * 100_000, b"\xff\0\n", "a:history"):
+        assert patient.redis.publish(patient.keys.control("agent-1"), garbage) == 1
     patient.cancel(task_id)
     assert patient.ended(task_id).status is Status.CANCELLED
     assert "Traceback" not in caplog.text

@@ -14,6 +14,7 @@ from tests.stage1.journal import Journal
 from tests.stage1.queue_client import QueueClient
 
 
+@pytest.mark.timed
 @pytest.mark.long
 @pytest.mark.usefixtures("server")
 def test_a_kill_and_a_freeze_cause_no_violation() -> None:
@@ -30,6 +31,7 @@ def test_a_late_restart_is_reported() -> None:
     assert "ran again 2.10 s after it was back, not within 2 s" in violations
 
 
+@pytest.mark.long
 def test_contradictions_in_the_records_are_reported(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:

@@ -9,16 +9,16 @@ from tests.stage1.conftest import StartAgent
 from tests.stage1.crashing import POINTS, survives
 from tests.stage1.queue_client import QueueClient
 
-KILLED = [("kill", point) for point in POINTS]
-# Simulated clusters do this at all other points, see tests/simulation.
-ALSO = (
-    *(("freeze", point) for point in ("push-stored", "output-read", "end-reported")),
-    *(("lose", point) for point in ("push-stored", "start-granted", "end-reported")),
+LONG, TIMED = pytest.mark.long, pytest.mark.timed
+FAILURES = (
+    *(pytest.param("kill", point, marks=() if point in ("output-read", "end-spooled") else LONG) for point in POINTS),
+    # Simulated clusters do this at all other points, see tests/simulation.
+    *(pytest.param("freeze", point, marks=(LONG, TIMED)) for point in ("output-read", "end-reported")),
+    *(pytest.param("lose", point, marks=LONG) for point in ("push-stored", "start-granted", "end-reported")),
 )
-OTHERS = [pytest.param(*one, marks=pytest.mark.long) for one in ALSO]
 
 
-@pytest.mark.parametrize(("action", "point"), [*KILLED, *OTHERS])
+@pytest.mark.parametrize(("action", "point"), FAILURES)
 def test_a_crash_loses_no_task_and_causes_no_overlap(
     point: str, action: str, server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:

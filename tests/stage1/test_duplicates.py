@@ -15,6 +15,7 @@ from tests.stage1.queue_client import QueueClient
 LEASE = 1.2
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_the_second_agent_ends_with_a_clear_error_and_the_first_continues(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent
@@ -46,12 +47,13 @@ def test_the_second_agent_ends_with_a_clear_error_and_the_first_continues(
 def test_the_second_agent_takes_over_if_the_first_was_killed(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent
 ) -> None:
-    first = bare_agents(server.url, lease=3).ready()
+    first = bare_agents(server.url).ready()
     task_id = real_client.push("[ $TASK_ATTEMPT = 2 ] || exec sleep 60")
     real_client.running(task_id)
-    second = bare_agents(server.url, lease=60)
+    second = bare_agents(server.url)
     second.says("waiting: the lease")
     first.kill()
+    real_client.expire_lease()
     second.ready()
     assert real_client.succeeded(task_id)[0].attempt == 2
 

@@ -11,7 +11,7 @@ from common.domain.task import Task
 from common.store.leases import Leases
 from common.store.scripts import source
 from dts_tools.lab.until import until
-from stage1_mvp.agent.reporter import COMMAND_CHARACTERS
+from stage1_mvp.agent.outbox import COMMAND_CHARACTERS
 from tests.servers import RedisServer
 from tests.stage1.conftest import StartThreadAgent
 from tests.stage1.journal import Journal

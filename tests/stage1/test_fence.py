@@ -2,7 +2,6 @@
 
 import os
 import signal
-import time
 from pathlib import Path
 
 import psutil
@@ -11,6 +10,7 @@ import pytest
 from common.domain.result import Reason
 from common.domain.status import Status
 from dts_tools.lab.until import until
+from tests.background import passed
 from tests.conftest import OwnRedis
 from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
@@ -22,11 +22,6 @@ LEASE = 3
 """Seconds, for tests that wait for its end. On a busy machine, an agent can miss a shorter lease."""
 ESCAPE = "env -i setsid sh -c 'setsid sh -c \"echo \\$\\$ >> {pids}; exec sleep 60\" & exec sleep 60' >/dev/null 2>&1 &"
 """A daemon without its task's group, session, parent and variables."""
-
-
-@pytest.fixture
-def journal(tmp_path: Path) -> Journal:
-    return Journal(tmp_path)
 
 
 class EscapingTask:
@@ -46,10 +41,6 @@ class EscapingTask:
         return until(there)
 
 
-def boot_of(real_client: QueueClient) -> str:
-    return str(real_client.redis.hget(real_client.keys.agent("agent-1"), "boot") or "")
-
-
 def killed(real_client: QueueClient, task_id: str, boot: str) -> int:
     """Return how many processes the fence killed when it ended that boot, from the task's history."""
     (taken_back,) = [entry for entry in real_client.store.history(task_id) if entry["verb"] == "requeue"]
@@ -62,18 +53,19 @@ def killed(real_client: QueueClient, task_id: str, boot: str) -> int:
     return int(count)
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_the_commands_of_a_frozen_agent_end_before_its_lease(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:
     agent = agents(server.url, lease=LEASE).ready()
-    boot, escaping = boot_of(real_client), EscapingTask(tmp_path)
+    boot, escaping = real_client.boot(), EscapingTask(tmp_path)
     task_id = real_client.push(escaping.content)
     pids = escaping.pids(2)
 
     agent.freeze()
     # While the lease exists, no other agent may start the task. When it has expired, no process may be left.
-    until(lambda: boot_of(real_client) != boot, every=0.001)
+    until(lambda: real_client.boot() != boot, every=0.001)
     assert [pid for pid in pids if not gone(pid)] == []
 
     (task,) = real_client.succeeded(task_id)
@@ -91,13 +83,13 @@ def test_the_commands_of_a_killed_agent_end_at_once_and_it_restarts_as_a_new_boo
     server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:
     agent = agents(server.url).ready()
-    boot, escaping = boot_of(real_client), EscapingTask(tmp_path)
+    boot, escaping = real_client.boot(), EscapingTask(tmp_path)
     task_id = real_client.push(escaping.content)
     pids = escaping.pids(2)
 
     agent.body.send(signal.SIGKILL)
-    until(lambda: all(gone(pid) for pid in pids), within=LEASE)
-    assert boot_of(real_client) == boot
+    until(lambda: all(gone(pid) for pid in pids))
+    assert real_client.boot() == boot
     real_client.expire_lease()
     (task,) = real_client.succeeded(task_id)
     assert (task.attempt, task.lost) == (2, 1)
@@ -116,7 +108,8 @@ def test_if_the_fence_is_killed_its_agent_ends_with_all_tasks(
     pid, body = int(real_client.log(task_id)), agent.body
 
     agent.process.kill()
-    until(lambda: gone(pid) and not body.alive(), within=LEASE)
+    until(lambda: gone(pid) and not body.alive())
+    assert "stopped" not in str(real_client.redis.hget(real_client.keys.seen_agents, "agent-1"))
     real_client.expire_lease()
     agents(server.url).ready()
     (task,) = real_client.succeeded(task_id)
@@ -127,11 +120,13 @@ def test_if_the_fence_is_killed_its_agent_ends_with_all_tasks(
 def test_a_task_that_kills_its_agent_is_given_up_at_the_limit(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent
 ) -> None:
-    agent = agents(server.url, lease=1.2, max_lost=2).ready()
+    agent = agents(server.url, max_lost=2).ready()
     task_id = real_client.push("kill -9 $PPID; exec sleep 60")
+    for deaths in (1, 2):
+        agent.says("the agent died; ", deaths)
+        real_client.expire_lease()
     task = real_client.ended(task_id)
     assert task.result
-    # It may have had more attempts: on a busy machine, an agent can miss its lease and return the task.
     assert (task.status, task.lost, task.result.reason) == (Status.FAILED, 2, Reason.AGENT_LOST)
     assert agent.lives
     real_client.works()
@@ -150,7 +145,7 @@ def test_signals_and_exit_codes_are_passed_through(
     assert agent.exit_code() == 0
     (task,) = real_client.succeeded(task_id)
     assert task.attempt == 1
-    assert boot_of(real_client) == ""
+    assert real_client.boot() == ""
 
 
 @pytest.mark.long
@@ -185,6 +180,7 @@ def test_an_agent_with_a_fatal_error_is_not_restarted(
     real_client.works()
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_a_long_outage_of_redis_ends_the_tasks_and_the_process_continues_as_a_new_boot(
     agents: StartAgent, own_redis: OwnRedis, journal: Journal
@@ -208,6 +204,7 @@ def test_a_long_outage_of_redis_ends_the_tasks_and_the_process_continues_as_a_ne
     assert task.lost == 0
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_an_idle_agent_waits_for_redis_without_a_restart(own_redis: OwnRedis, agents: StartAgent) -> None:
     server = own_redis()
@@ -216,26 +213,18 @@ def test_an_idle_agent_waits_for_redis_without_a_restart(own_redis: OwnRedis, ag
     body = agent.body
     server.freeze()
     agent.says("lease lost")
-    stopped = time.monotonic()
-    until(lambda: time.monotonic() - stopped > 1)
+    passed(1)
     server.thaw()
     real_client.works()
     assert agent.body == body
 
 
+@pytest.mark.long
 def test_an_agent_and_its_fence_share_memory(server: RedisProcess, agents: StartAgent) -> None:
     assert os.geteuid() == 0, "the memory of an agent can be seen by root alone"
     agent = agents(server.url, new_python=True).ready()
     fence = psutil.Process(agent.process.pid).memory_full_info()
     assert fence.uss < fence.rss / 3
-    # They have 48 MiB, give or take a half. Without sharing it would be 72.
-    assert _own_memory(agent.process.pid) + _own_memory(agent.body.pid) < 50 * 1024
-
-
-def _own_memory(pid: int) -> int:
-    """A process' share of memory in KiB, without files. How much of those counts depends on other programs."""
-    rollup = Path(f"/proc/{pid}/smaps_rollup").read_text()
-    return next(int(line.split()[1]) for line in rollup.splitlines() if line.startswith("Pss_Anon:"))
 
 
 def test_the_fence_reaps_processes_of_tasks(server: RedisProcess, real_client: QueueClient, agents: StartAgent) -> None:

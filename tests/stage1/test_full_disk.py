@@ -87,7 +87,7 @@ def test_results_that_do_not_fit_into_the_spool_are_still_stored(
 ) -> None:
     server, journal = own_redis(), Journal(tmp_path)
     real_client = QueueClient(server.client())
-    agent = agents(server.url, home=disk.path, lease=20).ready()
+    agent = agents(server.url, home=disk.path).ready()
     task_id = real_client.push(journal.task(meanwhile=journal.gate))
     until(journal.starts)
     disk.fill()
@@ -110,7 +110,7 @@ def test_a_redis_with_a_full_disk_is_waited_for(
     journal = Journal(tmp_path)
     server = own_redis("--dir", str(disk.path), "--appendonly", "yes", "--appendfsync", "everysec", "--save", "")
     queue_client = QueueClient(server.client())
-    agent = agents(server.url, lease=20).ready()
+    agent = agents(server.url).ready()
     ended = queue_client.push(journal.task())
     queue_client.succeeded(ended)
     running = queue_client.push(journal.task(meanwhile=journal.gate))

@@ -15,29 +15,16 @@ from tests.stage1.journal import ENDLESS_AT_FIRST, Journal
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import QueueClient
 
-LEASE = 1.2
-
-
-@pytest.fixture
-def journal(tmp_path: Path) -> Journal:
-    return Journal(tmp_path)
-
-
-def pid_in(queue_client: QueueClient, task_id: str, attempt: int = 1) -> int:
-    """Return the pid that a task prints."""
-    queue_client.printed(task_id, "\n", attempt)
-    return int(queue_client.log(task_id, attempt).split()[0])
-
 
 @pytest.mark.long
 def test_the_tasks_of_a_killed_agent_are_ended_and_run_again(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent, journal: Journal
 ) -> None:
     agent = bare_agents(server.url).ready()
-    boot = str(real_client.redis.hget(real_client.keys.agent("agent-1"), "boot"))
+    boot = real_client.boot()
     task_id = real_client.push("echo $$; " + journal.task(ENDLESS_AT_FIRST))
     escaped = real_client.push("setsid sh -c 'echo $$; exec sleep 60' & wait")
-    pids = [pid_in(real_client, task_id), pid_in(real_client, escaped)]
+    pids = [real_client.pid_of(task_id), real_client.pid_of(escaped)]
     left = real_client.running(task_id)
 
     agent.kill()
@@ -63,7 +50,7 @@ def test_its_remaining_processes_are_ended_even_if_redis_lost_its_data(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent
 ) -> None:
     agent = bare_agents(server.url).ready()
-    pid = pid_in(real_client, real_client.push("setsid sh -c 'echo $$; exec sleep 60' & wait"))
+    pid = real_client.pid_of(real_client.push("setsid sh -c 'echo $$; exec sleep 60' & wait"))
     agent.kill()
     real_client.redis.flushdb()
     bare_agents(server.url).ready()
@@ -115,23 +102,24 @@ def test_a_task_that_kills_its_agents_is_given_up(
 ) -> None:
     task_id = real_client.push("kill -9 $PPID; exec sleep 60")
     for _ in range(2):
-        assert bare_agents(server.url, lease=LEASE, max_lost=2).exit_code() == -9
-    bare_agents(server.url, lease=LEASE, max_lost=2).ready()
+        assert bare_agents(server.url, max_lost=2).exit_code() == -9
+        real_client.expire_lease()
+    bare_agents(server.url, max_lost=2).ready()
     task = real_client.ended(task_id)
     assert task.result
-    # It may have had more attempts: on a busy machine, an agent can miss its lease and return the task.
     assert (task.status, task.lost, task.result.reason) == (Status.FAILED, 2, Reason.AGENT_LOST)
     assert json.loads(str(real_client.redis.lindex(real_client.keys.dead, 0)))["taskId"] == task_id
     real_client.works()
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_a_frozen_agent_is_replaced_and_ends_itself_when_it_resumes(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent, journal: Journal
 ) -> None:
     first = bare_agents(server.url, lease=2).ready()
     task_id = real_client.push("echo $$; " + journal.task(ENDLESS_AT_FIRST))
-    pid = pid_in(real_client, task_id)
+    pid = real_client.pid_of(task_id)
 
     first.freeze()
     second = bare_agents(server.url).ready()
@@ -152,11 +140,11 @@ def test_a_frozen_agent_is_replaced_and_ends_itself_when_it_resumes(
 def test_an_agent_frozen_for_less_than_its_lease_continues(
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent
 ) -> None:
-    agent = bare_agents(server.url, lease=6).ready()
+    agent = bare_agents(server.url).ready()
     task_id = real_client.push("echo $$; sleep 0.3")
-    pid_in(real_client, task_id)
+    real_client.pid_of(task_id)
     agent.freeze()
-    pid = pid_in(real_client, task_id)
+    pid = real_client.pid_of(task_id)
     # The process ends meanwhile. Its end is noticed afterwards.
     until(lambda: gone(pid))
     agent.thaw()
@@ -170,24 +158,25 @@ def test_every_message_becomes_one_completed_task_however_often_the_agent_is_kil
     server: RedisProcess, real_client: QueueClient, bare_agents: StartAgent, journal: Journal
 ) -> None:
     """The agent is killed at random moments while messages are pushed, submitted, claimed, run and reported."""
-    pushed, kills, lease = 120, 6, 0.8
+    pushed, kills = 60, 4
     rng = random.Random(4)
-    settings = {"lease": lease, "max_lost": 100, "slots": 6}
-    ids: list[str] = []
+    settings = {"max_lost": 100, "slots": 6}
     agent = bare_agents(server.url, **settings).ready()
+    ids = [real_client.running(real_client.push(journal.task(ENDLESS_AT_FIRST))).task_id]
     for kill in range(kills):
         ids += real_client.push_many([journal.task(rng.choice((0, 0, 0.02, 0.2)))] * (pushed // kills))
-        enough = min(succeeded(real_client) + rng.randrange(8), len(ids))
+        enough = min(succeeded(real_client) + rng.randrange(8), len(ids) - 1)
         until(lambda enough=enough: succeeded(real_client) >= enough)  # type: ignore[misc]
         if kill % 3 == 0:
             agent.freeze()
         agent.kill()
+        real_client.expire_lease()
         agent = bare_agents(server.url, **settings).ready()
 
     tasks = real_client.succeeded(*ids)
 
     real_client.settled()
-    assert real_client.redis.zcard(real_client.keys.all) == pushed
+    assert real_client.redis.zcard(real_client.keys.all) == len(ids)
     journal.check()
     assert {line.task_id for line in journal.lines() if line.what == "end"} == set(ids)
     assert max(task.attempt for task in tasks) > 1

@@ -25,11 +25,7 @@ def _short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("common.process.service.PAUSE_AFTER_ERROR", 0.1)
 
 
-@pytest.fixture
-def journal(tmp_path: Path) -> Journal:
-    return Journal(tmp_path)
-
-
+@pytest.mark.usefixtures("frequent_renewals")
 @pytest.mark.long
 @pytest.mark.parametrize("command", COMMANDS)
 def test_a_lost_answer_loses_no_task_and_repeats_none(
@@ -141,13 +137,14 @@ def test_a_repeated_report_changes_nothing(
     assert queue_client.verbs(task.task_id) == ["submit", "assign", "start", "report", "assign", "start", "report"]
 
 
+@pytest.mark.usefixtures("frequent_renewals")
 @pytest.mark.long
 def test_a_connection_that_loses_every_tenth_answer_loses_no_task(
     redis_at: RedisServer, queue_client: QueueClient, thread_agents: StartThreadAgent, journal: Journal
 ) -> None:
     rng = random.Random(4)
     losing = LossyClients(redis_at.client, lambda _: rng.random() < 0.1, times=10_000)
-    thread_agents(client=losing.client, lease=20, max_lost=100)
+    thread_agents(client=losing.client, max_lost=100)
     ids = queue_client.push_many([journal.task(), "exit 1", journal.task(0.05)] * 10, retries=1, retryDelay=0)
     tasks = [queue_client.ended(task_id, within=40) for task_id in ids]
     assert [task.status for task in tasks] == [Status.SUCCESS, Status.FAILED, Status.SUCCESS] * 10
@@ -156,6 +153,7 @@ def test_a_connection_that_loses_every_tenth_answer_loses_no_task(
     assert len(journal.starts()) == 20
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_a_boot_that_can_not_prove_its_lease_takes_no_tasks_back(
     redis_at: RedisServer, queue_client: QueueClient, thread_agents: StartThreadAgent, caplog: pytest.LogCaptureFixture

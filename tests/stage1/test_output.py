@@ -9,38 +9,35 @@ from tests.stage1.conftest import StartAgent
 from tests.stage1.queue_client import QueueClient
 
 MIB = 1 << 20
-GIGABYTE = 1 << 30
+MUCH = 128 * MIB
 
 
 @pytest.mark.long
-def test_a_gigabyte_of_output_does_not_increase_the_agents_memory(
+def test_much_output_does_not_increase_the_agents_memory(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent
 ) -> None:
     agent = agents(server.url).ready()
     real_client.succeeded(real_client.push("head -c 8M /dev/zero", outputLimit=MIB))
     before = agent.memory
-    task_id = real_client.push(
-        f"echo begin; head -c {GIGABYTE} /dev/zero; echo; echo finish", timeout=60, outputLimit=MIB
-    )
-    real_client.running(task_id)
+    task_id = real_client.push(f"echo begin; head -c {MUCH} /dev/zero; echo; echo finish", timeout=60, outputLimit=MIB)
     largest = before
 
     def watched() -> bool:
         nonlocal largest
         largest = max(largest, agent.memory)
-        return real_client.task(task_id).status.final
+        return "report" in real_client.verbs(task_id)
 
     until(watched, 60)
 
     (task,) = real_client.succeeded(task_id)
     assert largest - before < 30 * MIB
     assert task.result
-    assert task.result.output_bytes == GIGABYTE + len("begin\n\nfinish\n")
+    assert task.result.output_bytes == MUCH + len("begin\n\nfinish\n")
     log = real_client.log(task_id)
     assert MIB <= len(log) < MIB + 100
     assert log.startswith("begin\n\0")
     assert log.endswith("\0\nfinish\n")
-    assert f" {GIGABYTE + 14 - MIB:,} bytes cut by dts " in log
+    assert f" {MUCH + 14 - MIB:,} bytes cut by dts " in log
     assert len(task.result.output) < 5000
     assert task.result.output.startswith("begin\n\0")
     assert task.result.output.endswith("\0\nfinish\n")

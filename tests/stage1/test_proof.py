@@ -71,7 +71,7 @@ class DaemonizingTask:
             found = [int(line) for line in self._pids.read_text().split()] if self._pids.exists() else []
             return found if len(found) >= self.count and not any(map(beside_the_agent, found)) else []
 
-        return until(there, 20)
+        return until(there)
 
 
 def beside_the_agent(pid: int) -> bool:
@@ -97,7 +97,7 @@ WAYS = {"exit": "true", "limit": "sleep 60", "cancel": "sleep 60", "drain": "sle
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("way", ["exit", "limit", "cancel"])
+@pytest.mark.parametrize("way", ["exit", "cancel"])
 def test_no_process_is_left_when_the_result_is_stored(
     real_client: QueueClient, agent: AgentProcess, tmp_path: Path, way: str
 ) -> None:
@@ -105,21 +105,18 @@ def test_no_process_is_left_when_the_result_is_stored(
         escapes(real_client, agent, tmp_path, escape, way)
 
 
-@pytest.mark.parametrize(
-    "escape", [pytest.param(one, marks=[pytest.mark.long] if number else []) for number, one in enumerate(ESCAPES)]
-)
-def test_no_process_is_left_of_a_task_that_the_agent_ends_when_it_stops(
-    real_client: QueueClient, agent: AgentProcess, tmp_path: Path, escape: str
+@pytest.mark.parametrize("way", ["drain", pytest.param("limit", marks=[pytest.mark.long, pytest.mark.timed])])
+def test_no_process_is_left_of_a_task_that_the_agent_ends_by_itself(
+    real_client: QueueClient, agent: AgentProcess, tmp_path: Path, way: str
 ) -> None:
-    escapes(real_client, agent, tmp_path, escape, "drain")
+    """It is ended like a cancelled task, so one kind of process is enough."""
+    escapes(real_client, agent, tmp_path, "scrubbed daemons", way)
 
 
 def escapes(real_client: QueueClient, agent: AgentProcess, home: Path, escape: str, way: str) -> None:
     """Let a task end in this way, and check that none of its processes is left."""
     escaping = DaemonizingTask(home, escape, WAYS[way])
-    # On a busy machine, so many forks take seconds.
-    limit = 10 if escape == "200 children" else 3
-    task_id = real_client.push(escaping.content, timeout=limit if way == "limit" else 60)
+    task_id = real_client.push(escaping.content, timeout=3 if way == "limit" else 60)
     pids = escaping.pids()
     if way == "cancel":
         real_client.cancel(task_id)
@@ -127,7 +124,7 @@ def escapes(real_client: QueueClient, agent: AgentProcess, home: Path, escape: s
         agent.term()
         agent.says("stopping: waiting")
         agent.term()
-    until(lambda: "report" in real_client.verbs(task_id), 20)
+    until(lambda: "report" in real_client.verbs(task_id))
     assert [pid for pid in pids if not gone(pid)] == []
     proof = proof_of(real_client, task_id)
     assert proof.get("certain", True)
@@ -248,6 +245,7 @@ def test_a_task_that_exceeds_its_memory_limit_gets_that_reason(
         assert "DTS_TASK_MEMORY" in agent.log
 
 
+@pytest.mark.long
 def test_a_task_can_have_its_own_limits(real_client: QueueClient, server: RedisProcess, agents: StartAgent) -> None:
     agents(server.url, max_lost=1).ready()
     content = "import os, sys\nx = bytearray(200_000_000)\nprint(len(x))"

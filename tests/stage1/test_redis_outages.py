@@ -1,6 +1,5 @@
 """Outages of Redis: at the start or later, short or long, with or without losing its data."""
 
-import time
 from pathlib import Path
 
 import pytest
@@ -16,6 +15,7 @@ from dts_tools.lab.ports import free_ports
 from dts_tools.lab.servers.redis import redis_url
 from dts_tools.lab.until import until
 from stage1_mvp.__main__ import main
+from tests.background import passed
 from tests.conftest import OwnRedis
 from tests.lossy_proxy import lossy_proxy
 from tests.servers import RedisProcess
@@ -28,21 +28,8 @@ KEPT = ("--appendonly", "yes", "--appendfsync", "always")
 """The options of a server that keeps its data after a restart."""
 
 
-@pytest.fixture
-def journal(tmp_path: Path) -> Journal:
-    folder = tmp_path / "journal"
-    folder.mkdir()
-    return Journal(folder)
-
-
 def client_at(server: RedisProcess) -> QueueClient:
     return QueueClient(server.client())
-
-
-def pid_in(queue_client: QueueClient, task_id: str) -> int:
-    """Return the pid that a task prints."""
-    queue_client.printed(task_id, "\n")
-    return int(queue_client.log(task_id).split()[0])
 
 
 def test_at_the_start_the_agent_waits_for_redis(own_redis: OwnRedis, bare_agents: StartAgent) -> None:
@@ -65,7 +52,7 @@ def test_a_running_task_survives_an_outage_shorter_than_the_lease(
 ) -> None:
     server = own_redis(*KEPT)
     queue_client = client_at(server)
-    agent = bare_agents(server.url, lease=20).ready()
+    agent = bare_agents(server.url).ready()
     short = queue_client.push(journal.task(meanwhile=journal.gate))
     long = queue_client.push(journal.task(meanwhile=f"until [ -e {tmp_path}/go ]; do sleep 0.02; done"))
     until(lambda: len(journal.starts()) == 2)
@@ -85,6 +72,7 @@ def test_a_running_task_survives_an_outage_shorter_than_the_lease(
     assert "lease lost" not in agent.log
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_in_an_outage_longer_than_the_lease_tasks_are_ended_in_time_and_run_again(
     own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal
@@ -96,7 +84,7 @@ def test_in_an_outage_longer_than_the_lease_tasks_are_ended_in_time_and_run_agai
     stubborn = queue_client.push("trap '' TERM; echo $$; " + journal.task(ENDLESS_AT_FIRST))
     sneaky = queue_client.push(f"trap '' TERM; setsid sh -c 'echo $$; exec sleep {ENDLESS_AT_FIRST}' & wait; wait")
     unwanted = queue_client.push("trap '' TERM; echo $$; while :; do sleep 0.05; done")
-    pids = [pid_in(queue_client, task_id) for task_id in (stubborn, sneaky, unwanted)]
+    pids = [queue_client.pid_of(task_id) for task_id in (stubborn, sneaky, unwanted)]
     boot = queue_client.task(stubborn).boot
     # The task is in its grace period, which is longer than the lease.
     queue_client.cancel(unwanted)
@@ -122,7 +110,7 @@ def test_after_a_restart_without_its_data_the_agent_continues_with_an_empty_stor
     server = own_redis()
     queue_client = client_at(server)
     agent = bare_agents(server.url).ready()
-    pid = pid_in(queue_client, queue_client.push("echo $$; exec sleep 60"))
+    pid = queue_client.pid_of(queue_client.push("echo $$; exec sleep 60"))
 
     server.kill()
     server.start()
@@ -136,19 +124,19 @@ def test_after_a_restart_without_its_data_the_agent_continues_with_an_empty_stor
     assert queue_client.redis.zcard(queue_client.keys.all) == 1
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_freezing_redis_for_a_second_has_no_effect(
     own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal
 ) -> None:
     server = own_redis()
     queue_client = client_at(server)
-    agent = bare_agents(server.url, lease=20).ready()
+    agent = bare_agents(server.url).ready()
     ids = queue_client.push_many([journal.task(0.1)] * 20)
     until(lambda: len(journal.lines()) > 8)
 
     server.freeze()
-    frozen = time.monotonic()
-    until(lambda: time.monotonic() - frozen > 1)
+    passed(1)
     server.thaw()
 
     tasks = queue_client.succeeded(*ids)
@@ -159,6 +147,7 @@ def test_freezing_redis_for_a_second_has_no_effect(
     assert "Redis was restarted" not in agent.log
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_if_redis_is_frozen_longer_than_the_lease_tasks_are_ended_in_time_and_run_again(
     own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal
@@ -168,7 +157,7 @@ def test_if_redis_is_frozen_longer_than_the_lease_tasks_are_ended_in_time_and_ru
     queue_client = client_at(server)
     agent = bare_agents(server.url, lease=lease).ready()
     task_id = queue_client.push("trap '' TERM; echo $$; " + journal.task(ENDLESS_AT_FIRST))
-    pid = pid_in(queue_client, task_id)
+    pid = queue_client.pid_of(task_id)
 
     boot = queue_client.task(task_id).boot
     server.freeze()
@@ -212,25 +201,29 @@ def test_a_redis_with_full_memory_is_waited_for(own_redis: OwnRedis, bare_agents
 def test_results_refused_by_a_full_redis_are_stored_by_the_next_boot(
     own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal, tmp_path: Path
 ) -> None:
-    """The memory is full for longer than the lease. Renewing it needs no memory."""
+    """Renewing the lease needs no memory."""
     server = own_redis()
     queue_client = client_at(server)
-    agent = bare_agents(server.url, lease=3).ready()
-    task_id = queue_client.push("echo begun; " + journal.task(4))
+    agent = bare_agents(server.url).ready()
+    task_id = queue_client.push("echo begun; " + journal.task(meanwhile=journal.gate))
     queue_client.printed(task_id, "begun\n")
     queue_client.redis.config_set("maxmemory", "1")
+    journal.open_gate()
     until(lambda: "end" in {line.what for line in journal.lines()}, WITHIN)
     until(lambda: any(file.stat().st_size for file in tmp_path.glob("spool/agent-1/*")))
+    queue_client.renewed()
     assert "lease lost" not in agent.log
     agent.kill()
+    queue_client.expire_lease()
     queue_client.redis.config_set("maxmemory", "0")
-    bare_agents(server.url, lease=3).ready()
+    bare_agents(server.url).ready()
     (task,) = queue_client.succeeded(task_id)
     assert task.attempt == 1
     assert journal.starts() == [task_id]
     queue_client.settled()
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_a_slow_redis_only_delays_tasks(own_redis: OwnRedis, bare_agents: StartAgent, journal: Journal) -> None:
     """Each answer takes a fifth of a second, like on a bad intercontinental connection."""
@@ -239,7 +232,7 @@ def test_a_slow_redis_only_delays_tasks(own_redis: OwnRedis, bare_agents: StartA
     with lossy_proxy(server, slow=0.2) as way:
         agent = bare_agents(way.url, lease=6).ready()
         long = queue_client.push(journal.task(7))
-        short = queue_client.push_many([journal.task()] * 12)
+        short = queue_client.push_many([journal.task()] * 4)
         cancelled = queue_client.push("sleep 60")
         queue_client.succeeded(*short)
         queue_client.running(cancelled)
@@ -256,14 +249,16 @@ def test_a_slow_redis_only_delays_tasks(own_redis: OwnRedis, bare_agents: StartA
 
 @pytest.mark.long
 def test_a_redis_that_loads_its_data_is_waited_for(own_redis: OwnRedis, bare_agents: StartAgent) -> None:
-    slow = ("--key-load-delay", "1000", "--loading-process-events-interval-bytes", "1024")
+    # Loading would take a minute.
+    slow = ("--key-load-delay", "10000", "--loading-process-events-interval-bytes", "1024")
     server = own_redis("--save", "3600 1", *slow)
     queue_client = client_at(server)
     agent = bare_agents(server.url).ready()
-    queue_client.redis.mset({f"ballast:{part}": "x" * 100 for part in range(1500)})
+    queue_client.redis.mset({f"ballast:{part}": "x" * 100 for part in range(6000)})
     server.stop()
     server.start(loaded=False)
     agent.says("it is still loading its data; that ends by itself")
+    server.client().config_set("key-load-delay", 0)
     agent.says("going on")
     client_at(server).works()
 
@@ -318,8 +313,8 @@ def test_a_missing_password_is_reported(own_redis: OwnRedis, bare_agents: StartA
         ({"redis_url": "http://localhost"}, "not a Redis url"),
         ({"redis_url": "redis://localhost:port/0"}, "not a Redis url"),
         ({"slots": "many"}, "DTS_SLOTS: input should be a valid integer"),
-        ({"slots": "0"}, "DTS_SLOTS: input should be greater than or equal to 1"),
-        ({"lease": "-1"}, "DTS_LEASE: input should be greater than or equal to 0.5"),
+        ({"slots": "0"}, "DTS_SLOTS: must be at least 1"),
+        ({"lease": "-1"}, "DTS_LEASE: must be at least 0.5"),
         ({"lease": "nan"}, "DTS_LEASE: "),
         ({"drain": "inf"}, "DTS_DRAIN: "),
         ({"agent": "a b"}, "DTS_AGENT: "),

@@ -1,5 +1,6 @@
 """Tasks that use all memory, processes or time. Other tasks run normally."""
 
+import fcntl
 from pathlib import Path
 
 import pytest
@@ -29,8 +30,7 @@ for number in range({CHILDREN}):
 while len(open(sys.argv[1]).readlines()) < {CHILDREN}:
     time.sleep(0.01)
 print("all there", flush=True)
-if sys.argv[2] == "stay":
-    time.sleep(1000)
+time.sleep(1000)
 """
 EATS = """
 import resource
@@ -62,23 +62,16 @@ def test_a_task_that_exceeds_its_memory_limit_fails_with_the_reason(real_client:
 
 
 @pytest.mark.usefixtures("agent_there")
-@pytest.mark.parametrize("ending", ["end", "cancel", "timeout"])
-def test_two_hundred_children_are_all_ended(real_client: QueueClient, tmp_path: Path, ending: str) -> None:
+def test_two_hundred_children_are_all_ended(real_client: QueueClient, tmp_path: Path) -> None:
+    """test_proof.py has the other ways to end a task."""
     pids = tmp_path / "pids"
-    task_id = real_client.push(
-        FORKS,
-        type="PYTHON",
-        args=[str(pids), "go" if ending == "end" else "stay"],
-        # On a busy machine, the forks take seconds.
-        timeout=10 if ending == "timeout" else 60,
-    )
-    if ending == "cancel":
-        real_client.printed(task_id, "all there")
-        assert len([pid for pid in forked(pids) if not gone(pid)]) == CHILDREN
-        real_client.cancel(task_id)
-    task = real_client.ended(task_id)
-    assert task.status is {"end": Status.SUCCESS, "cancel": Status.CANCELLED, "timeout": Status.FAILED}[ending]
-    assert len(forked(pids)) == CHILDREN
+    task_id = real_client.push(FORKS, type="PYTHON", args=[str(pids)])
+    real_client.printed(task_id, "all there")
+    assert len([pid for pid in forked(pids) if not gone(pid)]) == CHILDREN
+
+    real_client.cancel(task_id)
+
+    assert real_client.ended(task_id).status is Status.CANCELLED
     assert [pid for pid in forked(pids) if not gone(pid)] == []
     real_client.works()
 
@@ -86,28 +79,28 @@ def test_two_hundred_children_are_all_ended(real_client: QueueClient, tmp_path: 
 def test_two_hundred_tasks_run_at_once_on_one_agent(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:
-    agent = agents(server.url, slots=200, lease=6).ready()
-    gate = tmp_path / "open"
-    ids = real_client.push_many([f"until [ -e {gate} ]; do sleep 0.5; done; echo through"] * 200)
-    until(lambda: len({process.task_id for process in task_processes(tmp_path)}) == 200, 50, every=0.2)
-    assert real_client.store.counts()[Status.RUNNING] == 200
-    gate.touch()
+    agent = agents(server.url, slots=200).ready()
+    with (tmp_path / "gate").open("w") as gate:
+        fcntl.flock(gate, fcntl.LOCK_EX)
+        ids = real_client.push_many([f"exec flock -s {gate.name} echo through"] * 200)
+        until(lambda: real_client.store.counts()[Status.RUNNING] == 200, 50)
+        until(lambda: len({process.task_id for process in task_processes(tmp_path)}) == 200, 50, every=0.5)
     tasks = real_client.succeeded(*ids)
     assert {(task.attempt, task.result and task.result.output) for task in tasks} == {(1, "through\n")}
     assert "lease lost" not in agent.log
     real_client.settled()
 
 
-def test_hundreds_of_short_tasks_run_beside_a_long_one(
+def test_a_hundred_short_tasks_run_beside_a_long_one(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent
 ) -> None:
-    agent = agents(server.url, slots=4, lease=2).ready()
+    agent = agents(server.url, slots=4).ready()
     long = real_client.push("echo begun; exec sleep 60")
     real_client.printed(long, "begun\n")
-    short = real_client.push_many([f"echo {number}" for number in range(300)])
-    until(lambda: real_client.store.counts()[Status.SUCCESS] == 300, 50)
+    short = real_client.push_many([f"echo {number}" for number in range(100)])
+    until(lambda: real_client.store.counts()[Status.SUCCESS] == 100, 50)
     tasks = [task for task in real_client.store.get_many(short) if task]
-    assert [task.result and task.result.output for task in tasks] == [f"{number}\n" for number in range(300)]
+    assert [task.result and task.result.output for task in tasks] == [f"{number}\n" for number in range(100)]
     assert {task.attempt for task in tasks} == {1}
     assert real_client.task(long).status is Status.RUNNING
     assert real_client.task(long).attempt == 1

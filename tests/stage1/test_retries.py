@@ -66,6 +66,7 @@ def test_an_unknown_type_is_never_retried(shared: QueueClient) -> None:
     assert (task.status, task.attempt, task.failures) == (Status.FAILED, 1, 0)
 
 
+@pytest.mark.long
 def test_the_delay_before_retries_can_double_and_is_respected(shared: QueueClient) -> None:
     ids = shared.push_many(["exit 1"] * 12, retries=3, retryDelay=DELAY)
     tasks = [shared.ended(task_id) for task_id in ids]

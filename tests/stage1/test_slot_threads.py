@@ -10,8 +10,8 @@ from common.domain.output import TaskOutput
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from dts_tools.lab.until import until
-from stage1_mvp.agent.runner import ThreadPool
 from stage1_mvp.agent.running_tasks import RunningTask
+from stage1_mvp.agent.thread_pool import ThreadPool
 
 Make = Callable[[Callable[[RunningTask], None]], ThreadPool]
 

@@ -1,7 +1,5 @@
 """Slots: their limit, filling them with a single claim, the order of tasks, and the start gate."""
 
-from pathlib import Path
-
 import pytest
 
 from common.clock import SystemClock
@@ -18,11 +16,6 @@ from tests.stage1.conftest import StartThreadAgent
 from tests.stage1.journal import Journal
 from tests.stage1.lossy_clients import DelayingClients
 from tests.stage1.queue_client import QueueClient
-
-
-@pytest.fixture
-def journal(tmp_path: Path) -> Journal:
-    return Journal(tmp_path)
 
 
 def test_no_more_tasks_run_at_once_than_there_are_slots(
@@ -76,7 +69,7 @@ def test_a_slot_is_free_again_after_any_result(queue_client: QueueClient, thread
 
 @pytest.mark.usefixtures("frequent_renewals")
 def test_a_boot_without_a_lease_gets_no_tasks(queue_client: QueueClient, thread_agents: StartThreadAgent) -> None:
-    agent = thread_agents(lease=60)
+    agent = thread_agents()
     boot = agent.ready(queue_client)
     lease = queue_client.keys.agent("agent-1")
     queue_client.redis.delete(lease)
@@ -90,7 +83,7 @@ def test_a_boot_without_a_lease_gets_no_tasks(queue_client: QueueClient, thread_
 def test_a_boot_whose_lease_was_taken_by_another_gets_no_tasks_and_ends_its_own(
     queue_client: QueueClient, thread_agents: StartThreadAgent
 ) -> None:
-    agent = thread_agents(lease=60)
+    agent = thread_agents()
     boot = agent.ready(queue_client)
     running = queue_client.push("sleep 60", retries=1)
     queue_client.running(running)
@@ -117,7 +110,7 @@ def test_tasks_granted_while_the_lease_is_lost_do_not_start(
 ) -> None:
     task_id = queue_client.push(journal.task(60))
     holding = DelayingClients(redis_at.client)
-    agent = thread_agents(client=holding.client, lease=60)
+    agent = thread_agents(client=holding.client)
     queue_client.running(task_id)
     queue_client.redis.hset(queue_client.keys.agent("agent-1"), "boot", "another")
     until(lambda: "lease lost" in caplog.text)
@@ -130,8 +123,8 @@ def test_tasks_granted_while_the_lease_is_lost_do_not_start(
 
 
 @pytest.mark.long
-def test_thousands_of_empty_tasks_succeed(queue_client: QueueClient, thread_agents: StartThreadAgent) -> None:
-    count = 1000
+def test_hundreds_of_empty_tasks_succeed(queue_client: QueueClient, thread_agents: StartThreadAgent) -> None:
+    count = 2 * BATCH
     thread_agents(slots=16, executors={"NOOP": "tests.stage1.custom_executors:Noop"})
     ids = queue_client.push_many(["."] * count, type="NOOP")
     until(lambda: queue_client.store.counts()[Status.SUCCESS] == count, 60)

@@ -17,8 +17,6 @@ from tests.stage1.conftest import StartAgent
 from tests.stage1.journal import Journal
 from tests.stage1.queue_client import QueueClient
 
-LEASE = 4
-
 
 class RecordingReport:
     """A Report that records its calls, or is unavailable."""
@@ -122,23 +120,28 @@ def test_if_the_file_can_not_be_written_that_is_logged_once_and_work_continues(
     assert caplog.text.count("results can't be written to disk") == 1
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_tasks_that_ended_while_redis_did_not_answer_do_not_run_again_after_a_kill(
     own_redis: OwnRedis, agents: StartAgent, tmp_path: Path
 ) -> None:
     server, journal = own_redis(), Journal(tmp_path)
     real_client = QueueClient(server.client())
-    agent = agents(server.url, lease=LEASE).ready()
-    ids = [real_client.push(f"echo begun; {journal.task(took)}; echo this is the end") for took in (0.3, 0.8)]
+    agent = agents(server.url).ready()
+    ids = [
+        real_client.push(f"echo begun; {journal.task(took, journal.gate)}; echo this is the end") for took in (0, 0.5)
+    ]
     for task_id in ids:
         real_client.printed(task_id, "begun\n")
     server.freeze()
+    journal.open_gate()
     until(lambda: [line.what for line in journal.lines()].count("end") == 2)
     # The agent waits for an answer to the first result. That must not delay the second.
-    until(lambda: sum(file.read_bytes().count(b"\n") for file in tmp_path.glob("spool/agent-1/*")) == 2, within=1)
+    until(lambda: sum(file.read_bytes().count(b"\n") for file in tmp_path.glob("spool/agent-1/*")) == 2, within=2)
     agent.kill()
     server.thaw()
-    agents(server.url, lease=LEASE).ready()
+    real_client.expire_lease()
+    agents(server.url).ready()
     assert [task.attempt for task in real_client.succeeded(*ids)] == [1, 1]
     assert [real_client.log(task_id) for task_id in ids] == ["begun\nthis is the end\n"] * 2
     assert sorted(journal.starts()) == sorted(ids)
@@ -149,7 +152,7 @@ def test_a_full_disk_does_not_stop_the_agent(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:
     (tmp_path / "spool").write_text("in the way")
-    agent = agents(server.url, lease=LEASE).ready()
+    agent = agents(server.url).ready()
     assert real_client.ran(content="exit 3").status is Status.FAILED
     real_client.works()
     assert agent.log.count("results can't be written to disk") == 1

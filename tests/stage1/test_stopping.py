@@ -1,7 +1,6 @@
 """Stopping an agent: the first signal lets tasks finish, the second hands them back. No wait blocks the end."""
 
 import signal
-import time
 from pathlib import Path
 
 import pytest
@@ -10,14 +9,13 @@ from common.domain.status import Answer, Status
 from dts_tools.lab.ports import free_ports
 from dts_tools.lab.servers.redis import redis_url
 from dts_tools.lab.until import until
+from tests.background import passed
 from tests.conftest import OwnRedis
 from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent, StartThreadAgent
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import QueueClient
 
-SOON = 10.0
-"""The time limit in seconds for stopping an idle agent. It takes one second on an idle machine."""
 NEVER = 300
 """A wait in seconds that no test outlasts."""
 
@@ -70,7 +68,7 @@ def test_an_idle_agent_stops_without_waiting(
     agent = agents(server.url, drain=NEVER, grace=NEVER).ready()
     real_client.works()
     agent.term()
-    assert agent.exit_code(within=SOON) == 0
+    assert agent.exit_code() == 0
     assert_let_go(real_client)
 
 
@@ -83,13 +81,13 @@ def test_the_second_signal_hands_running_tasks_back_without_using_up_a_retry(
         real_client.push("trap '' TERM; echo $$; while :; do sleep 0.05; done"),
         real_client.push("trap '' TERM; setsid sh -c 'echo $$; exec sleep 60' & wait; wait"),
     ]
-    pids = [pid_in(real_client, task_id) for task_id in ids]
+    pids = [real_client.pid_of(task_id) for task_id in ids]
     agent.term()
     agent.says("stopping: waiting for 3 running tasks")
 
     agent.term()
 
-    assert agent.exit_code(within=SOON) == 0
+    assert agent.exit_code() == 0
     assert all(gone(pid) for pid in pids)
     for task_id in ids:
         task = real_client.task(task_id)
@@ -111,7 +109,7 @@ def test_after_the_drain_time_tasks_are_handed_back(
 ) -> None:
     agent = agents(server.url, drain=0.3).ready()
     task_id = real_client.push("echo $$; exec sleep 60")
-    pid = pid_in(real_client, task_id)
+    pid = real_client.pid_of(task_id)
     agent.term()
     assert agent.exit_code() == 0
     assert gone(pid)
@@ -136,9 +134,7 @@ def test_while_draining_everything_else_continues(
     assert real_client.ended(cancelled).status is Status.CANCELLED
     (tmp_path / "print").touch()
     real_client.printed(long, "live\n")
-    lease = real_client.keys.agent("agent-1")
-    assert real_client.redis.persist(lease)
-    until(lambda: real_client.redis.pttl(lease) > 0, what="a renewal")
+    real_client.renewed()
     assert agent.lives
     (tmp_path / "go").touch()
     assert agent.exit_code() == 0
@@ -150,7 +146,7 @@ def test_an_agent_that_waits_for_redis_can_be_stopped(agents: StartAgent) -> Non
     agent = agents(redis_url(next(free_ports())))
     agent.says("waiting: Redis is away")
     agent.term()
-    assert agent.exit_code(SOON) == 0
+    assert agent.exit_code() == 0
 
 
 def test_an_agent_that_waits_for_its_lease_can_be_stopped(
@@ -160,7 +156,7 @@ def test_an_agent_that_waits_for_its_lease_can_be_stopped(
     agent = agents(server.url)
     agent.says("waiting: the lease of agent 'agent-1' is still held")
     agent.term()
-    assert agent.exit_code(SOON) == 0
+    assert agent.exit_code() == 0
     assert real_client.redis.hget(real_client.keys.agent("agent-1"), "boot") == "another"
 
 
@@ -170,7 +166,7 @@ def test_an_agent_can_be_stopped_during_an_outage_of_redis(own_redis: OwnRedis, 
     queue_client = QueueClient(server.client())
     agent = agents(server.url).ready()
     task_id = queue_client.push("echo $$; exec sleep 60")
-    pid = pid_in(queue_client, task_id)
+    pid = queue_client.pid_of(task_id)
     server.kill()
     agent.term()
     agent.says("stopping")
@@ -189,8 +185,7 @@ def test_signals_at_any_moment_end_it(
     agent = agents(server.url).ready()
     real_client.push_many(["sleep 0.05"] * 50)
     agent.term()
-    over = time.monotonic() + second_after
-    until(lambda: time.monotonic() >= over)
+    passed(second_after)
     for _ in range(5):
         agent.term()
     assert agent.exit_code() == 0
@@ -226,9 +221,3 @@ def test_many_signals_during_work_are_never_lost(server: RedisProcess, agents: S
     # Also while Python exits.
     until(ended_after_more_signals, every=0.002)
     assert agent.exit_code() == 0
-
-
-def pid_in(queue_client: QueueClient, task_id: str) -> int:
-    """Return the pid that a task prints."""
-    queue_client.printed(task_id, "\n")
-    return int(queue_client.log(task_id).split()[0])

@@ -16,7 +16,7 @@ def shared(shared_agent: QueueClient) -> QueueClient:
 
 
 def test_a_task_starts_soon_after_it_is_due_and_not_before(shared: QueueClient) -> None:
-    task = shared.ended(shared.push(delay=0.5), within=10)
+    task = shared.ended(shared.push(delay=0.5))
     assert task.status is Status.SUCCESS
     assert datetime.fromisoformat(task.due_at) - datetime.fromisoformat(task.created_at) == timedelta(seconds=0.5)
     assert task.started_at >= task.due_at

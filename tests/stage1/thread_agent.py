@@ -18,8 +18,8 @@ from tests.stage1.queue_client import WITHIN, QueueClient
 
 
 def settings_of(home: Path, **settings: Any) -> Settings:
-    """Return settings with short times, but with a lease that is long enough for a busy machine."""
-    usual: dict[str, Any] = {"agent": "agent-1", "home": home, "slots": 4, "lease": 6.0, "drain": 10.0, "grace": 0.3}
+    """Return settings with a short grace period, and with limits that no stall of the machine reaches."""
+    usual: dict[str, Any] = {"agent": "agent-1", "home": home, "slots": 4, "lease": 60.0, "drain": 60.0, "grace": 0.3}
     return Settings.load({}, **usual | settings)
 
 

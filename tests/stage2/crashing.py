@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
+from common.process.settings import Settings
 from common.transports.redis.client import connect
 from dts_tools.demo.engine.task_processes import task_processes
-from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 from tests.conftest import ReusableStages
 from tests.shared_stage import keys_of
@@ -21,30 +21,24 @@ from tests.stage1.history_check import find_violations
 from tests.stage1.journal import Journal
 from tests.stage1.queue_client import QueueClient
 
-T = 1.5
-MAX_LOST = 3
+MAX_LOST = Settings().max_lost
 WITHIN = 120.0
-SETTINGS = {
-    "DTS_LEASE": str(T),
-    "DTS_SESSION": str(T),
-    "DTS_GRACE": "0.3",
-    "DTS_SLOTS": "3",
-    "DTS_MAX_LOST": str(MAX_LOST),
-}
 
 
-def crash_points(quick: str = "", profile: str = "real", **acts: str) -> Any:
-    """Parametrize a test with action, point and profile.
+def crash_points(embedded: str, profile: str = "real", **acts: str) -> Any:
+    """Parametrize a test with action, point and profile. All are long.
 
     Args:
-        quick: points at which a process is killed on the embedded profile.
-        profile: the profile of the long tests.
+        embedded: points at which a process is killed on the embedded profile.
+        profile: the profile of the other tests.
         acts: points for them, by action: kill, freeze or lose.
     """
-    found = [pytest.param("kill", point, "embedded", id=f"kill-{point}") for point in quick.split()]
+    long, timed = pytest.mark.long, pytest.mark.timed
+    found = [pytest.param("kill", point, "embedded", id=f"kill-{point}", marks=long) for point in embedded.split()]
     for action, points in acts.items():
+        marks = (long, timed) if action == "freeze" else (long,)
         found += [
-            pytest.param(action, point, profile, id=f"{action}-{point}-{profile}", marks=pytest.mark.long)
+            pytest.param(action, point, profile, id=f"{action}-{point}-{profile}", marks=marks)
             for point in points.split()
         ]
     return pytest.mark.parametrize(("action", "point", "profile"), found)
@@ -57,16 +51,21 @@ def survives(point: str, action: str, home: Path, there: ReusableStages, stage: 
     """
     journal, reached = Journal(home), home / "reached"
     with (
-        there(*stage, SETTINGS).played(f"{point}:{action}:{reached}") as cluster,
+        there(*stage, 1.5 if action == "freeze" else 60).played(f"{point}:{action}:{reached}") as cluster,
         closing(connect(cluster.redis_url)) as redis,
     ):
         real_client = QueueClient(redis, keys_of(cluster))
+        agents = {one.body.pid: (one, real_client.boot(one.name)) for one in cluster.members() if one.role == "agent"}
         ids = real_client.push_many([f"echo hello; {journal.task(0.2)}"] * 8)
         pid = int(until(lambda: reached.exists() and reached.read_text(), WITHIN, what=f"{point} to be reached"))
+        agent, boot = agents.get(pid, (None, ""))
+        if action == "kill" and agent:
+            # The fence starts the next boot after it has ended all tasks.
+            until(lambda: agent.body.pid not in (pid, agent.pid), WITHIN, what="the next boot")
+            real_client.expire_lease(agent.name)
         if action == "freeze":
-            until(
-                lambda: _goes_on_without(real_client, cluster, pid), WITHIN, every=0.2, what="other tasks to continue"
-            )
+            real_client.succeeded(real_client.push("true"), within=WITHIN)
+            until(lambda: not agent or real_client.boot(agent.name) != boot, WITHIN, what="the lease to expire")
             # The fence may have ended the process.
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
@@ -77,13 +76,3 @@ def survives(point: str, action: str, home: Path, there: ReusableStages, stage: 
         journal.check()
         assert find_violations(real_client, journal, ids, max_lost=MAX_LOST, gate=stage[0] != "3") == []
         assert task_processes(cluster._home.path) == []
-
-
-def _goes_on_without(real_client: QueueClient, cluster: Cluster, pid: int) -> bool:
-    """Return whether all running tasks have ended or belong to other agents, although the process is frozen."""
-    (task_id,) = real_client.push_many(["true"])
-    real_client.succeeded(task_id, within=WITHIN)
-    frozen = [member for member in cluster.members() if pid in (member.pid, member.body.pid)]
-    if not frozen or frozen[0].role != "agent":
-        return True
-    return str(real_client.redis.hget(real_client.keys.agent(frozen[0].name), "pid") or "") != str(pid)

@@ -8,10 +8,10 @@ from common.domain.errors import Unavailable
 from common.domain.messages import Dispatch
 from common.domain.result import success
 from common.domain.status import Status
+from common.messaging.redis.list import RedisDispatches
 from common.store.attempts import Assignment
 from common.strategies.built_in import LeastLoad
-from common.transports.redis.list import RedisDispatches
-from stage2_zk.scheduler.assigner import FEW, MARK_WITHIN
+from stage2_zk.scheduler.batching import FEW, MARK_WITHIN
 from tests.stage2.conftest import EPOCH, LeaderHarness
 
 
@@ -136,7 +136,7 @@ def test_while_more_tasks_are_ready_only_those_that_do_not_start_soon_are_marked
 def test_tasks_that_were_just_sent_are_not_marked_together_with_older_ones(
     harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stage2_zk.scheduler.assigner.MARK_WITHIN", 100)
+    monkeypatch.setattr("stage2_zk.scheduler.batching.MARK_WITHIN", 100)
     harness.agent("agent-1", slots=FEW)
     harness.look()
     tasks = harness.submit(3 * FEW)

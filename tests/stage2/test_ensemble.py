@@ -13,7 +13,7 @@ from stage2_zk.scheduler.scans.crash_loops import BOOTS
 from tests.registries.test_ensemble import leading_node
 from tests.shared_stage import on_shared_servers
 from tests.stage1.journal import Journal
-from tests.stage2.test_end_to_end import SETTINGS, WITHIN, Client
+from tests.stage2.client import SETTINGS, WITHIN, Client
 
 pytestmark = pytest.mark.long
 
@@ -57,7 +57,7 @@ def test_an_agent_that_crashes_repeatedly_gets_no_tasks_for_a_while(client: Clie
         boot = client.store.leases(["agent-3"])["agent-3"].get("boot")
         if boot not in killed and any(t.status is Status.RUNNING and t.boot == boot for t in client.tasks(made)):
             killed.add(boot)
-            client.cluster.fault("kill", "agent-3")
+            client.kill("agent-3")
             client.cluster.start("agent-3")
         # The other agents may have run all tasks before the leader saw the new boot.
         if all(task.status is not Status.PENDING for task in client.tasks(made)):

@@ -13,9 +13,9 @@ from common.domain.ids import IdGenerator
 from common.domain.messages import Dispatch
 from common.domain.status import Status
 from common.domain.task import Task
+from common.messaging.redis.list import RedisDispatches, RedisListQueue
 from common.store.attempts import Assignment
 from common.store.keys import Keys
-from common.transports.redis.list import RedisDispatches, RedisListQueue
 from stage1_mvp.agent.inbox import POLL_INTERVAL
 from stage1_mvp.agent.reporter import StoreReport
 from stage2_zk.agent.inbox import AssignedInbox, QueuedAssignments

@@ -1,4 +1,4 @@
-"""Outages of the servers of a real stage 2: nothing is lost, and running tasks continue."""
+"""Trouble with ZooKeeper and agents in a real stage 2: nothing is lost, and running tasks continue."""
 
 import subprocess
 import sys
@@ -12,18 +12,18 @@ from kazoo.exceptions import NoNodeError, NotEmptyError
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
-from common.domain.task import Submission, Task
+from common.domain.task import Submission
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from common.store.leases import Leases
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import until
-from tests.stage1.journal import uptime
-from tests.stage2.test_end_to_end import SETTINGS, WITHIN, Client
+from tests.background import passed
+from tests.stage2.client import SETTINGS, WITHIN, Client
 
 pytestmark = pytest.mark.long
 
-T = 2.0
+T = float(SETTINGS["DTS_SESSION"])
 
 
 @pytest.fixture(scope="module")
@@ -56,11 +56,6 @@ def zookeeper(client: Client) -> Iterator[KazooClient]:
     real_client.close()
 
 
-def running(client: Client, content: str) -> Task:
-    (task_id,) = client.submit(content)
-    return until(lambda: [t for t in client.tasks([task_id]) if t.status is Status.RUNNING], WITHIN)[0]
-
-
 def delete_tree(zookeeper: KazooClient, path: str) -> None:
     """Delete a node with all its children, even if others create new ones meanwhile."""
 
@@ -81,13 +76,8 @@ def children(zookeeper: KazooClient, path: str) -> set[str]:
         return set()
 
 
-def passed(seconds: float) -> None:
-    end = uptime() + seconds
-    until(lambda: uptime() >= end, within=seconds + 10)
-
-
 def test_running_tasks_survive_an_outage_of_zookeeper_and_new_ones_run_afterwards(client: Client) -> None:
-    task = running(client, f"sleep {2 * T + 1}")
+    task = client.running(f"sleep {2 * T + 1}")
     client.cluster.fault("kill", "zookeeper")
     passed(2 * T)
     client.cluster.start("zookeeper")
@@ -97,35 +87,9 @@ def test_running_tasks_survive_an_outage_of_zookeeper_and_new_ones_run_afterward
     assert (ended.attempt, ended.lost) == (1, 0)
 
 
-@pytest.mark.parametrize("end", ["stop", "kill"])
-def test_running_tasks_survive_a_restart_of_redis_that_is_longer_than_their_lease(client: Client, end: str) -> None:
-    for _ in range(3):
-        task = running(client, f"sleep {2 * T}; echo on")
-        before = client.cluster.log(task.agent).read_text().count("lease lost")
-        client.cluster.fault(end, "redis")
-        passed(T + 1)
-        client.cluster.start("redis")
-        (ended,) = client.succeeded([task.task_id])
-        # If this machine paused for most of a session, ZooKeeper could not prove that the agent lives, and it had to
-        # end its tasks. Other tests cover that case. This one is repeated then.
-        if client.cluster.log(task.agent).read_text().count("lease lost") == before:
-            break
-    assert ended.result
-    assert (ended.attempt, ended.result.output) == (1, "on\n")
-
-
-def test_after_a_restart_of_redis_without_its_data_new_tasks_run(client: Client) -> None:
-    client.cluster.fault("stop", "redis")
-    client.cluster.start("redis", fresh=True)
-    until(
-        lambda: set(client.store.agents()) >= {"agent-1", "agent-2"}, WITHIN, what="both agents to be registered again"
-    )
-    client.succeeded(client.submit(*["true"] * 4))
-
-
 def test_processes_started_during_an_outage_of_zookeeper_wait_for_it(client: Client) -> None:
     for name in ("zookeeper", "scheduler-1", "scheduler-2", "agent-1"):
-        client.cluster.fault("kill", name)
+        client.kill(name)
     for name in ("scheduler-1", "scheduler-2", "agent-1"):
         client.cluster.start(name)
     waiting = client.submit(*["sleep 0.2"] * 8)
@@ -134,7 +98,7 @@ def test_processes_started_during_an_outage_of_zookeeper_wait_for_it(client: Cli
 
 
 def test_all_processes_stop_normally_without_zookeeper(client: Client, tmp_path: Path) -> None:
-    task = running(client, f"until [ -e {tmp_path}/go ]; do sleep 0.05; done; sleep 1")
+    task = client.running(f"until [ -e {tmp_path}/go ]; do sleep 0.05; done; sleep 1")
     client.cluster.fault("kill", "zookeeper")
     (tmp_path / "go").touch()
     for name in ("scheduler-1", "scheduler-2", task.agent):

@@ -7,9 +7,9 @@ import pytest
 from common.domain.status import Status
 from common.domain.task import Submission
 from common.domain.term import Term
-from common.process.resources import Resources
 from common.process.service import ServiceHost
 from common.process.settings import Settings
+from common.startup.resources import Resources
 from common.store.leases import Leases
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.leader import Leader

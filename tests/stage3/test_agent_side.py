@@ -27,7 +27,8 @@ from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
-from stage3_kafka.agent.bus import PIECE, WITH_ITS_END, BusReport, OrderListener
+from stage3_kafka.agent.batching import PIECE, WITH_ITS_END
+from stage3_kafka.agent.bus import BusReport, OrderListener
 from stage3_kafka.agent.heartbeat import AgentState, HeartbeatSender, LoadMeter
 from stage3_kafka.agent.store_check import StoreCheck
 from tests.stage3.conftest import BusLeaderHarness, HeartbeatBus

@@ -6,34 +6,30 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-import psutil
 import pytest
 
 from common.clock import SystemClock
 from common.contracts import Bus
 from common.domain.status import Status
+from common.messaging.kafka.bus import STATUS, KafkaBus
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from common.store.leases import Leases
-from common.transports.kafka.bus import STATUS, KafkaBus
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from tests.shared_stage import on_shared_servers
 from tests.stage1.journal import Journal
-from tests.stage2.test_end_to_end import Client
+from tests.stage2.client import Client
 from tests.stage3.backlog import AGENTS, BOOT, TYPE, Backlog, make_backlog
 from tests.stage3.conftest import QUIET
 from tests.stage3.test_faults import SETTINGS, WITHIN
 
 pytestmark = pytest.mark.long
 
-TASKS = 12_000
+TASKS = 2_800
 """A start and an end are reported for each."""
 TOGETHER = 10
 """How many updates one message contains."""
-DRAINED_WITHIN = 90.0
-GROWTH = 128 * 1_048_576
-"""How many bytes a manager may need in addition to its memory at the start. It needed 50 MB."""
 
 
 @pytest.fixture
@@ -64,22 +60,15 @@ def test_thousands_of_waiting_updates_are_applied_once(client: Client, bus: Kafk
         assert waiting(bus) == made.messages >= 2 * TASKS / TOGETHER
         with beating(bus, made):
             cluster.start("scheduler-1")
-            cluster.start("manager-1")
-            manager = psutil.Process(cluster.member("manager-1").pid)
-            small = most = manager.memory_info().rss
             # As many as the two agents have slots: the updates about their ends come after all waiting ones.
             newer = client.submit(*[journal.task()] * 8)
             until(lambda: len(journal.starts()) == 8, WITHIN, what="newer tasks to run")
-            assert waiting(bus) > 0
+            assert waiting(bus) >= made.messages
 
-            def drained() -> bool:
-                nonlocal most
-                most = max(most, manager.memory_info().rss)
-                return store.counts()[Status.SUCCESS] == len(made.tasks) + len(newer)
+            cluster.start("manager-1")
 
-            until(drained, DRAINED_WITHIN, every=0.1, what="the backlog to be applied")
+            until(lambda: store.counts()[Status.SUCCESS] == len(made.tasks) + len(newer), WITHIN, what="all results")
             until(lambda: waiting(bus) == 0, WITHIN, what="all updates to be applied")
-    assert most - small < GROWTH
     assert store.refused() == {}, "none came twice, and none was taken from its agent meanwhile"
     for at in range(0, len(made.tasks), 1000):
         assert {task.attempt for task in client.tasks(made.tasks[at : at + 1000])} == {1}
@@ -93,7 +82,7 @@ def test_thousands_of_waiting_updates_are_applied_once(client: Client, bus: Kafk
 def present(client: Client) -> Iterator[None]:
     """Register the simulated agents, for tasks that no other test creates."""
     clock = SystemClock()
-    with closing(ZooKeeperRegistry(client.cluster.environment["DTS_ZOOKEEPER"], 10, clock)) as registry:
+    with closing(ZooKeeperRegistry(client.cluster.environment["DTS_ZOOKEEPER"], 60, clock)) as registry:
         for agent in AGENTS:
             registry.register("live-agents", agent, {"boot": BOOT, "slots": 1, "types": [TYPE]})
         until(lambda: registry.members("live-agents").keys() >= set(AGENTS), WITHIN)

@@ -12,7 +12,7 @@ from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from tests.shared_stage import on_shared_servers
 from tests.stage1.journal import Journal
-from tests.stage2.test_end_to_end import Client
+from tests.stage2.client import Client
 from tests.stage3.test_faults import SETTINGS, assert_consistent, load
 
 JUMPS = """
@@ -43,7 +43,7 @@ class Clocks:
 @contextmanager
 def stage_3(place_of: Callable[[str], str], home: Path, clocks: Path) -> Iterator[Client]:
     # With a short session, a leader that is only late would step down.
-    env = {**SETTINGS, "DTS_SESSION": "10", "PYTHONPATH": str(clocks)}
+    env = {**SETTINGS, "DTS_SESSION": "60", "PYTHONPATH": str(clocks)}
     with on_shared_servers(place_of, home, "3", RoleCounts(agents=2), env) as cluster:
         client = Client(cluster)
         yield client

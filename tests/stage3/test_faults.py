@@ -4,8 +4,6 @@ The broker itself freezes and dies in tests/stage4/test_broker.py.
 """
 
 import os
-import subprocess
-import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
@@ -20,15 +18,16 @@ from common.domain.task import Submission, Task
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
+from tests.background import passed
+from tests.forks import DTS
 from tests.shared_stage import on_shared_servers
 from tests.stage1.journal import Journal
-from tests.stage2.test_end_to_end import Client
-from tests.stage2.test_outages import passed
+from tests.stage2.client import Client
 
 pytestmark = pytest.mark.long
 
-SETTINGS = {"DTS_SESSION": "2", "DTS_SLOTS": "4", "DTS_GRACE": "0.5", "DTS_HEARTBEAT": "0.5"}
-"""The lease is the usual one: no test kills an agent, and a late agent would lose its tasks with a short one."""
+SETTINGS = {"DTS_LEASE": "60", "DTS_SESSION": "2", "DTS_SLOTS": "4", "DTS_GRACE": "0.5", "DTS_HEARTBEAT": "0.5"}
+"""No stall ends the lease. If one ends a session, only the leader and the partitions of managers change."""
 WITHIN = 60.0
 
 
@@ -152,17 +151,14 @@ def test_an_invalid_update_is_put_aside_and_the_others_are_applied(client: Clien
     link.send([(topic, None, one, []) for one in odd])
     ended(client, client.submit(*["true"] * 8))
     until(lambda: len(letters(client)) >= len(odd), WITHIN, every=0.5)
-    done = subprocess.run(
-        [Path(sys.executable).parent / "dts", "dlq", "drop", "--all"],
-        env={"PATH": os.environ["PATH"], **client.cluster.environment}, capture_output=True, text=True, check=True,
-        cwd=Path(__file__).parents[2],
-    )  # fmt: skip
+    done = DTS.run(["dlq", "drop", "--all"], {"PATH": os.environ["PATH"], **client.cluster.environment}, WITHIN)
+    assert done.returncode == 0, done.stderr
     assert "dropped" in done.stdout + done.stderr
     assert letters(client) == []
 
 
 def letters(client: Client) -> list[str]:
-    from common.transports.dead_letters import open_dead_letters
+    from common.messaging.dead_letters import open_dead_letters
 
     keepers = open_dead_letters(client.redis, client.store.keys, client.cluster.environment["DTS_KAFKA"])
     found = [letter.body for keeper in keepers for letter in keeper.newest(100)]

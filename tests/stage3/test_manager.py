@@ -13,10 +13,11 @@ from common.domain.ids import IdGenerator
 from common.domain.messages import LogUpdate, ReturnedAttempt, StartedAttempt, StatusUpdate, Update
 from common.domain.result import Reason, failure, success
 from common.domain.status import Answer, Status
+from common.messaging.memory import MemoryBroker, MemoryQueue
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.memory import MemoryBroker, MemoryQueue
-from stage3_kafka.manager.manager import LogWriter, Manager
+from stage3_kafka.manager.log_writer import LogWriter
+from stage3_kafka.manager.manager import Manager
 from tests.stage2.conftest import EPOCH
 from tests.stage3.conftest import BusLeaderHarness
 from tests.store.invariants import assert_consistent
@@ -80,6 +81,7 @@ def test_only_updates_lead_to_its_crash_points(
 ) -> None:
     reached: list[str] = []
     monkeypatch.setattr("stage3_kafka.manager.manager.failpoint", reached.append)
+    monkeypatch.setattr("stage3_kafka.manager.batching.failpoint", reached.append)
     manager_harness.manager.step()
     assert reached == []
     manager_harness.hear(end(own(*manager_harness.field.given())))

@@ -13,9 +13,9 @@ from common.domain.task import Task
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.until import until
 from tests.shared_stage import keys_of
 from tests.stage1.journal import Journal
-from tests.stage2.test_outages import passed
 from tests.succeeded import all_succeeded
 
 WITHIN = 60.0
@@ -98,6 +98,11 @@ class Load:
     def _ask(self, request: str) -> RecordedResponse:
         return self._doors.submit(self._journal.task(0.3), requestId=request, api=self._api)
 
+    def goes_on(self) -> None:
+        """Wait until some more tasks were accepted."""
+        before = len(self.made)
+        until(lambda: len(self.made) >= before + 3, WITHIN, what="more tasks to be accepted")
+
     def start(self) -> None:
         for thread in self._threads:
             thread.start()
@@ -115,7 +120,7 @@ def load(apis: ClusterApis, journal: Journal, api: str = "api-1", every: float =
     loaded = Load(apis, journal, api, every)
     loaded.start()
     try:
-        passed(1)
+        loaded.goes_on()
         yield loaded
     finally:
         loaded.stop()

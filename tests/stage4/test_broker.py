@@ -20,9 +20,9 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import StartFailed
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import until
+from tests.background import passed
 from tests.stage1.journal import Journal
 from tests.stage1.small_disk import PAGE, SmallDisk, small_disk
-from tests.stage2.test_outages import passed
 from tests.stage4.clients import WITHIN, ClusterApis, assert_consistent, load
 from tests.stage4.test_outages import SETTINGS
 
@@ -45,9 +45,9 @@ def apis(binary_of: Callable[[str], Path], disk: SmallDisk) -> Iterator[ClusterA
     data = home / "cluster.data" / "kafka"
     data.mkdir(parents=True)
     (data / "log").symlink_to(disk.path)
-    # No test waits for a lease to end, and a late agent would lose its tasks with a short one.
+    # Longer than a stall, and shorter than the freeze below, which must not count as silence of the agents.
     env = {**SETTINGS, "DTS_LEASE": "15"}
-    with Cluster.owned(home, stage("4"), "real", sizes=RoleCounts(agents=3), env=env) as cluster:
+    with Cluster.owned(home, stage("4"), "real", sizes=RoleCounts(agents=3, schedulers=1), env=env) as cluster:
         cluster.fault("stop", "agent-3")
         apis = ClusterApis(cluster)
         yield apis
@@ -55,11 +55,11 @@ def apis(binary_of: Callable[[str], Path], disk: SmallDisk) -> Iterator[ClusterA
 
 
 def test_a_frozen_broker_is_waited_for(apis: ClusterApis, tmp_path: Path) -> None:
-    journal, longer_than_a_session = Journal(tmp_path), 35
+    journal, longer_than_a_lease = Journal(tmp_path), 22
     with load(apis, journal, every=2) as loaded:
         apis.cluster.fault("freeze", "kafka")
         try:
-            passed(longer_than_a_session)
+            passed(longer_than_a_lease)
         finally:
             apis.cluster.fault("thaw", "kafka")
         passed(1)

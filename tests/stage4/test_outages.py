@@ -1,6 +1,6 @@
 """Outages around a real stage 4: confirmed requests are kept, and failed ones are reported.
 
-Outages of Kafka are in test_broker.py.
+Outages of Kafka are in test_broker.py, and frozen agents in test_crash_points.py.
 """
 
 from collections import Counter
@@ -12,20 +12,20 @@ import pytest
 from common.domain.status import Status
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
+from tests.background import passed
 from tests.shared_stage import on_shared_servers
 from tests.stage1.journal import Journal
-from tests.stage2.test_outages import passed
 from tests.stage4.clients import ClusterApis, assert_consistent, load
 
 pytestmark = pytest.mark.long
 
 SETTINGS = {
-    "DTS_LEASE": "2",
+    "DTS_LEASE": "60",
     "DTS_SESSION": "2",
     "DTS_SLOTS": "4",
     "DTS_GRACE": "0.5",
     "DTS_HEARTBEAT": "0.5",
-    "DTS_RPC_TIMEOUT": "2",
+    "DTS_RPC_TIMEOUT": "10",
 }
 
 
@@ -62,9 +62,9 @@ def test_clients_do_not_notice_a_killed_or_stopped_manager(apis: ClusterApis, jo
     with load(apis, journal) as loaded:
         for end, name in (("kill", "manager-1"), ("stop", "manager-2")):
             apis.cluster.fault(end, name)
-            passed(1)
+            loaded.goes_on()
             apis.cluster.start(name)
-            passed(1)
+            loaded.goes_on()
     assert Counter(response.status for response in loaded.first).keys() <= {200, 201}
     assert_consistent(apis, journal, loaded)
 
@@ -72,9 +72,10 @@ def test_clients_do_not_notice_a_killed_or_stopped_manager(apis: ClusterApis, jo
 def test_a_hanging_manager_costs_its_calls_only_a_timeout(apis: ClusterApis, journal: Journal) -> None:
     with load(apis, journal) as loaded:
         apis.cluster.fault("freeze", "manager-1")
-        passed(6)
-        apis.cluster.fault("thaw", "manager-1")
         passed(1)
+        loaded.goes_on()
+        apis.cluster.fault("thaw", "manager-1")
+        loaded.goes_on()
     assert Counter(response.status for response in loaded.first).keys() <= {200, 201}
     assert_consistent(apis, journal, loaded)
 
@@ -90,7 +91,7 @@ def test_without_managers_nothing_is_accepted_or_started(apis: ClusterApis, jour
         apis.store.keys.tasks_queue,
         f'{{"taskId": "by-hand", "content": "{journal.task().replace(chr(34), chr(92) + chr(34))}"}}',
     )
-    until(lambda: apis.redis.hget(apis.store.keys.task("by-hand"), "status") == Status.DISPATCHED, 20)
+    until(lambda: apis.redis.hget(apis.store.keys.task("by-hand"), "status") == Status.DISPATCHED)
     passed(1)
     assert journal.lines() == []
     for manager in ("manager-1", "manager-2"):
@@ -103,10 +104,10 @@ def test_without_managers_nothing_is_accepted_or_started(apis: ClusterApis, jour
 def test_during_an_outage_of_zookeeper_the_api_works(apis: ClusterApis, journal: Journal) -> None:
     with load(apis, journal) as loaded:
         apis.cluster.fault("stop", "zookeeper")
-        passed(5)
+        passed(3)
         during = apis.submit()
         apis.cluster.start("zookeeper")
-        passed(3)
+        loaded.goes_on()
     assert during.status == 201
     assert Counter(response.status for response in loaded.first).keys() <= {200, 201}
     assert_consistent(apis, journal, loaded)
@@ -117,9 +118,9 @@ def test_during_an_outage_of_redis_no_request_is_half_done(apis: ClusterApis, jo
     with load(apis, journal) as loaded:
         apis.cluster.fault("stop", "redis")
         refused = apis.submit(requestId="while away")
-        passed(2)
+        passed(1)
         apis.cluster.start("redis")
-        passed(2)
+        loaded.goes_on()
     assert (refused.status, refused.headers.get("Retry-After")) == (503, "1")
     assert refused.body["code"] in ("UNAVAILABLE", "UNANSWERED")
     assert Counter(response.status for response in loaded.first).keys() <= {200, 201, 503}
@@ -131,21 +132,7 @@ def test_killing_an_api_during_an_answer_loses_nothing_if_the_request_is_repeate
 ) -> None:
     with load(apis, journal, "api-2") as loaded:
         apis.cluster.fault("kill", "api-2")
-        passed(1)
+        until(lambda: any(response.status == 0 for response in loaded.first))
         apis.cluster.start("api-2")
-        passed(1)
-    assert 0 in Counter(response.status for response in loaded.first)
-    assert_consistent(apis, journal, loaded)
-
-
-def test_an_agent_frozen_longer_than_its_lease_loses_no_task_and_causes_no_overlap(
-    apis: ClusterApis, journal: Journal
-) -> None:
-    with load(apis, journal) as loaded:
-        apis.cluster.fault("freeze", "agent-1")
-        passed(5)
-        # Its fence has ended it, or it resumes as an outdated boot.
-        if apis.cluster.member("agent-1").state == "frozen":
-            apis.cluster.fault("thaw", "agent-1")
-        passed(1)
+        loaded.goes_on()
     assert_consistent(apis, journal, loaded)

@@ -7,21 +7,21 @@ from prometheus_client import CollectorRegistry
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
+from common.messaging.redis.bus import RedisBus
 from common.process.settings import Settings
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.bus import RedisBus
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
-from stage5_ops.metrics.agent import AgentMetrics
-from stage5_ops.metrics.api import RequestMetrics
-from stage5_ops.metrics.archive import ArchiveMonitor
-from stage5_ops.metrics.base import LogMetrics, create_registry
-from stage5_ops.metrics.joined import JoinedEndMetrics, export_joined_load
-from stage5_ops.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
-from stage5_ops.metrics.scheduler import LeaderMetrics
-from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
-from stage5_ops.webhooks.metrics import HookMetrics
+from stage5_ops.automation.webhooks.metrics import HookMetrics
+from stage5_ops.system.metrics.agent import AgentMetrics
+from stage5_ops.system.metrics.api import RequestMetrics
+from stage5_ops.system.metrics.archive import ArchiveMonitor
+from stage5_ops.system.metrics.base import LogMetrics, create_registry
+from stage5_ops.system.metrics.joined import JoinedEndMetrics, export_joined_load
+from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
+from stage5_ops.system.metrics.scheduler import LeaderMetrics
+from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
 from tests.servers import FakeRedisServer
 
 

@@ -4,7 +4,6 @@ import http.client
 import json
 import os
 import subprocess
-import sys
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
@@ -13,7 +12,7 @@ from typing import Any
 
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
-from tests.servers import kill_when_we_die
+from tests.stage5.processes import Process, run_dts, start
 
 WITHIN = 90.0
 
@@ -24,7 +23,7 @@ class Roles:
     def __init__(self, directory: Path, environ: Mapping[str, str]) -> None:
         self._directory, self._at_the_end = directory, ExitStack()
         self._port = next(iter(free_ports()))
-        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._processes: dict[str, Process] = {}
         self._ready: set[str] = set()
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("DTS_")}
         self._environ = {**inherited, **environ, "DTS_API_LISTEN": f"{LOOPBACK}:{self._port}"}
@@ -46,13 +45,8 @@ class Roles:
             role = name.partition("-")[0]
             own = {f"DTS_{role.upper()}": name, "DTS_HOME": str(self._directory / name), "DTS_LOG_FORMAT": "text"}
             own |= {**(settings or {}), **({"PYTHONPATH": str(source)} if source else {})}
-            with (self._directory / f"{name}.log").open("w") as log:
-                self._processes[name] = process = subprocess.Popen(
-                    [sys.executable, "-P", "-m", "stage5_ops", role], env={**self._environ, **own}, stderr=log
-                )
-            guard = kill_when_we_die(process.pid)
-            self._at_the_end.enter_context(guard)
-            self._at_the_end.callback(guard.kill)
+            (log := self._directory / f"{name}.log").write_text("")
+            self._processes[name] = process = start(["stage5_ops", role], self._environ | own, self._directory, log)
             self._at_the_end.callback(process.wait)
             self._at_the_end.callback(process.kill)
         for name in names:
@@ -73,11 +67,9 @@ class Roles:
 
     def dts(self, *words: str, source: Path | None = None) -> "subprocess.CompletedProcess[str]":
         """Run a command of this release, or that in `source`, with the same settings. It works on the store itself."""
-        command, home = Path(sys.executable).with_name("dts"), {"DTS_HOME": str(self._directory / "client")}
+        home = {"DTS_HOME": str(self._directory / "client")}
         home |= {"PYTHONPATH": str(source)} if source else {}
-        return subprocess.run(
-            [command, *words], env=self._environ | home, capture_output=True, text=True, timeout=WITHIN, check=False
-        )
+        return run_dts(words, self._environ | home, self._directory)
 
     def _has_logged(self, name: str, text: str) -> bool:
         log = self.log(name)

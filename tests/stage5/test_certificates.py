@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.x509.verification import PolicyBuilder, Store
 
 from common.domain.errors import BadSetting
-from stage5_ops.server.certificates import CA_LIFETIME, CertificateAuthority, machine_names
+from stage5_ops.hosting.server.certificates import CA_LIFETIME, CertificateAuthority, machine_names
 
 
 @pytest.fixture

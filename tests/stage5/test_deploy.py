@@ -148,6 +148,11 @@ def test_an_agents_unit_gives_it_time_to_drain_and_control_groups() -> None:
     assert "ProtectControlGroups" not in lines
 
 
+def test_an_agents_unit_lets_the_sandbox_make_namespaces_and_mount_proc() -> None:
+    in_the_way = {"ProtectKernelTunables", "ProtectKernelLogs", "ProtectHostname", "ProcSubset", "RestrictNamespaces"}
+    assert not in_the_way & set(dict(unit(DEPLOY / "systemd" / "dts-agent@.service")))
+
+
 def test_an_agents_unit_lets_tasks_write_to_their_home_and_use_devices() -> None:
     lines = dict(unit(DEPLOY / "systemd" / "dts-agent@.service"))
     [home] = set(re.findall(r"useradd .*--home-dir (\S+)", (ROOT / "docs" / "deployment.md").read_text()))

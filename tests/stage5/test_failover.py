@@ -11,14 +11,14 @@ from tests.conftest import BinaryOf
 from tests.sentinels import DURABLE, SentinelGroup, sentinel_group
 from tests.stage5.roles import WITHIN, Roles, roles
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.timed]
 
 SECRET = "known to these processes alone"
 
 
-@pytest.fixture(params=["real", "embedded"])
-def pair(request: pytest.FixtureRequest, binary_of: BinaryOf, tmp_path: Path) -> Iterator[SentinelGroup]:
-    with sentinel_group(binary_of(request.param), tmp_path, *DURABLE) as found:
+@pytest.fixture
+def pair(binary_of: BinaryOf, tmp_path: Path) -> Iterator[SentinelGroup]:
+    with sentinel_group(binary_of("real"), tmp_path, *DURABLE) as found:
         yield found
 
 

@@ -17,9 +17,9 @@ from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
 from dts_tools.lab.errors import MissingServer
+from dts_tools.output.exit_codes import ExitCode
 from stage4_api.api.app import create_app
 from stage4_api.api.server import ApiServer
 from stage5_ops.monitoring.configuration import MonitoringAddresses, speed_up, write

@@ -18,7 +18,7 @@ from stage5_ops.monitoring.dashboards.panels import Dashboard
 from tests.stage5.conftest import ProgramOf
 from tests.stage5.monitored import WITHIN, MonitoredCluster, all_dropped, busy, monitored_cluster, unreadable
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.timed]
 
 STANDS_FOR = {"$__rate_interval": "30s", "$member": ".*"}
 """The value that Grafana inserts."""
@@ -32,13 +32,11 @@ def monitored(program_of: ProgramOf) -> Iterator[MonitoredCluster]:
         yield monitored
 
 
-@pytest.mark.timeout(600)
 def test_prometheus_answers_the_queries_of_each_panel(monitored: MonitoredCluster) -> None:
     with busy(monitored):
         until(lambda: not _without_data(monitored), WITHIN, every=1, what="every panel to have data")
 
 
-@pytest.mark.timeout(600)
 def test_a_problem_causes_an_alert_that_clears_afterwards(monitored: MonitoredCluster) -> None:
     since = len(monitored.told)
     unreadable(monitored)

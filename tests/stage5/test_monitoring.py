@@ -12,12 +12,12 @@ import yaml
 
 from dts_tools.cli.root import root
 from dts_tools.manual import sections
-from tests.house.pages import ROOT, between
+from stage5_ops.base.problems import ProblemKind
+from tests.house.pages import ROOT
 from tests.stage5.conftest import ProgramOf
 from tests.stage5.metric_catalogue import all_metrics
 
 FILES = ROOT / "stage5_ops" / "monitoring"
-PAGE = ROOT / "docs" / "monitoring.md"
 RUNBOOKS = ROOT / "docs" / "runbooks.md"
 RULES = [rule for group in yaml.safe_load((FILES / "alerts.yml").read_text())["groups"] for rule in group["rules"]]
 NAMES = [str(rule["alert"]) for rule in RULES]
@@ -84,21 +84,29 @@ def test_the_runbooks_have_a_section_for_each_alert_in_order() -> None:
     assert list(sections) == NAMES
     for name, text in sections.items():
         parts = re.findall(r"^\*\*(\w+)\.\*\* ", text, re.MULTILINE)
-        assert parts == ["Means", "Look", "Do", "Clears"], name
+        is_a_problem = any(f"(troubleshooting.md#{kind})" in text for kind in ProblemKind)
+        assert parts == (["Means", "Do"] if is_a_problem else ["Means", "Look", "Do", "Clears"]), name
 
 
-def test_the_page_lists_every_metric_of_the_code() -> None:
-    rows = [
-        f"| `{one.name}` | {one.kind} | {', '.join(one.labels)} | {', '.join(one.roles)} | {one.about} |"
-        for one in all_metrics()
-        if one.name.startswith("dts_")
-    ]
-    head = ["| metric | type | labels | exported by | meaning |", "|---|---|---|---|---|"]
-    assert between(PAGE, "figures") == "\n".join([*head, *rows])
+def test_each_kind_of_problem_has_its_section() -> None:
+    assert set(ProblemKind) <= set(sections((ROOT / "docs" / "troubleshooting.md").read_text()))
 
 
 def test_no_metric_has_a_label_with_unlimited_values() -> None:
-    bounded = {"type", "status", "reason", "method", "route", "code", "outcome", "verb", "answer", "level"}
+    bounded = {
+        "kind",
+        "silenced",
+        "type",
+        "status",
+        "reason",
+        "method",
+        "route",
+        "code",
+        "outcome",
+        "verb",
+        "answer",
+        "level",
+    }
     few = {"destination", "why", "part", "role", "member", "version", "calendar"}
     assert {label for one in all_metrics() for label in one.labels if one.name.startswith("dts_")} <= bounded | few
 

@@ -21,7 +21,7 @@ from tests.sentinels import PROFILES
 from tests.servers import kill_when_we_die
 from tests.stage5.deployment_files import DEPLOY
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.timed]
 
 PASSWORD = "between-us"
 
@@ -111,28 +111,37 @@ class ScriptedServers:
                 told.append((int(port), bool(client.sentinel_slaves("dts"))))
         return told
 
+    def wait_until_the_replica_is_known(self) -> None:
+        """Without that there is no failover. Sentinels ask for replicas every ten seconds, unless they are hurried."""
+        self._set_info_period(200)
+        until(lambda: self.by_the_sentinels() == [(self.ports["redis-1"], True)] * 3, within=40, what="the replica")
+        self._set_info_period(10_000)
+
+    def _set_info_period(self, ms: int) -> None:
+        for name in ("one", "two", "three"):
+            with connect(f"redis://:{PASSWORD}@localhost:{self.ports[name]}") as client:
+                client.execute_command("SENTINEL", "DEBUG", "INFO-PERIOD", ms)
+
     def close(self) -> None:
         self._at_the_end.close()
 
 
-@pytest.fixture(params=PROFILES)
+@pytest.fixture
 def started(request: pytest.FixtureRequest, binary_of: BinaryOf, tmp_path: Path) -> Iterator[ScriptedServers]:
     assert shutil.which("redis-cli")
-    found = ScriptedServers(tmp_path, binary_of(request.param))
+    found = ScriptedServers(tmp_path, binary_of(getattr(request, "param", "real")))
     for name in found.ports:
         found.start(name)
     yield found
     found.close()
 
 
+@pytest.mark.parametrize("started", PROFILES, indirect=True)
 def test_a_durable_dts_accepts_them_and_a_restarted_server_follows_the_new_master(started: ScriptedServers) -> None:
     until(started.takes, within=40, what="a master with its replica, found through the Sentinels")
     assert (started.role("redis-1"), started.role("redis-2")) == ("master", "slave")
-    # Sentinels ask the master for its replicas every ten seconds. Without a known replica, there is no failover.
-    first, second = started.ports["redis-1"], started.ports["redis-2"]
-    until(
-        lambda: started.by_the_sentinels() == [(first, True)] * 3, within=40, what="all Sentinels to know the replica"
-    )
+    second = started.ports["redis-2"]
+    started.wait_until_the_replica_is_known()
     started.kill("redis-1")
     # A server that restarts before the Sentinels have agreed may become their master again, because they abandon a
     # failover that takes too long. Neither server accepts writes until one follows the other, so nothing is lost.
@@ -151,8 +160,8 @@ def test_a_replica_takes_over_from_a_master_that_died_right_after_the_copy(start
     watcher = until(lambda: started.watcher_of("redis-2"), what="the replica to start")
     watcher.suspend()
     until(started.takes, within=40, what="a master with its replica")
-    first, second = started.ports["redis-1"], started.ports["redis-2"]
-    until(lambda: started.by_the_sentinels() == [(first, True)] * 3, within=40, what="the replica to be known")
+    second = started.ports["redis-2"]
+    started.wait_until_the_replica_is_known()
     started.kill("redis-1")
     watcher.resume()
     until(lambda: {port for port, _ in started.by_the_sentinels()} == {second}, within=60, what="the failover")
@@ -161,7 +170,7 @@ def test_a_replica_takes_over_from_a_master_that_died_right_after_the_copy(start
 def test_a_master_that_lost_its_files_waits_for_the_failover(started: ScriptedServers, tmp_path: Path) -> None:
     until(started.takes, within=40, what="a master with its replica")
     first = started.ports["redis-1"]
-    until(lambda: started.by_the_sentinels() == [(first, True)] * 3, within=40, what="the replica to be known")
+    started.wait_until_the_replica_is_known()
     with connect(started.settings.redis_url) as client:
         client.set("kept", "yes")
     started.kill("redis-1")

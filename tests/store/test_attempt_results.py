@@ -258,10 +258,10 @@ def test_the_agent_is_notified_of_each_cancel_request(own_redis: OwnRedis) -> No
     task_id = driver.running()
     listening = redis.pubsub(ignore_subscribe_messages=True)  # type: ignore[no-untyped-call]
     listening.subscribe(f"control:{AGENT}")
-    listening.get_message(timeout=1)
+    listening.get_message(timeout=30)
     for _ in range(2):
         driver.store.cancel([task_id], "tester")
-        told = listening.get_message(timeout=1)
+        told = listening.get_message(timeout=30)
         assert told
         assert told["data"] == task_id
     listening.close()

@@ -15,12 +15,12 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.versions import FEATURES, NOTIFY_0_3
 from common.domain.workflows.workflow import Workflow
-from common.process.announcer import FeatureAnnouncer
+from common.messaging.redis.list import RedisListQueue
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.service.store_service import StoreService
+from common.startup.announcer import FeatureAnnouncer
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.list import RedisListQueue
 from dts_tools.lab.until import until
 from stage1_mvp.agent.intake import Intake, decode, encode
 

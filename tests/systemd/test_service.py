@@ -10,6 +10,7 @@ import re
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -18,11 +19,11 @@ from click.testing import CliRunner, Result
 
 from common.domain.errors import BadSetting
 from dts_tools.cli.root import root
-from stage5_ops.server.commands import server
-from stage5_ops.systemd import account, installation, systemctl
-from stage5_ops.systemd.commands import install_server
-from stage5_ops.systemd.scope import Scope
-from stage5_ops.systemd.units import Unit
+from stage5_ops.hosting.server.commands import server
+from stage5_ops.hosting.systemd import account, installation, systemctl
+from stage5_ops.hosting.systemd.commands import install_server
+from stage5_ops.hosting.systemd.scope import Scope
+from stage5_ops.hosting.systemd.units import Unit
 from tests.stage5.deployment_files import unit as lines_of
 
 SYSTEMCTL = """#!/bin/sh
@@ -263,3 +264,27 @@ def test_files_that_only_root_can_use_are_refused(system_unit: Callable[..., Uni
 def test_a_system_service_never_runs_as_root() -> None:
     with pytest.raises(BadSetting, match="tasks would run as root"):
         account.ensure_account("root")
+
+
+@pytest.mark.parametrize(("role", "count"), [("server", 2), ("agent", 1)])
+def test_untrusted_is_in_each_unit_until_it_is_given_again(role: str, count: int, server_unit: Path) -> None:
+    for options, value in ((["--untrusted", "sandbox"], "sandbox"), ([], "sandbox"), (["--untrusted", "run"], "run")):
+        assert dts("install", role, *options).exit_code == 0
+        lines = [line for path in server_unit.parent.iterdir() for line in lines_of(path) if "UNTRUSTED" in line[1]]
+        assert lines == [("Environment", f"DTS_UNTRUSTED={value}")] * count
+
+
+def test_untrusted_is_refused_where_it_would_have_no_effect(home: Path) -> None:
+    assert "no tasks run here" in dts("install", "server", "--no-agent", "--untrusted", "refuse").stderr
+    dts("install", "server")
+    (home / ".config/dts/server.env").write_text("DTS_UNTRUSTED=run\n")
+    refused = dts("install", "server", "--untrusted", "refuse")
+    assert refused.exit_code == 2
+    assert "would override --untrusted" in refused.stderr
+
+
+def test_services_that_run_tasks_allow_setgid_programs(system_unit: Callable[..., Unit]) -> None:
+    server = system_unit()
+    for unit in (server, replace(server, role="local-agent"), replace(server, role="agent", joined=True)):
+        assert "NoNewPrivileges" not in unit.text()
+    assert "NoNewPrivileges=yes" in replace(server, command=("/bin/dts", "server", "--no-agent")).text()

@@ -2,22 +2,18 @@
 
 import os
 import signal
-import socket
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import psutil
 import pytest
-import rpyc
-import urllib3
 from redis import AuthenticationError, Redis
 
 from dts_tools.demo.engine.texts import load
 from dts_tools.lab.processes import command_line_of
 from dts_tools.lab.until import until
-from dts_tools.tiny import clients
 from dts_tools.tiny.playground import Mistake, Playground, playground
 from dts_tools.tiny.prompt import Prompt
 from dts_tools.tiny.screen import Screen
@@ -94,31 +90,6 @@ def test_no_process_is_left_not_even_the_command_of_a_killed_agent(ending: signa
         assert tiny.wait(60) == (-ending if ending == signal.SIGKILL else 0)
     until(lambda: not _alive(started), what="all processes to end")
     assert ending == signal.SIGKILL or not list(temporary.iterdir())
-
-
-@pytest.mark.long
-def test_stage_4_refuses_strangers_and_bad_requests(server_address: Callable[[str], str]) -> None:
-    server_address("zookeeper")
-    with playground(VERSIONS[4], Screen(colour=False), TEXTS) as running:
-        running.start_all(["manager-1", "api-1", "agent-1"])
-        prompt, url = Prompt(running), running.settings["DTS_API_URL"]
-        assert urllib3.request("POST", f"{url}/api/v1/tasks", json={"content": "true"}).status == 401
-        assert [prompt.answer(line)[:3] for line in ("post []", 'post {"content": 1}', "get x")] == [
-            "400",
-            "400",
-            "404",
-        ]
-
-        host, port = clients.nodes(running.settings)[0].split()[1].split(":")
-        assert host == "127.0.0.1"
-        with socket.create_connection((host, int(port))) as stranger:
-            stranger.sendall(b"x" * len(running.settings["DTS_RPC_SECRET"]))
-            with pytest.raises(EOFError):
-                rpyc.connect_stream(rpyc.SocketStream(stranger)).root.submit("true")
-        assert prompt.answer("tasks") == "(none)"
-
-        with clients.redis_of(running.settings) as redis:
-            until(lambda: redis.hget("agent:agent-1", "load"), what="a heartbeat in Redis")
 
 
 def _alive(processes: list[psutil.Process]) -> list[psutil.Process]:

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from common.domain.errors import BadSetting
+from common.messaging.kafka.access import kafka_access
 from common.process.settings import Settings
-from common.transports.kafka.access import kafka_access
 from tests.certificates import CertificateFiles, create_certificate
 
 

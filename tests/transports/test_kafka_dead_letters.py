@@ -10,10 +10,10 @@ from kafka import OffsetAndMetadata, TopicPartition
 
 from common.domain.errors import BadMessage
 from common.domain.messages import Dispatch, Order
-from common.transports.dead_letters import DeadLetter, KafkaDeadLetters
-from common.transports.kafka.bus import KafkaBus, agent_of, inbox_topic, status_topic
+from common.messaging.dead_letters import DeadLetter, KafkaDeadLetters
+from common.messaging.kafka.bus import KafkaBus, agent_of, inbox_topic, status_topic
+from common.messaging.kafka.queue import Codec, KafkaQueue
 from common.transports.kafka.client import KafkaConnections, Topic
-from common.transports.kafka.queue import Codec, KafkaQueue
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 
@@ -28,7 +28,7 @@ class System:
         self.namespace = f"letters{next(NUMBERS)}-{time.monotonic_ns()}."
         self.topic = status_topic(self.namespace)
         self.link = KafkaConnections(servers, "test")
-        self.bus = KafkaBus(self.link, self.namespace, 6)
+        self.bus = KafkaBus(self.link, self.namespace, 30)
         self.manager = self.bus.status("manager-1")
 
     def push(self, *bodies: bytes) -> None:
@@ -77,6 +77,7 @@ def test_a_large_binary_message_is_stored_as_an_excerpt_and_blocks_nothing(syste
         program.replay(next(letter for letter in program.newest(2) if not letter.whole))
 
 
+@pytest.mark.long
 def test_a_topic_with_a_small_limit_gets_a_short_excerpt(system: System) -> None:
     dead = f"{system.topic.name}.dlq"
     system.link.make([Topic(dead, 1, 3600)])
@@ -109,6 +110,7 @@ def test_dropped_letters_never_return_and_the_alert_clears(system: System) -> No
     assert newest not in others
 
 
+@pytest.mark.long
 def test_the_notes_of_an_earlier_version_are_still_valid(system: System) -> None:
     system.push(*(b"%d" % number for number in range(6)))
     letters = system.letters(6)[::-1]
@@ -126,17 +128,18 @@ def test_a_consumer_can_settle_messages_in_any_order(system: System) -> None:
     form: Codec[bytes] = Codec(bytes, bytes)
     with closing(KafkaQueue(system.link, topic, "reader", form)) as queue:
         queue.put([b"%d" % number for number in range(3000)])
-        messages = queue.take(3000, 5)
+        messages = queue.take(3000, 30)
         for message in messages[1:1000:2]:
             assert queue.settle(message)
     with closing(KafkaQueue(system.link, topic, "reader", form)) as queue:
-        assert [message.body for message in queue.take(9, 5)[:3]] == [b"0", b"2", b"4"]
+        assert [message.body for message in queue.take(9, 30)[:3]] == [b"0", b"2", b"4"]
 
 
 def order(agent: str) -> Dispatch:
     return Dispatch(agent, "b", [("t", 1)])
 
 
+@pytest.mark.long
 def test_agents_whose_ids_differ_only_in_dots_and_underscores_have_separate_topics(system: System) -> None:
     agents = ["web.1", "web_1", "a.b_c", "a_b.c", "web.1.dlq", "plain"]
     inboxes = {agent: system.bus.inbox(agent) for agent in agents}
@@ -144,11 +147,11 @@ def test_agents_whose_ids_differ_only_in_dots_and_underscores_have_separate_topi
         inbox.open()
     system.bus.orders().publish([order(agent) for agent in agents])
     for agent, inbox in inboxes.items():
-        assert [message.body for message in inbox.take(9, 5)] == [order(agent)]
+        assert [message.body for message in inbox.take(9, 30)] == [order(agent)]
     # A new scheduler finds them, too.
     assert sorted(system.bus.destinations()) == sorted(agents)
     system.bus.forget(["web_1"])
-    until(lambda: "web_1" not in system.bus.destinations() and "web.1" in system.bus.destinations(), 10)
+    until(lambda: "web_1" not in system.bus.destinations() and "web.1" in system.bus.destinations())
 
 
 def test_an_agent_keeps_the_topic_of_an_earlier_version(system: System) -> None:
@@ -156,14 +159,14 @@ def test_an_agent_keeps_the_topic_of_an_earlier_version(system: System) -> None:
     system.link.make([old])
     system.bus.orders().publish([order("web_1")])
     with closing(KafkaQueue(system.link, old, "old-agent", Codec(Order.encode, Dispatch.decode))) as queue:
-        assert [message.body for message in queue.take(9, 5)] == [order("web_1")]
+        assert [message.body for message in queue.take(9, 30)] == [order("web_1")]
 
 
 def test_a_dead_letter_topic_is_not_mistaken_for_an_agent(system: System) -> None:
     inbox = system.bus.inbox("agent-1")
     inbox.open()
     system.link.send([(f"{system.namespace}task-dispatch-topic.agent-1", None, b"stray", [])])
-    until(lambda: not inbox.take(9, 0.2) and system.kept(), 20, what="it to become a dead letter")
+    until(lambda: not inbox.take(9, 0.2) and system.kept(), what="it to become a dead letter")
     assert system.bus.destinations() == ["agent-1"]
 
 

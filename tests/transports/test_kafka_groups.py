@@ -10,9 +10,9 @@ from kafka.errors import KafkaTimeoutError
 from kafka.future import Future
 
 from common.domain.errors import Unavailable
+from common.messaging.kafka.queue import Codec, KafkaQueue
+from common.messaging.kafka.traffic import traffic
 from common.transports.kafka.client import KafkaConnections, Topic
-from common.transports.kafka.queue import Codec, KafkaQueue
-from common.transports.kafka.traffic import traffic
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 

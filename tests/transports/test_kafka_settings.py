@@ -9,8 +9,8 @@ import pytest
 from kafka.admin import ACL, ACLOperation, ACLPermissionType, ResourcePattern, ResourceType
 
 from common.domain.errors import Unready
+from common.messaging.kafka.queue import Codec, KafkaQueue
 from common.transports.kafka.client import KafkaConnections, Topic
-from common.transports.kafka.queue import Codec, KafkaQueue
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.servers import kafka as lab
 from dts_tools.lab.until import until

@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 
 from common.domain.errors import Unavailable
+from common.messaging.kafka.queue import Codec, KafkaQueue
 from common.transports.kafka.client import KafkaConnections, Topic
-from common.transports.kafka.queue import Codec, KafkaQueue
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 

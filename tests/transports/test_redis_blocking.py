@@ -7,9 +7,9 @@ from redis import Redis, exceptions
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
+from common.messaging.redis.list import RedisListQueue
 from common.store.keys import Keys
 from common.transports.redis.blocking import BlockingCommands
-from common.transports.redis.list import RedisListQueue
 from dts_tools.lab.until import until
 from tests.servers import RedisServer
 

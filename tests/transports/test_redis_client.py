@@ -26,7 +26,14 @@ def certainly_not(error: Unavailable) -> bool:
     return not error.may_have_happened
 
 
-@pytest.mark.parametrize("url", ["", "localhost:6379", "http://:hidden@h", "redis://:hidden@h:port", "redis://[::1"])
+@pytest.mark.parametrize(
+    "url",
+    [
+        *("", "localhost:6379", "http://:hidden@h", "redis://:hidden@h:port", "redis://[::1"),
+        *(f"redis+sentinel://:hidden@{rest}" for rest in ("h:1", "h:1/s/x", "h:port/s", ",h/s")),
+        "redis://:hidden@h/0?replicas=many",
+    ],
+)
 def test_an_invalid_url_is_refused_without_showing_its_password(url: str) -> None:
     with pytest.raises(BadSetting, match="not a Redis url") as raised:
         connect(url)

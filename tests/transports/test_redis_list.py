@@ -12,9 +12,9 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.errors import BadMessage, CorruptTask, Unanswered, Unavailable
 from common.domain.ids import IdGenerator
+from common.messaging.redis.list import RedisListQueue
 from common.store.keys import Keys
 from common.store.scripts import Scripts, source
-from common.transports.redis.list import RedisListQueue
 from dts_tools.lab.until import until
 from tests.lossy_proxy import LossyProxy, lossy_proxy
 from tests.servers import RedisProcess
@@ -175,7 +175,7 @@ def test_a_dead_letter_is_readable_in_redis_cli(redis: Redis) -> None:
 
 
 def test_the_number_of_dead_letters_is_limited(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("common.transports.redis.list.MAX_DEAD_LETTERS", 2)
+    monkeypatch.setattr("common.messaging.redis.list.MAX_DEAD_LETTERS", 2)
     queue = queue_on(redis)
     for number in range(3):
         redis.lpush("queue:tasks", f"bad {number}")

@@ -14,17 +14,17 @@ from common.domain.errors import Unanswered
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
+from common.messaging.dead_letters import DeadLetter, RedisDeadLetters
+from common.messaging.redis.list import RedisListQueue
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.transports.dead_letters import DeadLetter, RedisDeadLetters
 from common.transports.redis.client import connect, redis_errors
-from common.transports.redis.list import RedisListQueue
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
-from tests.conftest import BinaryOf
+from tests.conftest import BinaryOf, OwnRedis
 from tests.secured import RULES
-from tests.sentinels import PROFILES
+from tests.sentinels import PROFILES, on_both_servers
 from tests.servers import RedisProcess
 from tests.store.task_driver import AGENT, BOOT, TaskDriver
 
@@ -39,7 +39,7 @@ class Replicated:
     master: RedisProcess
     replica: RedisProcess
 
-    def client(self, patience: float = 10) -> Redis:
+    def client(self, patience: float = 15) -> Redis:
         """Return a client that waits `patience` seconds for the replica."""
         client = connect(f"redis://dts:secret@{LOOPBACK}:{self.master.port}?replicas=1", answer_within=20)
         client.copied_within = patience
@@ -159,3 +159,14 @@ def test_a_read_that_confirms_a_change_waits_for_the_replica(pair: Replicated) -
         TaskStore(client, KEYS).await_replicas()
         assert submit(client) is Answer.SAME
         assert not list(client.scan_iter("*:replicated"))
+
+
+@on_both_servers
+def test_a_change_without_a_replica_is_not_confirmed(own_redis: OwnRedis) -> None:
+    server = own_redis()
+    with connect(f"{server.url}?replicas=1") as client:
+        client.copied_within = 0.1
+        store, task = TaskStore(client), Submission(type="SHELL", content="true", task_id="alone")
+        with pytest.raises(Unanswered, match="1 of its replicas must confirm it, and 0 did"):
+            store.submit([task], "test", IdGenerator(SystemClock()))
+        assert store.get("alone")

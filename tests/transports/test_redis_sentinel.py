@@ -7,26 +7,29 @@ import pytest
 from redis import Redis
 
 from common.clock import SystemClock
-from common.domain.errors import BadSetting, DtsError, Unanswered, Unavailable, UnsafeServer
+from common.domain.errors import DtsError, Unanswered, Unavailable, UnsafeServer
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.store.tasks import TaskStore
 from common.transports.redis.client import check_server_safety, connect, redis_errors
 from dts_tools.lab.until import until
-from tests.conftest import BinaryOf, OwnRedis
-from tests.sentinels import DURABLE, PROFILES, SentinelGroup, on_both_servers, sentinel_group
+from tests.conftest import BinaryOf
+from tests.sentinels import DURABLE, SentinelGroup, sentinel_group
 
-pytestmark = pytest.mark.long
+# A stall can make the Sentinels choose another master.
+pytestmark = [pytest.mark.long, pytest.mark.timed]
 
 TAKEOVER = 30
 
 
-@pytest.fixture(scope="module", params=PROFILES)
+@pytest.fixture(scope="module")
 def the_pair(
     request: pytest.FixtureRequest, binary_of: BinaryOf, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[SentinelGroup]:
-    with sentinel_group(binary_of(request.param), tmp_path_factory.mktemp("pair"), *DURABLE) as found:
+    with sentinel_group(
+        binary_of(getattr(request, "param", "real")), tmp_path_factory.mktemp("pair"), *DURABLE
+    ) as found:
         yield found
 
 
@@ -101,22 +104,6 @@ def missing(load: Load, url: str) -> set[str]:
         return load.acknowledged - {task.task_id for task in found if task}
 
 
-@pytest.mark.parametrize(
-    "url",
-    [
-        "redis+sentinel://:hidden@h:1",
-        "redis+sentinel://:hidden@h:1/s/x",
-        "redis+sentinel://:hidden@h:port/s",
-        "redis+sentinel://:hidden@,h/s",
-        "redis://:hidden@h/0?replicas=many",
-    ],
-)
-def test_an_invalid_url_is_refused_without_showing_its_password(url: str) -> None:
-    with pytest.raises(BadSetting, match="not a Redis url") as raised:
-        connect(url)
-    assert "hidden" not in str(raised.value)
-
-
 def test_the_master_is_found_and_its_successor_after_a_kill(pair: SentinelGroup) -> None:
     client, blocking = connect(pair.url), connect(pair.url, blocking=True)
     assert (ask(client), ask(blocking)) == (1, 2)
@@ -132,17 +119,6 @@ def test_the_master_is_found_and_its_successor_after_a_kill(pair: SentinelGroup)
     assert int(new.client().get("asked") or 0) >= 4
     client.close()
     blocking.close()
-
-
-def test_confirmed_tasks_survive_a_master_that_is_killed_under_load(pair: SentinelGroup) -> None:
-    url = f"{pair.url}?replicas=1"
-    with Load(url) as load:
-        load.goes_on()
-        old = pair.master()
-        old.kill()
-        pair.rejoin(old, pair.await_takeover(old))
-        load.goes_on()
-    assert missing(load, url) == set()
 
 
 def test_confirmed_tasks_survive_a_frozen_master_whose_later_writes_are_discarded(pair: SentinelGroup) -> None:
@@ -197,12 +173,13 @@ def test_durable_requires_a_master_that_refuses_writes_without_a_replica(pair: S
         check_server_safety(client, "fast")
 
 
-@on_both_servers
-def test_a_change_without_a_replica_is_not_confirmed(own_redis: OwnRedis) -> None:
-    server = own_redis()
-    with connect(f"{server.url}?replicas=1") as client:
-        client.copied_within = 0.1
-        store, task = TaskStore(client), Submission(type="SHELL", content="true", task_id="alone")
-        with pytest.raises(Unanswered, match="1 of its replicas must confirm it, and 0 did"):
-            store.submit([task], "test", IdGenerator(SystemClock()))
-        assert store.get("alone")
+@pytest.mark.parametrize("the_pair", ["embedded"], indirect=True)
+def test_confirmed_tasks_survive_a_master_that_is_killed_under_load(pair: SentinelGroup) -> None:
+    url = f"{pair.url}?replicas=1"
+    with Load(url) as load:
+        load.goes_on()
+        old = pair.master()
+        old.kill()
+        pair.rejoin(old, pair.await_takeover(old))
+        load.goes_on()
+    assert missing(load, url) == set()

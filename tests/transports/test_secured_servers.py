@@ -16,9 +16,9 @@ from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.term import Term
+from common.messaging.kafka.access import kafka_access
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
-from common.transports.kafka.access import kafka_access
 from common.transports.kafka.client import KafkaConnections, Topic, end_offsets
 from common.transports.redis.client import check_server_safety, connect, redis_errors
 from dts_tools.lab.cluster.cluster import Cluster
@@ -77,7 +77,7 @@ def test_redis_refuses_a_wrong_password_a_missing_certificate_and_another_author
 
 def test_only_dts_can_change_its_nodes_in_zookeeper(zookeeper: Cluster) -> None:
     hosts = zookeeper.environment["DTS_ZOOKEEPER"]
-    where = {"DTS_ZOOKEEPER": f"{hosts}/digest", "DTS_SESSION": "2"}
+    where = {"DTS_ZOOKEEPER": f"{hosts}/digest", "DTS_SESSION": "60"}
     with raw_client(hosts) as anybody, closing(registry_by({**where, "DTS_ZOOKEEPER_AUTH": "dts:secret"})) as registry:
         registry.register("live-agents", "agent-1", {"boot": "b1"})
         until(lambda: registry.members("live-agents"), what="the registration")
@@ -106,7 +106,7 @@ def zookeeper_by_tls(zookeeper: Cluster, ours: CertificateFiles) -> Iterator[dic
     """Return settings for a ZooKeeper that accepts only TLS with a certificate."""
     port = int(zookeeper.environment["DTS_ZOOKEEPER"].rpartition(":")[2])
     with tls_proxy(port, ours) as by_tls:
-        yield {"DTS_ZOOKEEPER": f"localhost:{by_tls}/by-tls", "DTS_SESSION": "2", **files("ZOOKEEPER", ours)}
+        yield {"DTS_ZOOKEEPER": f"localhost:{by_tls}/by-tls", "DTS_SESSION": "60", **files("ZOOKEEPER", ours)}
     with raw_client(zookeeper.environment["DTS_ZOOKEEPER"]) as client:
         client.delete("/by-tls", recursive=True)
 
@@ -128,6 +128,15 @@ def test_zookeeper_works_by_tls_and_reports_members_and_leaders(
         registration.close()
         until(lambda: seen[-1] == set(), what="the agent to be gone")
         watching.close()
+
+
+def test_answers_of_zookeeper_that_arrive_in_one_tls_record_are_all_read(zookeeper_by_tls: dict[str, str]) -> None:
+    with closing(registry_by(zookeeper_by_tls)) as one, closing(registry_by(zookeeper_by_tls)) as other:
+        for number in range(30):
+            one.register("live-agents", f"agent-{number}", {})
+
+        # It asks for all members at once, and the proxy forwards their answers together.
+        until(lambda: len(other.members("live-agents")) == 30)
 
 
 def _lead(term: Term, terms: list[Term]) -> None:
@@ -211,12 +220,12 @@ def test_a_whole_stage_5_works_with_all_connections_secured(
     directory.mkdir()
     environ = {
         **redis_environment(ours, redis_port),
-        **kafka_by_tls.environment(),
+        **kafka_by_tls.environment("PLAIN"),
         **files("RPC", ours),
         "DTS_RPC_SECRET": "known to these processes alone",
         "DTS_ZOOKEEPER": f"{zookeeper.environment['DTS_ZOOKEEPER']}/secured",
         "DTS_ZOOKEEPER_AUTH": "dts:only ours",
-        "DTS_SESSION": "6",
+        "DTS_SESSION": "60",
     }
     with roles(directory, environ) as running:
         running.start(*members)

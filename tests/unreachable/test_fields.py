@@ -13,14 +13,18 @@ from common.domain.task import Submission
 from common.domain.versions import FEATURES, FIELDS, STAGE_5_FIELDS, WAIT
 from common.domain.workflows.expansion import AgentSelection, expand_tasks
 from common.domain.workflows.workflow import Workflow
-from common.process.announcer import FeatureAnnouncer
+from common.messaging.redis.list import RedisListQueue
 from common.service.store_service import StoreService
-from common.transports.redis.list import RedisListQueue
+from common.startup.announcer import FeatureAnnouncer
 from stage1_mvp.agent.intake import Intake, decode, encode
 from tests.unreachable.waiting import Outage
 
 Submit = Callable[[StoreService, dict[str, Any]], object]
-TASKS = [{"content": "true", "onAgentLost": "wait"}, {"content": "true", "user": "postgres"}]
+TASKS = [
+    {"content": "true", "onAgentLost": "wait"},
+    {"content": "true", "user": "postgres"},
+    {"content": "true", "maxLost": 1},
+]
 WAYS: dict[str, Submit] = {
     "task": lambda service, task: service.submit_all([Submission.parse(json.dumps(task))], "me"),
     "workflow": lambda service, task: service.submit_workflow("w", Workflow.of({"tasks": {"a": task}}), "me"),

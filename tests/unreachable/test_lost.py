@@ -11,7 +11,7 @@ from dts_client import Client
 from dts_client.errors import NotAllowed
 from dts_client.http import Refused
 from dts_tools.lab.until import until
-from stage5_ops.unreachable.operations import LostAgents
+from stage5_ops.agents.unreachable.operations import LostAgents
 from tests.joined.servers import Site
 from tests.unreachable.waiting import Outage
 
@@ -64,6 +64,7 @@ def test_a_machine_goes_off_is_revoked_and_restored_and_only_an_admin_releases_i
             assert client.declare_agent_lost("db2") is None
             machine.kill()
             assert client.revoke_agent("db1")
+            old.end_lease(machine)
             until(lambda: (task := client.get(task_id)) and task.unreachable_since, within=30)
         backup = tmp_path / "backup"
         assert old.dts("backup", backup, "--data", old.server.data).returncode == 0

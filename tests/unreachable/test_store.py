@@ -6,15 +6,15 @@ import pytest
 
 from common.domain.attempt import Attempt
 from common.domain.result import Reason, failure, success
-from common.domain.run_limit import run_limit
 from common.domain.status import Answer
 from common.service.documents import latest_decision, task_document
 from common.store.attempts import Assignment
-from common.store.unreachable import unreachable_agents
 from common.store.writing import BATCH
 from dts_tools.doctor.task_data import TaskInspector
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
-from stage5_ops.unreachable.services import UnreachableScan
+from stage5_ops.agents.unreachable.agent.outage import run_limit
+from stage5_ops.agents.unreachable.services import UnreachableScan
+from stage5_ops.agents.unreachable.store import unreachable_agents
 from tests.stage2.conftest import EPOCH
 from tests.unreachable.waiting import PAST, Outage, seconds
 

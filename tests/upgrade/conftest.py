@@ -1,7 +1,8 @@
 """Systems whose processes are of different releases."""
 
-import functools
+import os
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -16,8 +17,19 @@ SETTINGS = {"DTS_RPC_SECRET": "known to these processes alone", "DTS_API_DRAIN":
 
 @pytest.fixture(scope="session")
 def source_of(tmp_path_factory: pytest.TempPathFactory) -> SourceOf:
-    """Returns the folder with an earlier release."""
-    return functools.cache(lambda release: unpack(release, tmp_path_factory.mktemp("release")))
+    """Returns the folder with an earlier release. All workers share it, so that Python compiles it once."""
+    own = tmp_path_factory.getbasetemp()
+    shared = own.parent if "PYTEST_XDIST_WORKER" in os.environ else own
+
+    def find(release: str) -> Path:
+        if not (shared / release).exists():
+            unpacked = unpack(release, tmp_path_factory.mktemp("release"))
+            # Another worker may have been quicker.
+            with suppress(OSError):
+                unpacked.rename(shared / release)
+        return shared / release
+
+    return find
 
 
 @pytest.fixture

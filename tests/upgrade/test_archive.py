@@ -7,7 +7,7 @@ import pytest
 from dts_tools.lab.until import until
 from tests.archives import local_variables
 from tests.conftest import OwnRedis
-from tests.server.running import QUICK, ServerProcess
+from tests.server.running import ServerProcess
 from tests.stage5.roles import WITHIN, roles
 from tests.upgrade.conftest import SETTINGS, SourceOf
 
@@ -33,8 +33,8 @@ def goes_on(server: ServerProcess, run: str, output: str) -> None:
 def test_a_directory_and_a_backup_of_0_4_0_keep_their_runs_jobs_and_secrets(
     source_of: SourceOf, tmp_path: Path
 ) -> None:
-    file, new = tmp_path / "old.backup", {**QUICK, "DTS_RETENTION": "1"}
-    with ServerProcess(tmp_path / "home", env={**QUICK, "PYTHONPATH": str(source_of("0.4.0"))}) as old:
+    file, new = tmp_path / "old.backup", {"DTS_RETENTION": "1"}
+    with ServerProcess(tmp_path / "home", env={"PYTHONPATH": str(source_of("0.4.0"))}) as old:
         assert "dts 0.4.0 starts" in old.start().log
         succeeds(old, "login", old.url, "--token-file", old.data / "admin-token")
         succeeds(old, "secret", "set", "shop", "--job", "report", given=VALUE)

@@ -11,13 +11,16 @@ import pytest
 from dts_client import Status
 from dts_tools.lab.until import until
 from tests.server.running import QUICK, ServerProcess
-from tests.upgrade.releases import unpack
+from tests.upgrade.conftest import SourceOf
 
 
 @pytest.mark.long
-def test_after_a_power_cut_its_result_on_disk_is_stored_and_its_running_task_runs_again(tmp_path: Path) -> None:
+@pytest.mark.timed
+def test_after_a_power_cut_its_result_on_disk_is_stored_and_its_running_task_runs_again(
+    source_of: SourceOf, tmp_path: Path
+) -> None:
     frozen, runs = tmp_path / "frozen", tmp_path / "runs"
-    old = {"PYTHONPATH": str(unpack("0.3.0", tmp_path)), "DTS_FAILPOINT": f"end-spooled:freeze:{frozen}"}
+    old = {"PYTHONPATH": str(source_of("0.3.0")), "DTS_FAILPOINT": f"end-spooled:freeze:{frozen}"}
     with ServerProcess(tmp_path, env=QUICK | old) as server:
         with server.start().client() as client:
             running = client.submit('test "$TASK_ATTEMPT" -gt 1 || exec sleep 1000')

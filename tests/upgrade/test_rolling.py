@@ -48,8 +48,9 @@ def load(system: Roles, journal: Journal) -> Iterator[list[str]]:
     over = threading.Event()
 
     def submit() -> None:
-        while not over.wait(0.15):
-            name, task = f"run-{len(confirmed)}", {"content": journal.task(0.2), "cwd": "/tmp", "limits": {"db": 4}}
+        # A task takes longer than the pause, so that each restart meets one.
+        while not over.wait(0.4):
+            name, task = f"run-{len(confirmed)}", {"content": journal.task(0.5), "cwd": "/tmp", "limits": {"db": 4}}
             if len(confirmed) % 5:
                 path, body, ids = "/tasks", task | {"taskId": name}, [name]
             else:

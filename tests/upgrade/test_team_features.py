@@ -18,7 +18,7 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
-from stage5_ops.secrets.key_file import add_keys, new_key
+from stage5_ops.access.secrets.key_file import add_keys, new_key
 from tests.conftest import OwnRedis
 from tests.stage5.roles import WITHIN, Roles, roles
 from tests.upgrade.conftest import SETTINGS, SourceOf
@@ -151,3 +151,23 @@ def test_once_they_are_used_no_program_of_0_4_0_starts_a_run_or_drops_a_field(mi
     assert redis.zrange("job:release:runs", 0, -1) == [f"task:{task_id}"]
     assert not redis.keys("task:weekdays.*")
     assert TaskStore(redis).start([Attempt(task_id, 1)], "agent-1", "boot-1")[0][0] is Answer.STALE_STATE
+
+
+def test_no_program_of_0_5_0_ignores_or_drops_on_day_off(system: Roles, source_of: SourceOf) -> None:
+    old, monthly = source_of("0.5.0"), {"cron": "0 9 15 * *", "calendar": "office"}
+    moved = monthly | {"onDayOff": "next"}
+    uses = {"/schedules/pay": moved | {"task": TASK}, "/jobs/rent": {"task": TASK, "schedule": moved}}
+    system.start("scheduler-1", source=old)
+    system.start("manager-1", "api-1")
+    until(lambda: system.ask("PUT", "/calendars/office", {})[0] in (200, 201), WITHIN, every=0.2)
+    for path, definition in uses.items():
+        assert "release: scheduler scheduler-1." in system.ask("PUT", path, definition)[1]["detail"]
+
+    system.restart("scheduler-1")
+    until(lambda: all(system.ask("PUT", *use)[0] in (200, 201) for use in uses.items()), WITHIN, every=0.2)
+    system.ask("PUT", "/schedules/plain", monthly | {"task": TASK})
+    system.ask("PUT", "/jobs/simple", {"task": TASK, "schedule": monthly})
+    system.start("scheduler-2", source=old, logs="lacks: onDayOff")
+    system.restart("api-1", source=old)
+    until(lambda: system.ask("GET", "/jobs/simple")[0] == 200, WITHIN)
+    assert [rewrite(system, path) for path in ("/schedules/plain", "/jobs/simple", *uses)] == [303, 200, 422, 422]

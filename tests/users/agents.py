@@ -16,7 +16,7 @@ from common.executors.context import ExecutorContext
 from common.executors.directory import ShortPathLink, remove_directory
 from common.executors.lookup import load_executors
 from common.process.settings import Settings
-from stage5_ops.users.task_users import task_users
+from stage5_ops.agents.users.task_users import task_users
 from tests.executors.conftest import Attempt, Content, task_of
 
 SYSTEM_PYTHON = "/usr/bin/python3"
@@ -47,7 +47,8 @@ class Agent:
         context = ExecutorContext(
             self.directory,
             environ=environ,
-            grace=0.3,
+            grace=given.get("grace", 0.3),
+            passthrough=settings.env_passthrough,
             linger=0.2,
             enclosures=self.enclosures,
             python=settings.python or python,

@@ -21,7 +21,11 @@ def public() -> Iterator[Path]:
         yield folder
 
 
-@pytest.fixture(params=["launcher", "moved", "trees"] if _GROUPS else ["trees"])
+@pytest.fixture(
+    params=["launcher", *(pytest.param(one, marks=pytest.mark.long) for one in ("moved", "trees"))]
+    if _GROUPS
+    else ["trees"]
+)
 def agent(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Agent]:
     made: ControlGroups | None = None if request.param == "trees" else request.getfixturevalue("groups")
     if made:

@@ -16,7 +16,7 @@ from common.executors import process
 from common.executors.containment.control_groups import ControlGroups
 from common.executors.launch.compiled import compiled
 from common.executors.launch.launcher import Launcher
-from stage5_ops.users.account import Account
+from stage5_ops.agents.users.account import Account
 from tests.executors.conftest import Attempt, alive, task_of
 from tests.users.agents import Agent
 
@@ -92,6 +92,7 @@ def test_the_tasks_path_finds_no_program_that_only_root_can_reach(agent: Agent, 
 
 
 @pytest.mark.long
+@pytest.mark.timed
 def test_a_timeout_ends_all_its_processes(agent: Agent) -> None:
     result, output = agent.run("trap '' TERM; sleep 60 & echo $!; wait", timeout=1)
     assert result.reason is Reason.TIMEOUT
@@ -120,7 +121,7 @@ def test_the_launcher_needs_no_fallback_and_limits_apply(
 ) -> None:
     groups.launcher = Launcher(compiled().run)
     with Agent(tmp_path, groups) as agent:
-        assert "limit of 3 processes" in agent.run("for i in 1 2 3 4 5; do sleep 1 & done; wait", processes=3)[0].error
+        assert "limit of 3 processes" in agent.run("for i in 1 2 3 4 5; do sleep 20 & done; wait", processes=3)[0].error
         unusable: Any = None
         monkeypatch.setattr(process, "spawn", unusable)
         assert agent.output(["id", "-un"]) == "nobody"

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from common.domain.schedules.crontab import parse_crontab
-from common.domain.schedules.crontab_plan import ImportOptions, ImportStep, plan_import
 from common.domain.versions import WAIT
 from dts_tools.cli.commands.schedule_users import for_agents, user_of
+from dts_tools.crontab.parsing import parse_crontab
+from dts_tools.crontab.plan import ImportOptions, ImportStep, plan_import
 
 STAGE_5 = ImportOptions(new_users=True, new_wait=True)
 

@@ -16,9 +16,9 @@ from common.domain.task import Task
 from common.executors.shell import ShellExecutor
 from common.process.environment import without_settings
 from common.process.settings import Settings
-from stage5_ops.users import work_place
-from stage5_ops.users.policy import WITHOUT_RIGHTS, Policy, read_policy
-from stage5_ops.users.work_place import WorkPlace
+from stage5_ops.agents.users import work_place
+from stage5_ops.agents.users.policy import WITHOUT_RIGHTS, Policy, read_policy
+from stage5_ops.agents.users.work_place import WorkPlace
 from tests.servers import RedisServer
 from tests.users.agents import Agent
 
@@ -67,16 +67,20 @@ def test_wrong_settings_are_refused(
 
 
 @pytest.mark.long
-def test_an_agent_of_an_earlier_stage_refuses_the_settings(redis_at: RedisServer, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("name", "value"), [("DTS_TASK_USER", "nobody"), ("DTS_UNTRUSTED", "refuse")])
+def test_an_agent_of_an_earlier_stage_refuses_the_settings(
+    redis_at: RedisServer, tmp_path: Path, name: str, value: str
+) -> None:
     env = without_settings(os.environ) | {
         "DTS_REDIS_URL": redis_at.url,
         "DTS_HOME": str(tmp_path),
-        "DTS_TASK_USER": "nobody",
+        name: value,
     }
     argv = [sys.executable, "-m", "stage1_mvp", "agent"]
     ended = subprocess.run(argv, env=env, capture_output=True, text=True, timeout=60, check=False)
     assert ended.returncode == 1
-    assert "need an agent of stage 5" in ended.stderr
+    assert name in ended.stderr
+    assert "an agent of stage 5" in ended.stderr
 
 
 def test_uid_0_under_another_name_is_root_too(monkeypatch: pytest.MonkeyPatch) -> None:

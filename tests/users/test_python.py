@@ -98,6 +98,7 @@ def test_a_python_that_the_operator_chose_is_not_replaced(tmp_path: Path, hidden
         assert agent.output(f"#!{SYSTEM_PYTHON}\nprint(1)", type="PYTHON") == "1"
 
 
+@pytest.mark.timed
 def test_an_interpreter_cant_make_the_agent_signal_another_process(tmp_path: Path, public: Path) -> None:
     # It names the test's own child, which runs as root.
     ready = json.dumps({"refused": None, "unfit": "", "files": []}) + "\n"

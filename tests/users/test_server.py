@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from dts_tools.lab.until import until
-from stage5_ops.users.policy import WITHOUT_RIGHTS
+from stage5_ops.agents.users.policy import WITHOUT_RIGHTS
 from tests.joined.servers import Site
 
 pytestmark = pytest.mark.long
@@ -51,6 +51,7 @@ def test_the_next_boot_clears_what_a_killed_agent_left(site: Site) -> None:
     directory = Path(task.cwd())
     assert (task.username(), directory.owner()) == ("mail", "mail")
     agent.kill()
+    site.end_lease(agent)
     site.wait_for(agent.run())
     until(lambda: not directory.exists(), within=60)
     agent.stop()

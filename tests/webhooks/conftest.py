@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from common.domain.audit import AuditQuery
-from stage5_ops.webhooks import routes
+from stage5_ops.automation.webhooks import routes
 from tests.jobs.conftest import put
 from tests.secrets.conftest import Manager, backend
 from tests.stage4.api.conftest import ApiClient, ApiResponse, MakeApi, make_api

@@ -19,10 +19,10 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
 from dts_client.webhooks import standard_signature
-from stage5_ops.archive.opening import Archive
-from stage5_ops.webhooks import receiver
-from stage5_ops.webhooks.metrics import HookMetrics
-from stage5_ops.webhooks.store import KEPT
+from stage5_ops.automation.webhooks import receiver
+from stage5_ops.automation.webhooks.metrics import HookMetrics
+from stage5_ops.automation.webhooks.store import KEPT
+from stage5_ops.history.archive.opening import Archive
 from tests.archive.moving.world import STUB_LEAVES, World
 from tests.jobs.conftest import put
 from tests.secrets.conftest import Manager, add_keyring
@@ -115,7 +115,7 @@ def test_values_are_picked_by_pointer_and_missing_ones_get_their_defaults(api: A
 
 
 def test_invalid_values_and_bodies_start_nothing(api: ApiClient) -> None:
-    for value in ("$(reboot)", "-f", "a\0", "\ud800", 17, ["a"], None, "a" * 100_000):
+    for value in ("$(reboot)", "-f", "a\0", "\ud800", 1.7, ["a"], None, "a" * 100_000):
         answer = push(api, PUSH | {"after": value}, event="\x7f" * 500)
         assert (answer.code, answer.json["detail"][:35]) == ("INVALID_PARAMS", "the parameter commit, from /after, ")
     for body in (b"", b"{", b"\xff", b"[" * 100_000, b"payload=%ff", b'{"ref": ' + b"1" * 5000 + b"}"):
@@ -218,7 +218,8 @@ def test_all_is_forgotten_after_30_days_and_copies_displace_nothing(api: ApiClie
     for secret in (SECRET, SECRET, "wrong"):
         push(api, {"n": KEPT}, secret=secret)
     assert [one["count"] for one in deliveries(api) if one["outcome"] == "filtered"] == [3] + [1] * (KEPT - 1)
-    assert {round(redis.ttl(key) / 86_400) for key in redis.keys("hook*")} == {30}
+    ends = [redis.zscore("clock:deletions", key) or redis.pexpiretime(key) for key in redis.keys("hook*")]
+    assert {round((end / 1000 - redis.time()[0]) / 86_400) for end in ends} == {30}
 
 
 @pytest.mark.usefixtures("api")

@@ -15,9 +15,9 @@ from common.process.settings import Settings
 from common.service.client import Client
 from dts_client.errors import BadSetting
 from dts_tools.cli.connection import Backend, Connection
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.webhooks.doctor import checks
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.webhooks.doctor import checks
 from tests.cli.conftest import Dts, SteppedClock
 from tests.secrets.conftest import Manager
 from tests.stage4.api.conftest import ApiClient
@@ -99,7 +99,7 @@ def test_apply_checks_the_secret_and_takes_what_show_prints(dts: Dts, backend: M
     assert json.loads(dts("job", "show", "other", "--json").stdout)["hook"] == BUILD["hook"]
 
 
-@pytest.mark.parametrize("sender", ["github", "gitlab", "standard"])
+@pytest.mark.parametrize("sender", ["github", "gitlab", "bitbucket", "gitee", "token", "standard"])
 def test_the_command_sends_a_ping_or_a_delivery(dts: Dts, api: ApiClient, sender: str) -> None:
     send = ("hook", "send", "build", "--as", sender)
     assert dts(*send, stdin=f"{SECRET}\n").stdout == "ping: the secret is right; a ping starts nothing\n"
@@ -109,6 +109,13 @@ def test_the_command_sends_a_ping_or_a_delivery(dts: Dts, api: ApiClient, sender
     assert (wrong.exit_code, "dts hook deliveries build" in wrong.stderr) == (4, True)
     rows = [line.split("\t")[1:4] for line in dts("hook", "deliveries", "build").stdout.splitlines()]
     assert sorted(rows) == [[outcome, "1", sender] for outcome in ("ping", "refused", "started")]
+
+
+def test_the_command_refuses_an_endless_file_and_an_invalid_value(dts: Dts) -> None:
+    refused = dts("hook", "send", "build", "--file", "/dev/zero", stdin=SECRET)
+    assert (refused.exit_code, "more than 1 MiB" in refused.stderr) == (2, True)
+    invalid = json.dumps(PUSH | {"after": "-f"})
+    assert dts("hook", "send", "build", "--as", "gitlab", "--data", invalid, stdin=SECRET).exit_code == 2
 
 
 def test_the_command_refuses_a_secret_in_an_argument(dts: Dts) -> None:
@@ -128,10 +135,7 @@ def test_the_client_sends_gitlabs_token_only_in_private(client: Client, backend:
         client.send_hook("build", SECRET, sender="gitlab")
 
 
-def test_the_page_has_the_url_and_the_deliveries_in_both_languages(
-    api: ApiClient, backend: Manager, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("stage5_ops.console.caching_service.WITHIN", 60.0)
+def test_the_page_has_the_url_and_the_deliveries_in_both_languages(api: ApiClient, backend: Manager) -> None:
     task_id = push(api).json["taskId"]
     push(api, {"ref": "<script>"}, event="<b>")
     browser = ConsoleApp(backend.service, Settings.load({}, api="api-1")).browser()

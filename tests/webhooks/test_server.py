@@ -1,23 +1,20 @@
 """The manual's commands and its proxy, with a real `dts server` and nginx."""
 
 import json
-import os
 import re
 import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import partial
 from pathlib import Path
 
 import pytest
 import urllib3
 
 from dts_tools.lab.ports import free_ports
-from dts_tools.lab.until import until
-from stage5_ops.server.certificates import CertificateAuthority
-from stage5_ops.server.children import die_with
+from stage5_ops.hosting.server.certificates import CertificateAuthority
 from tests.house.pages import ROOT
+from tests.joined.machines import run_nginx
 from tests.live_files import files_with
 from tests.server.running import ServerProcess
 
@@ -40,17 +37,8 @@ def proxy(home: Path, api: str) -> Iterator[tuple[str, Path]]:
     for old, new in (("listen 443", f"listen 127.0.0.1:{port}"), ("http://127.0.0.1:8080", api)):
         assert old in server
         server = server.replace(old, new)
-    folders = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    main = "daemon off; master_process off; pid pid; events {}"
-    (home / "nginx.conf").write_text(f"{main} http {{ access_log access.log; {folders}\n{server}}}")
-    command = ["nginx", "-p", str(home), "-c", "nginx.conf", "-e", "error.log"]
-    with subprocess.Popen(command, preexec_fn=partial(die_with, os.getpid())) as process:  # noqa: PLW1509
-        try:
-            # It writes this file when it listens.
-            until((home / "pid").exists, within=60, what="nginx")
-            yield f"https://127.0.0.1:{port}", authority.path
-        finally:
-            process.kill()
+    with run_nginx(home, server):
+        yield f"https://127.0.0.1:{port}", authority.path
 
 
 def test_a_push_through_the_proxy_runs_the_example_once_and_leaks_no_secret(tmp_path: Path) -> None:
@@ -78,8 +66,8 @@ def test_a_push_through_the_proxy_runs_the_example_once_and_leaks_no_secret(tmp_
 
         outcomes = [one["outcome"] for one in client.hook_deliveries("build")["deliveries"]]
         assert outcomes == ["refused", "started", "started", "ping"]
-        shell(f"dts backup {tmp_path}/backup --with-keys --data {server.data}", DTS_API_URL="")
-        shell(f"dts restore {tmp_path}/backup --data {tmp_path}/restored", DTS_API_URL="")
+        server.succeeds("backup", tmp_path / "backup", "--with-keys", "--data", server.data)
+        server.succeeds("restore", tmp_path / "backup", "--data", tmp_path / "restored")
         assert server.stop() == 0
     value = (work / "hook-secret.txt").read_text().strip()
     with (

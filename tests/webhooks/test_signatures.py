@@ -13,9 +13,9 @@ from common.domain.errors import Unavailable
 from common.domain.tracing import Caller, called_by
 from dts_client.webhooks import GITHUB, standard_signature
 from stage4_api.manager.service import RemoteService, methods
-from stage5_ops.webhooks import routes, store
-from stage5_ops.webhooks.delivery import LARGEST, Delivery
-from stage5_ops.webhooks.operations import StoreHooks
+from stage5_ops.automation.webhooks import routes, store
+from stage5_ops.automation.webhooks.delivery import LARGEST, Delivery
+from stage5_ops.automation.webhooks.operations import StoreHooks
 from tests.jobs.conftest import put
 from tests.secrets.conftest import Manager, add_keyring, key_file
 from tests.stage4.api.conftest import ApiClient, MakeApi

@@ -64,7 +64,8 @@ class Cron:
         hours, minutes = (sorted(values) for values in (self._days.hours, self._days.minutes))
         self._seconds = [3600 * hour + MINUTE * minute for hour in hours for minute in minutes]
         self._real = any(field.startswith("*") for field in fields.split()[:2])
-        _, _, of_month, _, of_week = fields.split()
+        minute, hour, of_month, _, of_week = fields.split()
+        self._time_fields = f"{minute} {hour} * * *"
         self._day_fields = f"0 0 {of_month} * {of_week}"
         if next(self._walls(0, HORIZON), None) is None:
             raise never
@@ -73,6 +74,11 @@ class Cron:
     def words(self) -> str:
         """The expression in English."""
         return str(self._days.explain())
+
+    @cached_property
+    def daily(self) -> "Cron":
+        """Internal: the expression with the same times on every day."""
+        return Cron(self._time_fields, self._zone)
 
     def times(self, after: int) -> Iterator[int]:
         """Yield the times after `after` in order, in seconds since 1970."""

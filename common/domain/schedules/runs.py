@@ -4,9 +4,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Self
 
-from common.domain.lateness import shortest
 from common.domain.schedules.schedule import Schedule
-from common.domain.schedules.timing import format_time
+from common.domain.schedules.timing import format_time, jitter_delay
+from common.domain.stage5.fields import shortest
 from common.domain.task import Submission, TaskSpec
 from common.domain.workflows.workflow import Workflow
 
@@ -61,10 +61,19 @@ def build_submission(schedule: Schedule, schedule_id: str, turn: PendingRun) -> 
         values.setdefault("notify", schedule.notify)
     if schedule.late_after:
         values["late_after"] = shortest(task.late_after, schedule.late_after)
-    if task.start_within is not None and not turn.how:
-        del values["start_within"]
-        values["start_by"] = format_time(turn.time + int(task.start_within))
+    if not turn.how and (deadline := _start_deadline(schedule, schedule_id, turn.time)):
+        values.pop("start_within", None)
+        values["start_by"] = format_time(deadline)
     return Submission.of(task_id=turn.run_of(schedule_id), **values)
+
+
+def _start_deadline(schedule: Schedule, schedule_id: str, time: int) -> int | None:
+    """Return by when the run for this time must start, according to startWithin and startByNext."""
+    deadlines = [] if schedule.start_within is None else [time + int(schedule.start_within)]
+    if schedule.start_by_next and (following := schedule.timing.next(time)):
+        delay = jitter_delay(schedule_id, schedule.jitter, following, schedule.timing.next(following))
+        deadlines.append(following + int(delay))
+    return min(deadlines, default=None)
 
 
 def _workflow_of(schedule: Schedule, workflow: Workflow, schedule_id: str, turn: PendingRun) -> Workflow:

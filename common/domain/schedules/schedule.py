@@ -5,15 +5,9 @@ import json
 import re
 from typing import Any, Self
 
-from pydantic import (
-    Field,
-    field_validator,
-    model_validator,
-)
+from pydantic import Field, field_validator, model_validator
 
 from common.domain.errors import InvalidSchedule
-from common.domain.job_reference import JobName, Params
-from common.domain.lateness import LATE_AFTER, LateAfter
 from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, phrase
 from common.domain.schedules.timetable import (
@@ -29,9 +23,8 @@ from common.domain.schedules.timetable import (
     load_zone,
     to_utc,
 )
-from common.domain.schedules.timing import (
-    LAST_DAY,
-)
+from common.domain.schedules.timing import LAST_DAY
+from common.domain.stage5.fields import LATE_AFTER, JobName, LateAfter, Params
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import Workflow
 
@@ -61,6 +54,9 @@ class Schedule(Timetable):
     params: Params = Field(default_factory=dict, description="with job: the values of its parameters")
     notify: NotifyField | None = Field(None, description="who is notified when runs fail or are missed")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
+    start_by_next: bool = Field(
+        default=False, description="with task: a run that has not started when the next one is due expires (stage 5)"
+    )
 
     @field_validator("task", mode="before")
     @classmethod
@@ -95,6 +91,8 @@ class Schedule(Timetable):
             raise ValueError('say what it runs: either `task`, like {"content": "backup"}, or `workflow`, or `job`')
         if self.params and not self.job:
             raise ValueError("params: only a job has parameters; give a task `env` or `args`")
+        if self.start_by_next and not self.task:
+            raise ValueError("startByNext: it goes only with `task`; give the tasks of a workflow or job `startWithin`")
         return self
 
     @model_validator(mode="after")

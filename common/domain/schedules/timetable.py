@@ -25,6 +25,7 @@ from common.domain.schedules.cron import Cron, Zone
 from common.domain.schedules.cron_syntax import split_zone
 from common.domain.schedules.timing import (
     LAST_DAY,
+    UNITS,
     Interval,
     Timing,
     WorkingDays,
@@ -102,6 +103,9 @@ class Timetable(BaseModel):
     calendar: ScheduleId | None = Field(None, description="runs only on the working days of this calendar (stage 5)")
     workday: int | None = Field(
         None, ge=-31, le=31, description="with calendar: only on this working day of each month; -1 is the last"
+    )
+    on_day_off: Literal["skip", "next", "previous"] | None = Field(
+        None, description="with calendar: skip a run on a day off, or move it to the next or previous working day"
     )
     start: Instant | None = Field(None, alias="from", description="no run before that time")
     end: Instant | None = Field(None, alias="until", description="no run after that time")
@@ -186,6 +190,17 @@ class Timetable(BaseModel):
         _ = self.timing
         return self
 
+    @model_validator(mode="after")
+    def _can_move(self) -> Self:
+        if self.on_day_off and not self.calendar:
+            raise ValueError(phrase("calendar.move-needs", "onDayOff: it needs `calendar`, which lists the days off"))
+        if self.timing.moves_runs and self.workday:
+            raise ValueError(phrase("calendar.move-workday", "onDayOff: `workday` never selects a day off; remove one"))
+        if self.timing.moves_runs and self.every and parse_interval(self.every) < UNITS["d"]:
+            text = "onDayOff: with `every` below 1d, each working day has runs already; remove onDayOff"
+            raise ValueError(phrase("calendar.move-every", text))
+        return self
+
     @cached_property
     def timing(self) -> Timing:
         """The schedule's times. Raises ValueError, also if this machine does not know the time zone."""
@@ -207,6 +222,7 @@ class Timetable(BaseModel):
             parse_time(self.end) if self.end else None,
             self.calendar,
             self.workday,
+            self.on_day_off,
         )
 
     def loaded(self, calendars: Callable[[str], WorkingDays]) -> Self:

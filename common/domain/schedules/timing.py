@@ -15,6 +15,7 @@ from typing import Protocol
 from common.domain.durations import parse_duration
 from common.domain.phrases import Phrase
 from common.domain.schedules.cron import Cron, Zone
+from common.domain.timestamps import to_seconds
 
 UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 LAST_DAY = date(2199, 12, 31)
@@ -33,6 +34,9 @@ class WorkingDays(Hashable, Protocol):
 
     def first_day(self, day: date, workday: int | None) -> date | None:
         """Return the first day with runs from `day` on; None if there is none until LAST_DAY."""
+
+    def moved_times(self, timing: "Timing", after: int) -> Iterator[int]:
+        """Yield the times after `after` of a schedule that moves the runs of days off."""
 
     def skipped_days(self, timing: "Timing", after: int, last: int | None) -> list[dict[str, str]]:
         """Return the first days between these times on which it prevents runs, each with the reason."""
@@ -78,6 +82,12 @@ class Timing:
     calendar: WorkingDays | str | None = None
     """A name means that it is not loaded yet."""
     workday: int | None = None
+    on_day_off: str | None = None
+
+    @property
+    def moves_runs(self) -> bool:
+        """Whether the runs of a day off move to a working day."""
+        return self.on_day_off in ("next", "previous")
 
     @property
     def words(self) -> str:
@@ -89,6 +99,8 @@ class Timing:
         if isinstance(self.calendar, str):
             # Otherwise a caller that forgot it would get times on holidays.
             raise TypeError(f"the calendar {self.calendar!r} is not loaded; see Timetable.loaded")
+        if self.calendar and self.moves_runs:
+            return self.calendar.moved_times(self, after)
         return self._on_working_days(self.calendar, after) if self.calendar else self._on_all_days(after)
 
     def _on_working_days(self, calendar: WorkingDays, after: int) -> Iterator[int]:
@@ -191,7 +203,7 @@ def format_time(time: int) -> str:
 
 def parse_time(stamp: str) -> int:
     """Parse an ISO 8601 time. Fractions of a second are dropped."""
-    return int(datetime.fromisoformat(stamp).timestamp())
+    return int(to_seconds(stamp))
 
 
 def upcoming(timing: Timing, after: int, count: int) -> list[int]:

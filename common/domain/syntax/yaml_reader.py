@@ -30,6 +30,9 @@ _TAGS = {f"{_STANDARD}{name}" for name in ("str", "int", "float", "bool", "null"
 
 def parse_yaml(text: str) -> list[Any]:
     """Return the documents that are not empty, with `LocatedMapping` and `UnquotedScalar`. Raises BadSyntax."""
+    if text[:100].lstrip().upper().startswith("BEGIN:VCALENDAR"):
+        advice = "it is an iCalendar file; import it with `dts calendar import NAME --file FILE`"
+        raise BadSyntax(1, phrase("yaml.ics", advice))
     source = YamlSource(text)
     try:
         try:

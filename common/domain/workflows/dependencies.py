@@ -7,6 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from common.domain.stage5.run_warnings import Warnings
 from common.domain.status import Status
 
 How = Literal["ok", "failure", "cancel", "gone"]
@@ -36,7 +37,8 @@ class WorkflowTaskState:
     waits_for: str = ""
     """The name of a task that it needs and that has not ended."""
     approval: str = ""
-    """The state of its approval, if it needs one (common.domain.approval)."""
+    """The state of its approval, if it needs one (common.domain.stage5.approval)."""
+    warnings: Warnings = ()
 
     @property
     def how(self) -> How:

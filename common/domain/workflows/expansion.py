@@ -6,6 +6,7 @@ from typing import Any
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import phrase
+from common.domain.stage5.trust import NOT_TRUSTED, TRUSTED, Trust, callers_trust
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec, check_count
 
@@ -29,11 +30,15 @@ class Agent:
     """What it runs; empty if unknown."""
     shut: str = ""
     """Why it gets no tasks, like "gone" or "drained"."""
+    refused: frozenset[str] = frozenset()
+    """The kinds of tasks that it does not take (common.domain.stage5.trust)."""
 
-    def refuses(self, task: WorkflowTaskSpec) -> str:
+    def refuses(self, task: WorkflowTaskSpec, trust: Trust = TRUSTED) -> str:
         """Return why the task can't run here, or ''."""
         if self.shut:
             return self.shut
+        if NOT_TRUSTED in self.refused & trust.kinds:
+            return "refuses untrusted tasks"
         if self.types and task.type not in self.types:
             return f"runs no {task.type}"
         lacking = [f"{name}={value}" for name, value in task.labels.items() if self.labels.get(name) != value]
@@ -63,7 +68,8 @@ def select_agents(workflow: Workflow, agents: Sequence[Agent]) -> dict[str, Agen
     found = {}
     for name, task in workflow.tasks.items():
         if task.on_each:
-            left_out = {agent.agent_id: why for agent in agents if (why := agent.refuses(task))}
+            trust = task.trust or workflow.trust or callers_trust()
+            left_out = {agent.agent_id: why for agent in agents if (why := agent.refuses(task, trust))}
             found[name] = AgentSelection(
                 [agent.agent_id for agent in agents if agent.agent_id not in left_out], left_out
             )
@@ -103,9 +109,10 @@ def expand_tasks(
         values.setdefault("name", name)
         if len(task.tags) < MOST_TAGS:
             values["tags"] = {TAG: workflow_id, **task.tags}
+        template = plain.as_run(task.job_run).with_trust(task.trust or workflow.trust)
         for number, member in enumerate(names[name]):
             own = _own(task, number, each.get(name))
-            yield plain.model_copy(update={"task_id": task_id_of(workflow_id, member), **values, **own})
+            yield template.model_copy(update={"task_id": task_id_of(workflow_id, member), **values, **own})
 
 
 def _names(name: str, task: WorkflowTaskSpec, each: AgentSelection | None) -> Iterator[str]:

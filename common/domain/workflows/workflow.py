@@ -8,15 +8,15 @@ from difflib import get_close_matches
 from graphlib import CycleError, TopologicalSorter
 from typing import Annotated, Any, Self
 
-from pydantic import BaseModel, ConfigDict, Field, StringConstraints, field_validator, model_validator
+from pydantic import ConfigDict, Field, StringConstraints, field_validator, model_validator
 from pydantic.alias_generators import to_camel
 
 from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
 from common.domain.errors import InvalidWorkflow
-from common.domain.job_reference import JobName, Params
-from common.domain.lateness import LATE_AFTER, LateAfter
 from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, phrase
+from common.domain.stage5.fields import LATE_AFTER, JobName, LateAfter, Params
+from common.domain.stage5.job_run import MayBeRun
 from common.domain.task import MAX_NEEDS, TaskSpec
 from common.domain.task_spec import MAX_ARGUMENTS
 
@@ -35,7 +35,7 @@ _BESIDE_JOB = frozenset({"job", "params", "needs", "when", "approval"})
 """The only fields of a task that names a job. Any other would change what the job runs. Only jobs take `approval`."""
 
 
-class WorkflowTaskSpec(TaskSpec):
+class WorkflowTaskSpec(TaskSpec, MayBeRun):
     """A task of a workflow, which can stand for many.
 
     `shards` tasks find their number in TASK_SHARD, from 0 on, and how many there are in TASK_SHARDS. With `on_each`,
@@ -77,7 +77,7 @@ class WorkflowTaskSpec(TaskSpec):
         return self
 
 
-class Workflow(BaseModel):
+class Workflow(MayBeRun):
     """Tasks by their names. `needs` of a task are names of this workflow. Unknown fields are refused."""
 
     model_config = DOCUMENT_CONFIG

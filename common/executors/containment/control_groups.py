@@ -29,7 +29,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from common.executors.containment.cgroups import hierarchies
-from common.executors.containment.enclosure import NO_LIMITS, LaunchedProgram, P, PausedProcess, Program, TaskLimits
+from common.executors.containment.enclosure import NO_LIMITS, P, PausedProcess, TaskLimits
 from common.executors.containment.limits import LimitController, LimitEnforcer
 from common.executors.containment.processes import kill, read_process, send_signal, signal_group
 from common.executors.containment.slot import CgroupSlot, read_pids
@@ -43,6 +43,7 @@ from common.executors.containment.stale_groups import (
     remove_groups,
 )
 from common.executors.launch.launcher import CantLaunch, Launcher, find_launcher
+from common.executors.launch.program import LaunchedProgram, Program
 
 log = logging.getLogger("dts.executors")
 
@@ -301,9 +302,10 @@ class ControlGroup:
             self._main, self._ended = launched.pid, launched.ended
         return launched
 
-    def signal(self, number: int) -> int:
+    def signal(self, number: int, *, spare_main: bool = False) -> int:
         pids = self._slot.pids()
-        signal_group(self._main, number)
+        if not spare_main:
+            signal_group(self._main, number)
         send_signal((pid for pid in pids if (seen := read_process(pid)) and seen.group != self._main), number)
         return len(pids)
 

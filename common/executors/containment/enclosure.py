@@ -4,11 +4,11 @@ It has two implementations: control groups (`control_groups.py`), if the machine
 processes in /proc (`process_trees.py`).
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
-from common.executors.user import TaskUser
+from common.executors.launch.program import LaunchedProgram, Program
 
 
 class Spawned(Protocol):
@@ -25,40 +25,6 @@ class PausedProcess:
 
 
 P = TypeVar("P", bound=Spawned)
-
-
-class Program(Protocol):
-    """A program to start."""
-
-    @property
-    def argv(self) -> Sequence[str]: ...
-    @property
-    def env(self) -> Mapping[str, str]: ...
-    @property
-    def cwd(self) -> str: ...
-    @property
-    def user(self) -> TaskUser | None: ...
-    @property
-    def timeout(self) -> float:
-        """Seconds."""
-        ...
-
-
-@dataclass(slots=True)
-class LaunchedProgram:
-    """A program that was started inside its enclosure. Its descriptors belong to the caller."""
-
-    pid: int
-    output: int
-    """The reading end of its output, or -1 if there is no more."""
-    exit_fd: int
-    """Becomes readable when the program ends; -1 if there is none."""
-    ended: bool
-    """Whether all its processes have ended, and closed the output. Then it is reaped."""
-    code: int | None
-    """The exit code of a reaped program, negative for a signal, or None if that is unknown."""
-    seconds: float
-    """For how long it was waited for."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,8 +75,8 @@ class Enclosure(Protocol):
         """
         ...
 
-    def signal(self, number: int) -> int:
-        """Send a signal to all processes. Returns their number."""
+    def signal(self, number: int, *, spare_main: bool = False) -> int:
+        """Send a signal to all processes, and return their number. `spare_main` leaves out the main one's group."""
         ...
 
     def left(self) -> int:

@@ -12,7 +12,7 @@ import signal
 import threading
 from collections.abc import Callable, Mapping
 
-from common.executors.containment.enclosure import NO_LIMITS, LimitNotEnforceable, P, Program, TaskLimits
+from common.executors.containment.enclosure import NO_LIMITS, LimitNotEnforceable, P, TaskLimits
 from common.executors.containment.processes import (
     SHOW_PROCESSES,
     ProcessInfo,
@@ -27,6 +27,7 @@ from common.executors.containment.processes import (
     signal_group,
     with_descendants,
 )
+from common.executors.launch.program import Program
 
 log = logging.getLogger("dts.executors")
 
@@ -119,9 +120,10 @@ class ProcessTree:
         """Return None: there is nothing to be inside of."""
         return
 
-    def signal(self, number: int) -> int:
+    def signal(self, number: int, *, spare_main: bool = False) -> int:
         members = self._members()
-        signal_group(self.main, number)
+        if not spare_main:
+            signal_group(self.main, number)
         send_signal((pid for pid, group in members.items() if group != self.main), number)
         return len(members)
 

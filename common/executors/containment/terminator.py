@@ -4,9 +4,7 @@ import signal
 import time
 
 from common.domain.result import TerminationProof
-from common.executors.containment.enclosure import (
-    Enclosure,
-)
+from common.executors.containment.enclosure import Enclosure
 from common.executors.containment.stale_groups import GONE_WITHIN
 
 _ROUNDS = 10
@@ -26,10 +24,10 @@ class Terminator:
     def killed(self) -> bool:
         return self._first_kill is not None
 
-    def terminate(self) -> None:
-        """Send TERM to all processes."""
+    def terminate(self, *, spare_main: bool = False) -> None:
+        """Send TERM to all processes. For `spare_main` see Enclosure.signal."""
         self._first = self._first or time.monotonic()
-        self._note("TERM", self._enclosure.signal(signal.SIGTERM))
+        self._note("TERM", self._enclosure.signal(signal.SIGTERM, spare_main=spare_main))
         # Stopped processes handle TERM only when they continue.
         self._enclosure.signal(signal.SIGCONT)
 

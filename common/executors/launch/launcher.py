@@ -7,9 +7,9 @@ import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
-from common.executors.containment.enclosure import LaunchedProgram, Program
 from common.executors.launch.compiled import NotCompiled, load_compiled
 from common.executors.launch.glibc import PosixSpawn, is_supported, version
+from common.executors.launch.program import LaunchedProgram, Program
 
 _CLONE3 = 435
 """The number of the system call, which is the same on all machines."""

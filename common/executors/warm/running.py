@@ -79,11 +79,21 @@ def _position(file: int) -> int | None:
         return None
 
 
-def outcome_of(request: dict[str, Any], find: Callable[[str], Any]) -> tuple[int, dict[str, Any]]:
+def _in_new_loop(coroutine: Any) -> Any:
+    import asyncio
+
+    return asyncio.run(coroutine)
+
+
+def outcome_of(
+    request: dict[str, Any], find: Callable[[str], Any], run_async: Callable[[Any], Any] = _in_new_loop
+) -> tuple[int, dict[str, Any]]:
     """Call the function that `find` returns for its name. Returns the exit code, and what to report to the agent."""
     name = request["function"]
     try:
         value = _called(find(name), request)
+        if isinstance(value, types.CoroutineType):
+            value = run_async(value)
     except _Refused as error:
         return 1, {"reason": "SPAWN_ERROR", "error": str(error)}
     except SystemExit as error:
@@ -100,17 +110,12 @@ def outcome_of(request: dict[str, Any], find: Callable[[str], Any]) -> tuple[int
 
 def _called(function: Any, request: dict[str, Any]) -> Any:
     try:
-        value = function(*request["args"], **request["kwargs"])
+        return function(*request["args"], **request["kwargs"])
     except TypeError as error:
         if error.__traceback__ and error.__traceback__.tb_next is None:
             # The function has not begun.
             _check_arguments(function, request)
         raise
-    if isinstance(value, types.CoroutineType):
-        import asyncio
-
-        return asyncio.run(value)
-    return value
 
 
 def find_function(name: str, failed: dict[str, BaseException]) -> Any:

@@ -30,6 +30,7 @@ from .running import NOT_REPORTED, find_function, outcome_of
 from .values import to_json
 from .worker_checks import LoadedCode, MemoryGrowth, PrivateDirectory, has_children, other_threads
 from .worker_logging import flush_records
+from .worker_loop import SharedLoop
 from .worker_state import Descriptors, ProcessSettings, Variables
 
 TYPE_CHECKING = False
@@ -55,6 +56,7 @@ class Worker:
         self._variables = Variables(settings["env"])
         self._code, self._memory = LoadedCode(), MemoryGrowth(settings["growth"], settings["memory"])
         self._private = PrivateDirectory(settings["private"])
+        self._loop = SharedLoop()
         self._functions: set[str] = set()
         self._failed: dict[str, BaseException] | None = None
         self._exit_code = 0
@@ -72,7 +74,7 @@ class Worker:
         self._variables.begin(variables)
         self._descriptors.begin(mark)
         call = {"function": name, "args": args, "kwargs": kwargs, "most": self._settings["most"]}
-        self._exit_code, outcome = outcome_of(call, self._load if first else self._find)
+        self._exit_code, outcome = outcome_of(call, self._load if first else self._find, self._loop.run)
         self._end_if_unusable(outcome)
         left = self._left_running()
         if not left and flush_records():
@@ -102,6 +104,7 @@ class Worker:
         return ""
 
     def _find(self, name: str) -> Any:
+        self._loop.restore()
         return find_function(name, self._failed or {})
 
     def _load(self, name: str) -> Any:
@@ -143,6 +146,8 @@ class Worker:
         if self._variables.restore() | self._process.restore() and self._modules != modules:
             # Such a module would not set them again.
             return "the call both imported modules and changed variables, signal handlers or the umask"
+        if self._loop.cancelled_tasks:
+            return "the call left an asyncio task running"
         if not self._descriptors.has_input():
             return "the call replaced or closed its standard input"
         if (sys.stdout, sys.stderr) != self._streams or not flushed:

@@ -17,7 +17,7 @@ from kazoo.exceptions import (
 )
 from kazoo.handlers.threading import KazooTimeoutError, SequentialThreadingHandler
 from kazoo.hosts import collect_hosts
-from kazoo.protocol.connection import ConnectionHandler
+from kazoo.protocol.connection import CLOSE_RESPONSE, ConnectionHandler
 from kazoo.protocol.serialization import Connect
 from kazoo.protocol.states import KazooState
 
@@ -228,6 +228,13 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
             raise
         self.client.why = ""
         return found
+
+    def _read_socket(self, read_timeout: float) -> Any:
+        """Read all answers that TLS has decrypted. kazoo reads one, and then waits for the socket, which is empty."""
+        answer = super()._read_socket(read_timeout)
+        while answer != CLOSE_RESPONSE and hasattr(self._socket, "pending") and self._socket.pending():
+            answer = super()._read_socket(read_timeout)
+        return answer
 
     def _invoke(self, timeout: float, request: Any, xid: int | None = None) -> Any:
         answer = super()._invoke(timeout, request, xid)

@@ -26,6 +26,7 @@ from dts_client.jobs import Jobs
 from dts_client.late_runs import LateRuns
 from dts_client.login import Login, with_saved_login
 from dts_client.notifications import Notifications
+from dts_client.problems import Problems
 from dts_client.secrets import Secrets
 from dts_client.sessions import Sessions
 from dts_client.status import Submitted
@@ -53,6 +54,7 @@ class Client(
     Jobs,
     Approvals,
     LateRuns,
+    Problems,
     Apply,
     Calendars,
     Agents,

@@ -24,7 +24,7 @@ _REFUSED = {"NOT_FOUND": Answer.NOT_FOUND, "SCHEDULE_CHANGED": Answer.CONFLICT, 
 
 
 class ApiSchedules(Schedules):
-    """The operations of common.service.schedules.Schedules by the REST API. Thread-safe.
+    """The operations of common.service.schedules.StoreSchedules by the REST API. Thread-safe.
 
     Raises Unavailable, Unanswered, Refused, and InvalidSchedule, whose text says how to correct the schedule.
     """

@@ -29,7 +29,7 @@ _REFUSED = {
 
 
 class ApiWorkflows(Workflows):
-    """Workflows behind an API, like common.service.workflows.WorkflowService. Thread-safe.
+    """Workflows behind an API, like common.service.workflows.StoreWorkflows. Thread-safe.
 
     Raises Unavailable, Unanswered, Refused; InvalidWorkflow, whose text says what to write instead.
     """

@@ -1,10 +1,13 @@
-"""The verbs as Lua scripts, one file each; the header of each says its keys, arguments and answers."""
+"""The verbs as Lua scripts, one file each; the header of each says its keys, arguments and answers.
+
+A call like `stage5.on_end(...)` is for a feature of stage 5. Its function is in the folder stage5.
+"""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from importlib.resources import files
-from typing import Any
+from typing import Any, NamedTuple
 
 from redis import Redis
 from redis.exceptions import NoScriptError
@@ -23,18 +26,21 @@ SHARED = {
     "fire": ["create_task", "create_workflow", "run_state"],
     "schedule": ["write_schedule"],
     "schedule_many": ["write_schedule"],
-    "unschedule": ["write_schedule"],
     "due": ["run_state"],
     "workflow": ["create_task", "create_workflow"],
     "promote": ["resolve_dependencies"],
     "purge": ["retention"],
-    "start": ["wait"],
-    "begun": ["wait"],
-    "requeue": ["wait"],
 }
-"""What scripts share with others, in addition to the prelude, dependencies.lua and approval.lua."""
+"""What scripts share with others, in addition to FOR_ALL."""
+STAGE_5 = tuple(
+    f"stage5/{name}"
+    for name in ("approvals", "archive", "clock", "runs", "schedules", "tasks", "trust", "wait", "warnings")
+)
+FOR_ALL = ("prelude", "clock", "dependencies", *STAGE_5)
+ON_DEMAND = "stage5/approvals"
+"""Few tasks need an approval, so the many functions of this file are created only by a call that uses them."""
 FOR_PLUGINS = ("write_schedule", "retention")
-"""What the scripts of plug-ins can use, in addition to those three and their own shared.lua."""
+"""What the scripts of plug-ins can use, in addition to FOR_ALL and their own shared.lua."""
 CALLED = {"exchange": ["report", "claim"]}
 """Whole scripts that others call as functions."""
 
@@ -42,7 +48,15 @@ _FINAL = ",".join(sorted(FINAL))
 
 _DEFINED = re.compile(r"^local (?:function )?(\w+(?:, \w+)*)", re.MULTILINE)
 _HEADER = re.compile(r"\A(--.*\n)+")
-_COMMENT = re.compile(r"--.*")
+_COMMENT_OR_STRING = re.compile(r"""--.*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*\"""")
+
+
+class _Part(NamedTuple):
+    """A paragraph of a shared file."""
+
+    text: str
+    defines: frozenset[str]
+    uses: frozenset[str]
 
 
 @cache
@@ -55,42 +69,55 @@ def source(name: str, folder: str = __name__) -> str:
     for called in CALLED.get(name, ()) if own else ():
         # Without its header, so that the script has only one.
         text = f"local function {called}(KEYS, ARGV)\n{_HEADER.sub('', _read(called))}end\n\n{text}"
-    included, used = [text], _words(text)
-    shared = SHARED.get(name, ()) if own else FOR_PLUGINS
-    before = [(file, __name__) for file in ("prelude", "dependencies", "approval", *shared)]
     if not own and files(folder).joinpath("shared.lua").is_file():
-        before.append(("shared", folder))
-    # From the last part to the first, because a part can only use those before it.
-    for file in reversed(before):
-        needed: list[str] = []
-        entries = {word for _, defines, _ in _parts(*file) for word in defines & used}
-        for part, defines, uses in reversed(_parts(*file)):
-            if defines & used:
-                needed.insert(0, part)
-                used |= uses
-        if file == ("approval", __name__) and len(entries) == 1:
-            # Few tasks need an approval, so its functions are created only by a call that uses them.
-            (entry,) = entries
-            needed = [f"local function {entry}(...)", *needed, f"return {entry}(...)\nend"]
-        included[:0] = needed
-    return "\n\n".join(included)
+        parts = _parts("shared", folder)
+        needed = _needed(_words(text), parts)
+        text = "\n\n".join([*(part.text for part in parts if part in needed), text])
+    parts = [part for file in (*FOR_ALL, *(SHARED.get(name, ()) if own else FOR_PLUGINS)) for part in _parts(file)]
+    return "\n\n".join([*(part.text for part in _needed(_words(text), parts)), text])
+
+
+def _needed(names: frozenset[str], parts: Sequence[_Part]) -> list[_Part]:
+    """Return the parts that define these names, each after the parts that it uses."""
+    seen, found = set[_Part](), list[_Part]()
+
+    def add(names: frozenset[str]) -> None:
+        for part in parts:
+            if part.defines & names and part not in seen:
+                seen.add(part)
+                add(part.uses)
+                found.append(part)
+
+    add(names)
+    return found
 
 
 @cache
-def _parts(name: str, folder: str = __name__) -> list[tuple[str, set[str], set[str]]]:
-    """Return each paragraph of a shared file, with the names that it defines and the words that it uses."""
-    return [
-        (part, {word for names in _DEFINED.findall(part) for word in names.split(", ")}, _words(part))
-        for part in _read(name, folder).strip().split("\n\n")
-    ]
+def _parts(name: str, folder: str = __name__) -> list[_Part]:
+    parts = [_part(text) for text in _read(name, folder).strip().split("\n\n")]
+    if name == ON_DEMAND:
+        return [_wrapped(function, _needed(part.defines, parts)) for part in parts for function in part.defines]
+    return parts
+
+
+def _part(text: str) -> _Part:
+    defines = frozenset(word for names in _DEFINED.findall(text) for word in names.split(", "))
+    return _Part(text, defines, _words(text) - defines)
+
+
+def _wrapped(function: str, parts: Iterable[_Part]) -> _Part:
+    """Return a function that creates these parts when it is called, and then calls the one with its name."""
+    lines = [f"local function {function}(...)", *(part.text for part in parts), f"return {function}(...)", "end"]
+    return _part("\n".join(lines))._replace(defines=frozenset({function}))
 
 
 def _read(name: str, folder: str = __name__) -> str:
-    return files(folder).joinpath(f"{name}.lua").read_text()
+    # `stage5.` is only for readers. Redis would have to fill a real table with each call.
+    return re.sub(r"\bstage5\.(?=\w+\()", "", files(folder).joinpath(f"{name}.lua").read_text())
 
 
-def _words(text: str) -> set[str]:
-    return set(re.findall(r"\w+", _COMMENT.sub("", text)))
+def _words(text: str) -> frozenset[str]:
+    return frozenset(re.findall(r"\w+", _COMMENT_OR_STRING.sub(" ", text)))
 
 
 class Scripts:

@@ -1,7 +1,7 @@
 -- announce: a scheduler or task-manager stores its version and features, for a limited time.
 -- KEYS    8 features:processes  9 features:used  10 leader:epoch
--- ARGV    3 for how many ms  4 what it announces, as JSON (see Features.announce)
--- Returns the features that are in use
+-- ARGV    3 for how many ms  4 what it announces, as JSON (see Features.announce)  5 '1' to watch the clock (optional)
+-- Returns the features that are in use; with ARGV[5], after the time (ms) and 1 if clock_chores has something to do
 local announced = redis.call('HGETALL', KEYS[8])
 for i = 1, #announced, 2 do
   if (tonumber(decoded(announced[i + 1]).expires) or 0) <= now then
@@ -17,5 +17,9 @@ local used = redis.call('SMEMBERS', KEYS[9])
 if #used > 0 then
   -- Again, in case an operator has deleted the epoch.
   fence_silent_leaders(KEYS[10])
+end
+if ARGV[5] then
+  local waits, back = note_clock(true)
+  return { now_text, (back or not waits and due_deletions(1)[1]) and 1 or 0, unpack(used) }
 end
 return used

@@ -9,11 +9,11 @@
 --         FENCED       the epoch is old, or another boot has the lease
 --         FULL         the agent has that many tasks
 --         SHUT         the agent is drained or in quarantine, or the system is on hold
---         STALE_STATE  the task is not ready any more, or waits for a limit or an approval
+--         STALE_STATE  the task is not ready any more, or waits for a limit or for stage 5
 --         TERMINAL     the task has ended, or has just missed its start deadline
 --         NOT_FOUND
 local stale_term = fenced(KEYS[8], ARGV[3])
-local stopped = on_hold()
+local stopped = stage5.on_hold()
 local answers = {}
 local k = 13
 
@@ -33,7 +33,7 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why, w
     return { 'FENCED', 0 }
   end
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'taskId', 'startedAt', 'expiresAt', 'waiting', 'limits',
-    'watches', 'unapproved')
+    'watches', 'unapproved', 'job')
   local status, attempt = found[1], tonumber(last_attempt(id, found[5], found[2]))
   if not attempt then
     forget_id(KEYS[9], id)
@@ -57,17 +57,13 @@ local function assign(task, history, lease, held, id, agent, boot, limit, why, w
   elseif given.holds >= tonumber(limit) then
     return { 'FULL', attempt }
   end
-  local turn = found[9] and redis.call('ZSCORE', KEYS[9], id)
-  if redis.call('ZREM', KEYS[9], id) == 0 then
-    return { 'STALE_STATE', attempt }
-  elseif found[11] then
-    -- It was in the queue by mistake. `promote` looks after it.
-    redis.call('ZADD', space .. 'queue:delayed', now, id)
+  local its_turn = found[9] and redis.call('ZSCORE', KEYS[9], id)
+  if redis.call('ZREM', KEYS[9], id) == 0 or stage5.keeps_waiting(id, found[11], not found[6] and found[12]) then
     return { 'STALE_STATE', attempt }
   elseif too_late(found[6], found[7]) then
     expire(id, task, history, status, attempt, found[7])
     return { 'TERMINAL', attempt }
-  elseif found[9] and not take_places(task, id, found[9], turn) then
+  elseif found[9] and not take_places(task, id, found[9], its_turn) then
     return { 'STALE_STATE', attempt }
   end
   attempt = next_attempt(found[2])

@@ -31,9 +31,7 @@ local function note(task, history, id, attempt, agent, boot, ago)
   if found[6] then
     wake(id, task, found[6])
   end
-  if found[5] == 'wait' then
-    wait_from_now(task, space .. 'agent:' .. agent)
-  end
+  stage5.on_start(task, agent, found[5])
   return 'OK'
 end
 

@@ -7,7 +7,7 @@
 local agent, boot, limit = ARGV[3], ARGV[4], tonumber(ARGV[5])
 if redis.call('HGET', KEYS[9], 'boot') ~= boot then
   return { 'FENCED' }
-elseif on_hold() then
+elseif stage5.on_hold() then
   return { 'OK' }
 end
 local granted = { 'OK' }
@@ -27,10 +27,7 @@ while #granted <= limit and parked < PARKED_AT_MOST do
     elseif found[1] == 'PENDING' and too_late(found[4], found[5]) then
       expire(id, task, task .. ':history', found[1], attempt, found[5])
     elseif found[1] == 'PENDING' and found[7] then
-      -- This agent would ignore the fields of stage 5.
-      redis.call('HSET', task, 'waiting', '{"because":"it has fields of stage 5, and waits for an agent of that stage"}')
-      redis.call('HDEL', task, 'waitingIds')
-      redis.call('ZADD', space .. 'queue:delayed', now + LOOK_AGAIN, id)
+      stage5.leave_to_its_agents(task, id)
       parked = parked + 1
     elseif found[1] == 'PENDING' and found[6] and not take_places(task, id, found[6], popped[i + 1]) then
       parked = parked + 1

@@ -3,11 +3,11 @@
 
 -- Creates a workflow with its tasks. Its arguments begin at ARGV[at]:
 --         id, digest, spec (JSON), which agents got a task of their own (JSON or ''), names of its tasks separated by
---         blanks, number of tasks, number of its own fields, field, value, ...: those that name its job, then lateAfter
+--         blanks, number of tasks, number of its fields for stage 5, field, value, ...
 --         then per task, after those that it needs: id, digest, number of fields, field, value, ...
 -- Returns {answer, id}
 --         OK; SAME: it exists, with the same spec; CONFLICT: a workflow or task with this id exists; FULL: there is no
---         room for all its tasks; STALE_STATE: it or one of its tasks runs a job that has another revision by now
+--         room for all its tasks; STALE_STATE: from `stage5.refuse_workflow`
 local function create_workflow(all, tasks, workflows, room, at)
   local id, digest, spec, each, names, count = unpack(ARGV, at, at + 5)
   local workflow = workflows .. id
@@ -22,29 +22,16 @@ local function create_workflow(all, tasks, workflows, room, at)
       return { 'CONFLICT', id .. '.' .. name }
     end
   end
-  local own, first = tonumber(ARGV[at + 6]), at + 7
-  local is_run = own > 0 and ARGV[first] == 'job'
-  -- The first of two equal requests for a run may have created a task, if the job was one then.
-  if is_run and redis.call('EXISTS', tasks .. id) == 1 then
-    return { 'CONFLICT', id }
-  end
-  at = first + own
-  local stale, member = is_run and stale_job(first), at
-  for _ = 1, tonumber(count) do
-    stale, member = stale or stale_job(member + 3), member + 3 + tonumber(ARGV[member + 2])
-  end
-  if stale then
-    return { 'STALE_STATE', id }
+  local first = at + 7
+  at = first + tonumber(ARGV[at + 6])
+  local refusal = stage5.refuse_workflow(id, first, at, tonumber(count))
+  if refusal then
+    return refusal
   end
   redis.call('HSET', workflow, 'workflowId', id, 'digest', digest, 'spec', spec, 'each', each, 'tasks', names, 'createdAt', stamp,
     'createdBy', by, unpack(ARGV, first, at - 1))
   redis.call('ZADD', all, now, id)
-  if own > 0 and ARGV[at - 2] == 'lateAfter' then
-    watch_lateness('workflow:' .. id, ARGV[at - 1])
-  end
-  if is_run then
-    redis.call('ZADD', space .. 'job:' .. ARGV[first + 1] .. ':runs', now_text, 'workflow:' .. id)
-  end
+  stage5.on_create_workflow(id, first, at)
   for _ = 1, tonumber(count) do
     local task, fields_from = tasks .. ARGV[at], at + 3
     local fields_to = fields_from + tonumber(ARGV[at + 2]) - 1

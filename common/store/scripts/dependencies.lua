@@ -2,11 +2,6 @@
 -- limit, its place is free for the next one when it leaves its agent. Its field `linked` says that there may be others.
 -- Which tasks these are stands in the store, so here keys are built.
 
--- Returns whether the system was restored from a backup and not resumed yet. Nothing may start then.
-local function on_hold()
-  return redis.call('EXISTS', space .. 'restore:hold') == 1
-end
-
 -- A field of a task that is JSON; an empty table where somebody has spoilt it.
 local function decoded(text)
   local sound, value = pcall(cjson.decode, text or '')
@@ -27,7 +22,7 @@ local function join(id, need)
   if status then
     redis.call('HSET', needed, 'linked', 1)
     if redis.call('SADD', needed .. ':needed', id) == 1 and final[status] then
-      queue_for_archive(need, needed)
+      stage5.queue_for_archive(need, needed)
     end
   end
   return status
@@ -53,13 +48,13 @@ end
 
 -- Take a place under each limit of a task that is about to be given to an agent. Where a key has none free it waits for
 -- that, in its turn. Returns whether it may go.
-local function take_places(task, id, limits, turn)
+local function take_places(task, id, limits, its_turn)
   limits = decoded(limits)
   for key, most in pairs(limits) do
     local limit = space .. 'limit:' .. key
     if redis.call('SCARD', limit) >= (tonumber(most) or 1) and redis.call('SISMEMBER', limit, id) == 0 then
       redis.call('HSET', task, 'limitedBy', key)
-      redis.call('ZADD', limit .. ':waiting', turn, id)
+      redis.call('ZADD', limit .. ':waiting', its_turn, id)
       redis.call('ZADD', space .. 'queue:delayed', now + LOOK_AGAIN, id)
       return false
     end
@@ -88,42 +83,11 @@ local function next_in_limit(limit)
   end
 end
 
--- Leave a note from which notifications may follow; who is notified, and of what, is decided later.
-local NOTES_KEPT = 100000
-local function notable(note)
-  note.at = stamp
-  redis.call('RPUSH', space .. 'notifications:ended', cjson.encode(note))
-  -- In stages without task-managers that answer calls, nobody reads them.
-  redis.call('LTRIM', space .. 'notifications:ended', -NOTES_KEPT, -1)
-end
-
-local function note_end(task, id, after)
-  local names = { 'name', 'workflow', 'attempt', 'agent', 'reason', 'exitCode', 'error', 'notify', 'notifies',
-    'notifiesSuccess' }
-  local values = fields(task, unpack(names))
-  local note = { taskId = id, status = after }
-  for i, name in ipairs(names) do
-    note[name] = values[i] or nil
-  end
-  -- Where nothing can have failed before, a success is no news, unless a receiver asks for it. Runs of a schedule count
-  -- together.
-  local first = note.attempt == '1' and not string.match(id, '%.%d%d%d%d%d%d%d%dT%d%d%d%d%d%dZ')
-  local asked = note.notifiesSuccess or string.find(note.notify or '', '"succeeded"', 1, true)
-  if after ~= 'SUCCESS' or note.notifies == 'workflow' or not first or asked then
-    notable(note)
-  end
-end
-
 -- Called with each task that has the field `linked` when it leaves its agent, or ends.
 local function settle(task, id, after)
   local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies', 'approval')
-  if final[after] and found[5] then
-    -- An approval is used up by the task's end, so that no way back needs to remember it.
-    redis.call('HSET', task, 'unapproved', 1)
-    redis.call('ZREM', space .. 'approvals:waiting', id)
-  end
-  if final[after] and (found[3] or found[4]) then
-    note_end(task, id, after)
+  if final[after] then
+    stage5.on_end(task, id, after, unpack(found, 3, 5))
   end
   if found[2] then
     redis.call('ZREM', space .. 'limit:' .. found[2] .. ':waiting', id)

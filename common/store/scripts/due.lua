@@ -6,8 +6,9 @@
 --         The script finds out which schedules are due, so it builds their keys and those of their runs.
 -- ARGV    3 the most schedules to return
 -- Returns {now, when the next schedule has to be checked (both in ms; '' if there is none),
---         then per schedule {id, revision, next, last, waiting, the revision of its calendar or ''}}
-if on_hold() then
+--         then per schedule {id, revision, next, last, waiting, '' or a revision for `stage5.revision_of`, '1' if it is
+--         trusted, who wrote it}}
+if stage5.on_hold() then
   return { tostring(now), '' }
 end
 local found = {}
@@ -24,7 +25,7 @@ end
 for _, id in ipairs(redis.call('ZRANGEBYSCORE', KEYS[8], '-inf', now, 'LIMIT', 0, tonumber(ARGV[3]))) do
   local schedule = KEYS[9] .. id
   local known = fields(schedule, 'revision', 'next', 'last', 'waiting', 'runs', 'overlap', 'looksAt', 'waitsSince',
-    'replacing', 'calendarRevision')
+    'replacing', 'calendarRevision', 'trusted', 'digest', 'writtenBy')
   local looks_at = tonumber(known[7])
   if not known[1] then
     redis.call('ZREM', KEYS[8], id)
@@ -33,7 +34,8 @@ for _, id in ipairs(redis.call('ZRANGEBYSCORE', KEYS[8], '-inf', now, 'LIMIT', 0
     local again = now + math.min(2000, math.max(100, (now - (tonumber(known[8]) or now)) / 20))
     redis.call('ZADD', KEYS[8], math.min(again, looks_at or again), id)
   else
-    found[#found + 1] = { id, known[1], known[2] or '', known[3] or '', known[4] or '', known[10] or '' }
+    found[#found + 1] = { id, known[1], known[2] or '', known[3] or '', known[4] or '', known[10] or '',
+      known[11] and known[11] == known[12] and '1' or '', known[13] or '' }
   end
 end
 local first = redis.call('ZRANGE', KEYS[8], 0, 0, 'WITHSCORES')

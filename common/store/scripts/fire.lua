@@ -6,7 +6,7 @@
 --         The schedule's hash has its current runs, so the script builds their keys.
 -- ARGV    3 epoch, or '' if a person calls  4 the most tasks that may wait
 --         then per schedule:
---          0 id  1 revision, with a calendar followed by '/' and the calendar's
+--          0 id  1 revision (see `stage5.revision_of`)
 --          2 its next time as the caller saw it, or '' to leave its times as they are
 --          3 its next and 4 its last time from now on  5 when to check it for its next time (ms, '' for never)
 --          6 overlap policy  7 times that were missed, as JSON members ('' for none), and 8 their number
@@ -24,7 +24,7 @@ local KEPT = 1000
 local MOST_WAITING = 2000
 local AFTER_TROUBLE = 10000
 local stale_term = ARGV[3] ~= '' and fenced(KEYS[13], ARGV[3])
-local stopped = ARGV[3] ~= '' and on_hold()
+local stopped = ARGV[3] ~= '' and stage5.on_hold()
 local room = tonumber(ARGV[4]) - redis.call('ZCARD', index.PENDING)
 local answers = {}
 local at, k = 5, 19
@@ -75,7 +75,7 @@ end
 
 -- Handles a time that is due: adds it to the waiting ones, or skips it according to the overlap policy.
 local function admit(one, time, how)
-  if exists(run_of(one.id, time)) then
+  if exists(run_of(one.id, time)) or string.find(one.ran_early, time, 1, true) then
     if how == 'asked' then
       one.taken[#one.taken + 1] = time
     elseif string.match(time, 'Z$') then
@@ -134,10 +134,9 @@ local function start(one, task, task_history, from)
     return
   end
   local kind = 'taskId'
-  -- Manual runs and backfills have a suffix, and get no nominal time here: they are due when they are created.
-  scheduled.at = instant((string.gsub(time, '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z$', '%1-%2-%3T%4:%5:%6.000Z')))
-  -- If its job was changed meanwhile, the time stays first in line, and the leader builds the run again at once.
-  if digest ~= '' and stale_job(from + 3) then
+  stage5.on_fire(time)
+  if digest ~= '' and stage5.is_outdated(from + 3) then
+    -- The time stays first in line, and the leader builds the run again at once.
     return
   elseif digest ~= '' then
     create(task, task_history, run, digest, '', from + 3, from + 2 + count)
@@ -159,15 +158,6 @@ local function start(one, task, task_history, from)
   note(one, 'fired', time, ',"' .. kind .. '":' .. cjson.encode(run))
 end
 
--- Adds the caller to the people whose runs wait in this schedule. They can't approve its runs (create_task.lua).
-local function note_asker(schedule, askers)
-  if not string.find(askers or '', by_json, 1, true) then
-    local people = decoded(askers)
-    people[#people + 1] = by
-    redis.call('HSET', schedule, 'askedBy', cjson.encode(people))
-  end
-end
-
 local function fire(schedule, history, task, task_history)
   if stale_term then
     return { 'FENCED', 0, 0, 0, '', '' }
@@ -176,16 +166,16 @@ local function fire(schedule, history, task, task_history)
   end
   local id, revision, seen, following, last, look, overlap = unpack(ARGV, at, at + 6)
   local found = fields(schedule, 'revision', 'next', 'waiting', 'runs', 'looksAt', 'waitsSince', 'replacing',
-    'calendarRevision', 'askedBy')
+    'calendarRevision', 'askedBy', 'ranEarly')
   if not found[1] then
     return { 'NOT_FOUND', 0, 0, 0, '', '' }
-  elseif found[1] .. (found[8] and '/' .. found[8] or '') ~= revision then
+  elseif stage5.revision_of(found[1], found[8]) ~= revision then
     return { 'STALE_STATE', 0, 0, 0, '', '' }
   elseif seen ~= '' and found[2] ~= seen then
     return { 'SAME', 0, 0, 0, '', '' }
   end
   local one = { id = id, history = history, overlap = overlap, waiting = words(found[3]), runs = under_way(found[4]),
-    replacing = found[7] or '', taken = {}, fired = 0, skipped = 0, missed = 0 }
+    replacing = found[7] or '', ran_early = found[10] or '', taken = {}, fired = 0, skipped = 0, missed = 0 }
   if seen ~= '' then
     redis.call('HSET', schedule, 'next', following, 'last', last, 'looksAt', look)
   else
@@ -199,15 +189,9 @@ local function fire(schedule, history, task, task_history)
   for _, time in ipairs(words(ARGV[at + 9])) do
     admit(one, time, ARGV[at + 10])
   end
-  local asked = ARGV[3] == '' and one.taken[1]
-  if asked then
-    note_asker(schedule, found[9])
-  end
+  local askers = stage5.note_asker(schedule, found[9], ARGV[3] == '' and one.taken[1])
   start(one, task, task_history, at + 15)
-  -- Only the times that people have asked for have '.' or '*'.
-  if (asked or found[9]) and not string.find(table.concat(one.waiting), '[.*]') then
-    redis.call('HDEL', schedule, 'askedBy')
-  end
+  stage5.forget_askers(schedule, askers, one.waiting)
   for _, outcome in ipairs({ 'fired', 'skipped', 'missed' }) do
     if one[outcome] > 0 then
       redis.call('HINCRBY', schedule, outcome, one[outcome])
@@ -215,7 +199,7 @@ local function fire(schedule, history, task, task_history)
     end
   end
   if one.missed > 0 then
-    notable({ schedule = id, count = one.missed })
+    stage5.notable({ schedule = id, count = one.missed })
   end
   local since = one.waiting[1] and (found[3] ~= table.concat(one.waiting, ' ') and now or found[6] or now) or ''
   redis.call('HSET', schedule, 'waiting', table.concat(one.waiting, ' '), 'runs', table.concat(one.runs, ' '),

@@ -8,24 +8,23 @@ local k = 8
 
 local function write(task, log, attempt, agent, boot, offset, text)
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'outputLeft', 'watches')
-  local archived = found[5] and tonumber(attempt) <= (tonumber(found[5]) or 0) and has_archive()
+  local moved = stage5.log_has_moved(attempt, found[5])
   if not found[1] then
     return 'NOT_FOUND'
   elseif found[2] ~= attempt then
-    if not archived and redis.call('STRLEN', log) < tonumber(offset) or tonumber(attempt) > (tonumber(found[2]) or 0) then
+    if not moved and redis.call('STRLEN', log) < tonumber(offset) or tonumber(attempt) > (tonumber(found[2]) or 0) then
       return 'STALE_ATTEMPT'
     end
   elseif found[3] ~= agent or found[4] ~= boot then
     return 'FENCED'
   end
-  if archived then
-    -- The log has left Redis, so the archiver appends to it.
-    redis.call('RPUSH', task .. ':late', attempt .. ' ' .. offset .. ' ' .. text)
+  if moved then
+    stage5.append_later(task, attempt, offset, text)
   else
     append(log, tonumber(offset), text)
   end
   if final[found[1]] then
-    queue_for_archive(string.sub(task, #space + 6), task)
+    stage5.queue_for_archive(string.sub(task, #space + 6), task)
   elseif found[6] then
     wake(string.sub(task, #space + 6), task, found[6])
   end

@@ -3,6 +3,8 @@
 -- ARGV    1 the final statuses: "SUCCESS,FAILED,CANCELLED"  2 who calls, for the history
 -- Defines index: status -> its key; final: status -> true if it is a final one; by; now: the time of Redis in ms;
 --         stamp: the same as ISO 8601 text; and the functions below
+-- A call like `stage5.on_end(...)` is for a feature of stage 5 that must be atomic with the script. You can skip these
+-- calls; their functions are in the folder stage5.
 -- All names are local, because a global variable would still exist in the next script.
 -- Written out, because finding the statuses in the keys took a sixth of the time of a short script.
 local index = { PENDING = KEYS[1], SCHEDULED = KEYS[2], DISPATCHED = KEYS[3], RUNNING = KEYS[4], SUCCESS = KEYS[5],
@@ -59,10 +61,33 @@ local function instant(text)
   return days * 86400000 + hour * 3600000 + minute * 60000 + second * 1000 + ms
 end
 
+-- Takes or renews a lock for `ms`, or releases it if that is 0. Returns false if another owner has it.
+-- The key contains the owner. With `details`, a list of fields and values, it is a hash that has the owner in `id`.
+local function set_lock(key, owner, ms, details)
+  if (redis.call(unpack(details and { 'HGET', key, 'id' } or { 'GET', key })) or owner) ~= owner then
+    return false
+  elseif tonumber(ms) == 0 then
+    redis.call('DEL', key)
+  elseif details then
+    redis.call('HSET', key, 'id', owner, unpack(details))
+    redis.call('PEXPIRE', key, ms)
+  else
+    redis.call('SET', key, owner, 'PX', ms)
+  end
+  return true
+end
+
 -- Returns the named fields of a task. Returns an empty table if its key has another type than a hash.
 local function fields(task, ...)
   local found = redis.pcall('HMGET', task, ...)
   return found.err and {} or found
+end
+
+-- Returns an agent's entry for agents:seen. It outlasts the lease, and shows which tasks wait for an agent that is away.
+local function seen_entry(lease, stopped)
+  local about = redis.call('HMGET', lease, 'host', 'labels', 'types', 'users', 'untrusted', 'joined')
+  return cjson.encode({ at = stamp, host = about[1] or '', labels = about[2] or nil, types = about[3] or nil,
+    users = about[4] or nil, untrusted = about[5] or nil, joined = about[6] or nil, stopped = stopped })
 end
 
 -- Returns the number of the last attempt, or a false value if the hash is not a valid task with this id.
@@ -94,29 +119,13 @@ end
 -- The namespace, for scripts that build keys.
 local space = string.sub(index.PENDING, 1, -14)
 
--- Returns whether the store has an archive, which only stage 5 can set up (stage5_ops/archive/keys.py).
-local archive_exists
-local function has_archive()
-  archive_exists = archive_exists or redis.call('EXISTS', space .. 'archive:id')
-  return archive_exists == 1
-end
-
--- Queues an ended task for the archive, if there is one. Every script that changes an ended task calls it.
-local function queue_for_archive(id, task)
-  if has_archive() then
-    local revision = tonumber(redis.call('HGET', task, 'revision') or 0) or 0
-    redis.call('HSET', task, 'revision', revision < now and now_text or string.format('%d', revision + 1))
-    redis.call('ZADD', space .. 'archive:queue', 'NX', now_text, id)
-  end
-end
-
 -- Changes a task's status in its hash and the indexes. No other code does. Each script writes its own history entries.
 local function move(id, task, before, after, ...)
   redis.call('HSET', task, 'status', after, 'updatedAt', stamp, ...)
   redis.call('ZREM', index[before], id)
   redis.call('ZADD', index[after], now_text, id)
   if final[after] then
-    queue_for_archive(id, task)
+    stage5.queue_for_archive(id, task)
   end
 end
 
@@ -148,10 +157,10 @@ local function forget_id(pending, id)
   redis.call('ZREM', index.PENDING, id)
 end
 
--- Adds a task to the queue of ready tasks with this turn (ms), and wakes a waiting agent or leader.
+-- Adds a task to the queue of ready tasks with its turn `at` (ms), and wakes a waiting agent or leader.
 local rung = false
-local function ready_at(pending, bell, id, turn)
-  redis.call('ZADD', pending, turn, id)
+local function ready_at(pending, bell, id, at)
+  redis.call('ZADD', pending, at, id)
   -- One element in the bell is enough.
   if not rung and redis.call('LLEN', bell) == 0 then
     redis.call('LPUSH', bell, '1')

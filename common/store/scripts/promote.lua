@@ -27,13 +27,10 @@ for _, id in ipairs(due) do
   local found = fields(KEYS[11] .. id, 'priority', 'status', 'waitsFor', 'limitedBy', 'unapproved')
   if found[2] == 'PENDING' and found[3] then
     judge(id)
-  elseif found[2] == 'PENDING' and found[5] then
-    await_approval(id, KEYS[11] .. id)
+  elseif found[5] then
+    stage5.await_approval(id, KEYS[11] .. id)
   elseif found[2] == 'PENDING' and found[4] then
     look_at_limit(id, found[4])
-  elseif found[5] then
-    -- It has ended with an earlier task of its request.
-    redis.call('ZREM', KEYS[8], id)
   else
     redis.call('ZREM', KEYS[8], id)
     ready(KEYS[9], KEYS[10], id, found[1])

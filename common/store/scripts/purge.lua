@@ -1,15 +1,15 @@
 -- purge: deletes ended tasks after their retention, with all their keys.
 -- It keeps tasks that were retried in the meantime, tasks that others wait for, and the tasks of a workflow until all
--- of them can be deleted. Ids without a task are removed from the indexes. With an archive, it deletes nothing.
+-- of them can be deleted. Ids without a task are removed from the indexes.
 -- KEYS    8 tasks:all  9 tasks:expiring
 --         then per task: hash, other keys (history, logs, request)
 --         The store has the tasks that wait, and those of the workflow, so the script builds their keys, and
---         those of a run's schedule and job.
+--         those of a run's schedule.
 -- ARGV    3 delete tasks that ended before this time (ms)  4 the final status of these tasks
 --         then per task: id, how many keys of it are given, '1' if it has no others (else only the other keys given are
 --         deleted, and the task stays)
 -- Returns how many tasks were deleted
-if has_archive() then
+if stage5.has_archive() then
   return 0
 end
 local PIECE = 1000 -- Lua can unpack about 8,000 values at most.
@@ -47,12 +47,12 @@ for at = 5, #ARGV, 3 do
   if due and (workflow and goes_on(workflow) or linked and awaited(KEYS[k])) then
     redis.call('ZADD', index[ARGV[4]], ARGV[3] + KEPT_FOR, id)
   elseif due then
-    local workflow_job = workflow and fields(space .. 'workflow:' .. workflow, 'job')[1]
     if linked then
       redis.call('UNLINK', KEYS[k] .. ':needed')
     end
     if all then
-      leave_owners(KEYS[k], id, workflow, job, workflow_job)
+      leave_schedule(KEYS[k], id, workflow)
+      stage5.on_remove(KEYS[k], id, workflow, job)
     end
     local last = k + count - 1
     for first = all and k or k + 1, last, PIECE do
@@ -64,11 +64,9 @@ for at = 5, #ARGV, 3 do
       redis.call('ZREM', KEYS[9], id)
       gone = gone + 1
       if workflow and not any_member(workflow, function() return true end) then
+        stage5.on_remove_workflow(workflow)
         redis.call('UNLINK', space .. 'workflow:' .. workflow)
         redis.call('ZREM', space .. 'workflows:all', workflow)
-        if workflow_job then
-          redis.pcall('ZREM', space .. 'job:' .. workflow_job .. ':runs', 'workflow:' .. workflow)
-        end
       end
     end
   end

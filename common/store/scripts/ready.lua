@@ -3,7 +3,7 @@
 --         The ids come from the queue, so the script builds the keys of the hashes.
 -- ARGV    3 the most tasks to return, then the names of the fields
 -- Returns per task a list of its id and these fields; '' if a field is missing or the key is not a hash
-if on_hold() then
+if stage5.on_hold() then
   return {}
 end
 local names = { unpack(ARGV, 4) }

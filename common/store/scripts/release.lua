@@ -5,7 +5,6 @@
 if redis.call('HGET', KEYS[8], 'boot') ~= ARGV[3] then
   return 'FENCED'
 end
-redis.pcall('HSET', KEYS[11], by,
-  cjson.encode({ at = stamp, host = redis.call('HGET', KEYS[8], 'host') or '', stopped = true }))
+redis.pcall('HSET', KEYS[11], by, seen_entry(KEYS[8], true))
 redis.call('DEL', KEYS[8])
 return 'OK'

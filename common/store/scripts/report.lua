@@ -9,11 +9,12 @@
 --         jitter from 0 to 1 or '', log offset, log text, proof that its processes have ended as JSON or '',
 --         how many ms it ran, if the agent does not use the start gate, so that its start is stored now, or '',
 --         how many background processes were ended with it, or '', what a function returned as JSON, or '',
---         '1' if its agent will upload files of this attempt, or ''
+--         '', or '1' for `stage5.on_report`, warnings or '', how many ms it ran or 0
 -- Returns per task {answer, status, and for a final status when the task was due or created}
 --         OK; SAME: reported before; STALE_ATTEMPT; FENCED: another boot runs this attempt; STALE_STATE; TERMINAL;
 --         NOT_FOUND
-local FIELDS = 19
+local FIELDS = 21
+local USUAL_DELAY = 2000
 local answers = {}
 local k = 13
 
@@ -44,11 +45,12 @@ local function outcome(task, found, status, budget, jitter, reason)
     lost = lost + 1
     -- An agent that has outlived its lease reports AGENT_LOST. That has the same effect as in `requeue`.
     local unleased = reason == 'AGENT_LOST'
-    local last = lost >= tonumber(ARGV[3]) or unleased and fields(task, 'onAgentLost')[1] == 'fail'
+    local last = lost >= (stage5.max_lost(task) or tonumber(ARGV[3]))
+      or unleased and fields(task, 'onAgentLost')[1] == 'fail'
     if last and found.cancelRequested ~= '1' then
       return status, 0, failures, lost
     end
-    wait = unleased and 0 or math.min(tonumber(ARGV[4]), 1000 * 2 ^ lost) * jitter
+    wait = reason ~= 'AGENT_ERROR' and 0 or math.min(tonumber(ARGV[4]), 1000 * 2 ^ lost) * jitter
   end
   -- It would run again, but somebody asked that it should not.
   if found.cancelRequested == '1' then
@@ -57,11 +59,17 @@ local function outcome(task, found, status, budget, jitter, reason)
   return 'PENDING', math.floor(wait), failures, lost
 end
 
+-- Returns when the command ended, if its report has waited since then, as in an outage. It ran for `ran` ms.
+local function ended_earlier(started_at, ran)
+  local began_at = ran > 0 and instant(started_at or '')
+  return began_at and now - began_at - ran > USUAL_DELAY and iso(began_at + ran)
+end
+
 local function read(task)
   local f = fields(task, 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'cancelRequested',
-    'createdAt', 'dueAt', 'linked', 'watches')
+    'createdAt', 'dueAt', 'linked', 'watches', 'startedAt')
   return { status = f[1], attempt = f[2], agent = f[3], boot = f[4], reported = f[5], failures = f[6], lost = f[7],
-    cancelRequested = f[8], createdAt = f[9], dueAt = f[10], linked = f[11], watches = f[12] }
+    cancelRequested = f[8], createdAt = f[9], dueAt = f[10], linked = f[11], watches = f[12], startedAt = f[13] }
 end
 
 local function report(task, history, log, held, at)
@@ -99,9 +107,11 @@ local function report(task, history, log, held, at)
     since[#since + 1] = 'returned'
     since[#since + 1] = ARGV[at + 17]
   end
-  if ARGV[at + 18] ~= '' and redis.call('HSETNX', task, 'artifacts:' .. attempt, '{"at":' .. now_text .. '}') == 1 then
-    -- Stored with the result, so that no task that needs the files can start without knowing of them.
-    redis.call('HSET', task, 'artifactsAt', now_text)
+  stage5.on_report(task, attempt, ARGV[at + 18])
+  if status == 'FAILED' then
+    error_text = stage5.with_withheld(task, error_text)
+  elseif status == 'SUCCESS' then
+    stage5.add_warnings(task, ARGV[at + 19])
   end
   local detail = ''
   if have < length then
@@ -109,7 +119,11 @@ local function report(task, history, log, held, at)
     since[#since + 1], since[#since + 2] = 'logBytes', length
     detail = ',"logBytes":' .. length
   end
-  local after, wait, failures, lost = outcome(task, found, status, budget, tonumber(jitter), reason)
+  local charged = budget == 'none' and stage5.max_lost(task) and 'lost' or budget
+  local after, wait, failures, lost = outcome(task, found, status, charged, tonumber(jitter), reason)
+  if after == 'FAILED' and charged == 'lost' then
+    error_text = stage5.with_max_lost(task, error_text, lost)
+  end
   if reason ~= '' then
     detail = detail .. ',"reason":' .. cjson.encode(reason)
   end
@@ -125,10 +139,20 @@ local function report(task, history, log, held, at)
   if after == 'PENDING' and wait > 0 then
     detail = detail .. ',"retryAt":"' .. iso(now + wait) .. '"'
   end
+  local ran = final[after] and found.status == 'RUNNING' and tonumber(ARGV[at + 20])
+  local ended = ran and ended_earlier(found.startedAt, ran)
+  if ended then
+    detail = detail .. ',"finishedAt":"' .. ended .. '"'
+  end
   move(id, task, found.status, after, 'reason', after == 'CANCELLED' and after or reason, 'exitCode', exit_code,
     'error', error_text, 'result', output, 'outputBytes', output_bytes, 'reported', attempt,
     'failures', failures == 0 and '0' or failures, 'lost', lost == 0 and '0' or lost,
-    'finishedAt', final[after] and stamp or '', unpack(since))
+    'finishedAt', ended or final[after] and stamp or '', unpack(since))
+  -- Without a proof, a stopped attempt had no process yet.
+  local stopped = (reason == 'AGENT_STOPPED' or reason == 'FENCED') and ARGV[at + 14] ~= ''
+  if after == 'PENDING' and (stopped or reason == 'AGENT_LOST') then
+    stage5.on_restart(task, agent)
+  end
   let_go(held, id)
   if found.cancelRequested == '1' then
     redis.call('ZREM', KEYS[12], id)
@@ -137,7 +161,7 @@ local function report(task, history, log, held, at)
     redis.call('ZADD', KEYS[9], now + wait, id)
   elseif after == 'PENDING' then
     ready(KEYS[8], KEYS[10], id, fields(task, 'priority')[1])
-  elseif after == 'FAILED' and budget == 'lost' then
+  elseif after == 'FAILED' and charged == 'lost' then
     give_up(KEYS[11], id, lost)
   end
   if found.linked then

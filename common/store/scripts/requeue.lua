@@ -8,20 +8,21 @@
 --         The agent's next boot stores in its lease how the processes of this boot ended, if known: 'before', 'proof'.
 -- Returns per task {answer, status}
 --         OK; SAME: it waits again already; FENCED: the epoch is old; STALE_ATTEMPT; STALE_STATE: the status has
---         changed, the agent still has its lease, or the attempt may still run (wait.lua); TERMINAL; NOT_FOUND
+--         changed, the agent still has its lease, or the attempt may still run (stage 5); TERMINAL; NOT_FOUND
 local stale_term = ARGV[3] ~= '' and fenced(KEYS[8], ARGV[3])
 local answers = {}
 local k = 13
 
-local function outcome(found, status, reason)
+local function outcome(task, found, status, reason)
   local lost = tonumber(found[5]) or 0
-  local charged = reason == 'AGENT_LOST' and status == 'RUNNING'
+  local own_limit = status == 'RUNNING' and stage5.max_lost(task)
+  local charged = own_limit or reason == 'AGENT_LOST' and status == 'RUNNING'
   if charged then
     lost = lost + 1
   end
   if found[4] == '1' then
     return 'CANCELLED', lost
-  elseif charged and (found[6] == 'fail' or lost >= tonumber(ARGV[4])) then
+  elseif charged and (found[6] == 'fail' or lost >= (own_limit or tonumber(ARGV[4]))) then
     return 'FAILED', lost
   end
   return 'PENDING', lost
@@ -57,27 +58,29 @@ local function requeue(task, history, lease, held, id, attempt, seen, boot, reas
   if leased[1] == boot then
     return { 'STALE_STATE', status }
   end
-  local waits = status == 'RUNNING' and found[6] == 'wait'
-  local released = waits and release_of(task, id, lease, boot)
-  if waits and not released then
-    if reason == 'AGENT_LOST' then
-      note_unreachable(task, id, lease, found[7])
-    end
+  if reason == 'AGENT_LOST' and status == 'RUNNING' and leased[2] ~= boot and leases_in_doubt() then
     return { 'STALE_STATE', status }
   end
-  local after, lost = outcome(found, status, reason)
+  local released = stage5.release_of(task, id, lease, found[7], boot, reason, status == 'RUNNING' and found[6])
+  if not released then
+    return { 'STALE_STATE', status }
+  end
+  local after, lost = outcome(task, found, status, reason)
   local detail = ',"reason":' .. cjson.encode(reason) .. ',"agent":' .. cjson.encode(found[7])
     .. ',"boot":' .. cjson.encode(boot) .. (ARGV[3] ~= '' and ',"epoch":' .. ARGV[3] or '')
-    .. (leased[2] == boot and leased[3] and ',"proof":' .. leased[3] or '') .. (released or '')
+    .. (leased[2] == boot and leased[3] and ',"proof":' .. leased[3] or '') .. released
   if after == 'PENDING' then
     move(id, task, status, after, 'lost', lost)
+    if status == 'RUNNING' then
+      stage5.on_restart(task, found[7])
+    end
     local keeps_turn = reason == 'MOVED' or reason == 'HANDED_BACK'
     ready(KEYS[9], KEYS[10], id, fields(task, 'priority')[1], keeps_turn and ready_since(task) or nil)
   elseif after == 'CANCELLED' then
     move(id, task, status, after, 'lost', lost, 'reason', 'CANCELLED', 'finishedAt', stamp)
   else
-    move(id, task, status, after, 'lost', lost, 'reason', reason, 'finishedAt', stamp, 'exitCode', '',
-      'error', 'its agent was lost ' .. lost .. ' time(s); see its history')
+    move(id, task, status, after, 'lost', lost, 'reason', 'AGENT_LOST', 'finishedAt', stamp, 'exitCode', '',
+      'error', stage5.with_max_lost(task, 'its agent was lost ' .. lost .. ' time(s); see its history', lost))
     give_up(KEYS[11], id, lost)
   end
   -- Only now: what needs no memory may not come first, for then a full server refuses nothing that follows it.

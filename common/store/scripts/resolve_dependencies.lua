@@ -6,31 +6,29 @@
 local OUTPUT_WITHIN, OUTPUT_AGAIN = 2000, 100
 
 -- Whether the last output of an ended task is still on its way: what needs the task will read it.
-local function output_comes(id, bytes, attempt, finished)
-  if not bytes or now - (instant(finished or '') or 0) >= OUTPUT_WITHIN then
+local function output_comes(id, bytes, attempt, reported)
+  if not bytes or now - (instant(reported or '') or 0) >= OUTPUT_WITHIN then
     return false
   end
   local have = redis.pcall('STRLEN', KEYS[11] .. id .. ':log:' .. attempt)
   return type(have) == 'number' and have < tonumber(bytes)
 end
 
--- The ended tasks whose result or last output is only in the archive, as far as `ended_as` has seen.
-local in_archive = {}
-
 -- How a task ended for those that need it: 'ok', 'failure', 'cancel' or 'gone'; and which task is the cause.
 -- Nothing while it goes on; then also after how many ms to look again.
 local function ended_as(id)
-  local found = fields(KEYS[11] .. id, 'status', 'reason', 'cause', 'logBytes', 'attempt', 'finishedAt', 'stub',
+  local found = fields(KEYS[11] .. id, 'status', 'reason', 'cause', 'logBytes', 'attempt', 'updatedAt', 'stub',
     'outputLeft', 'deleted')
   local status = found[1]
-  in_archive[id] = (found[7] or found[8] == found[5] and found[5] ~= '0') and final[status] and not found[9]
   if not status or found[9] then
     return 'gone', id
   elseif not final[status] then
     return nil, LOOK_AGAIN
   elseif output_comes(id, found[4], found[5], found[6]) then
     return nil, OUTPUT_AGAIN
-  elseif status == 'SUCCESS' then
+  end
+  stage5.note_need(id, found[5], found[7], found[8])
+  if status == 'SUCCESS' then
     return 'ok', id
   elseif status == 'FAILED' then
     return 'failure', id
@@ -102,23 +100,6 @@ local function all_ended(needs)
   return causes
 end
 
--- Agents read what a task needs from Redis, so it can't start while some of that is only in the archive. Asks the
--- task-managers to bring those back (stage5_ops/archive/reading/needs.py), and returns one of them.
-local function ask_archive(id, needs, workflow)
-  local missing
-  for _, need in ipairs(needs) do
-    if in_archive[need] then
-      redis.call('HSETNX', space .. 'archive:wanted', need, '')
-      missing = need
-    end
-    if in_archive[need] or not workflow then
-      -- That keeps it in Redis.
-      join(id, need)
-    end
-  end
-  return missing
-end
-
 -- Judge a task once all that it needs has ended. `hint` is the task whose end led here: it waits for one at a time.
 local function judge(id, hint)
   local task = KEYS[11] .. id
@@ -137,8 +118,9 @@ local function judge(id, hint)
   end
   local needs = decoded(found[3])
   local causes, goes_on, again = all_ended(needs)
-  if causes and has_archive() and RUNS[found[4] or 'success'](causes) then
-    goes_on, again = ask_archive(id, needs, found[7]), LOOK_AGAIN
+  local runs = causes and RUNS[found[4] or 'success'](causes)
+  if runs then
+    goes_on, again = stage5.fetch_needs(id, needs, found[7]), LOOK_AGAIN
   end
   if goes_on then
     if goes_on ~= found[2] then
@@ -154,10 +136,10 @@ local function judge(id, hint)
   end
   redis.call('HDEL', task, 'waitsFor')
   redis.call('ZREM', KEYS[8], id)
-  if RUNS[found[4] or 'success'](causes) then
+  if runs then
     redis.call('RPUSH', task .. ':history', entry('judge', 'PENDING', 'PENDING', found[5], ''))
     if found[9] then
-      return await_approval(id, task)
+      return stage5.await_approval(id, task)
     end
     set_deadline(KEYS[12], task, id)
     wait_in_turn(KEYS[8], KEYS[9], KEYS[10], id, turn(task))

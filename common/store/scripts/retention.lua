@@ -1,5 +1,5 @@
--- Included after the prelude in scripts that remove ended tasks: purge, and those of the archive.
--- Defines awaited, leave_owners
+-- Included after the prelude in scripts that remove ended tasks: purge, and those of plug-ins.
+-- Defines awaited, remember, leave_schedule
 
 -- Returns whether a task that needs this one has not ended.
 local function awaited(task)
@@ -11,7 +11,7 @@ local function awaited(task)
   end
 end
 
--- Notes the status of the newest deleted run in its schedule or job, so that a monthly one keeps its last result.
+-- Notes the status of the newest deleted run in its owner's hash, so that a monthly schedule keeps its last result.
 local function remember(owner, run, task)
   local kept = fields(owner, 'revision', 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
   if not kept[1] then
@@ -31,19 +31,13 @@ local function remember(owner, run, task)
     return
   end
   redis.call('HSET', owner, 'purgedRun', run, 'purgedStatus', status, 'purgedFinishedAt', finished)
+  stage5.remember_warnings(owner, task, kept[2] ~= run)
 end
 
--- Updates the schedule and the jobs of a task that is about to be deleted.
-local function leave_owners(task, id, workflow, job, workflow_job)
+-- Updates the schedule of a task that is about to be deleted.
+local function leave_schedule(task, id, workflow)
   local schedule = string.match((string.gsub(workflow or id, '%.run$', '')), '^(.+)%.%d+T%d+Z$')
   if schedule then
     remember(space .. 'schedule:' .. schedule, workflow or id, task)
-  end
-  if job and job ~= workflow_job then
-    remember(space .. 'job:' .. job, 'task:' .. id, task)
-    redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'task:' .. id)
-  end
-  if workflow_job then
-    remember(space .. 'job:' .. workflow_job, 'workflow:' .. workflow, task)
   end
 end

@@ -1,17 +1,17 @@
--- retry: runs a FAILED or CANCELLED task again, with all its retries. Attempt numbers continue. It needs a new approval
--- if it had one, or its job has one now.
+-- retry: runs a FAILED or CANCELLED task again, with all its retries. Attempt numbers continue.
 -- Its followers wait for their needs again: tasks that need it and were skipped, or have `when: always` or
 -- `when: failure`, and the followers of those. No other SUCCESS becomes PENDING.
 -- KEYS    8 queue:pending  9 bell:pending  10 queue:delayed  11 tasks:expiring
 --         then per task: hash, history
 --         The followers are found in the store, so the script builds their keys.
--- ARGV    per task, from 3 on: id
+-- ARGV    3 '1' if an admin has named this run, for `stage5.on_retry`
+--         then per task: id
 --         then optionally 'together': retry all of them, or none
 -- Returns per task OK; SAME: it waits already because of a retry; STALE_STATE: it has not ended, or a task that needs
 --         it or a follower is ready or running; TERMINAL: it succeeded; NOT_FOUND;
---         ARCHIVED: it or a follower must come back from the archive first
+--         ARCHIVED: stage 5 must bring it or a follower back first
 local count = (#KEYS - 11) / 2
-local together = ARGV[count + 3] == 'together'
+local together = ARGV[count + 4] == 'together'
 
 local function key_of(id)
   return space .. 'task:' .. id
@@ -103,38 +103,30 @@ local function reopen(id, follows)
   local found = fields(task, 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'needs', 'workflow',
     'returned', 'approval', 'job')
   local status, needs, workflow = found[1], found[7], found[8]
-  local unapproved, added = false, false
-  if found[11] then
-    unapproved, added = renew_approval(task, found[10], workflow)
-  end
+  local held_back, note = stage5.on_retry(task, workflow, found[10], found[11], ARGV[3], follows and not together)
   -- The old result leaves the hash; the history keeps it.
   local detail = ',"was":{"reason":' .. cjson.encode(found[3] or '') .. ',"exitCode":' .. cjson.encode(found[4] or '')
     .. ',"error":' .. cjson.encode(found[5] or '') .. ',"result":' .. cjson.encode(found[6] or '')
     .. (found[9] and ',"returned":' .. cjson.encode(found[9]) or '') .. '}'
-    .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. (added and ',"approvalAdded":true' or '')
+    .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. (note or '')
   forget_result(task)
-  redis.call('HDEL', task, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy')
+  redis.call('HDEL', task, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy', 'warnings')
   move(id, task, status, 'PENDING', 'failures', 0, 'lost', 0)
   redis.call('RPUSH', task .. ':history', entry('retry', status, 'PENDING', found[2], detail))
   set_deadline(KEYS[11], task, id, true)
+  stage5.follow_late_run(id, workflow)
   if workflow then
     -- The next cancel is a first one again, and spares the clean-up.
     redis.call('HDEL', space .. 'workflow:' .. workflow, 'cancelled')
   end
   if needs then
     wait_for_needs(KEYS[10], task, id, needs, workflow)
-  elseif unapproved then
-    wait_for_approval(id, task)
+  elseif held_back then
+    stage5.wait_for_approval(id, task)
   else
     -- One that was cancelled before its time waits for it still.
     wait_in_turn(KEYS[10], KEYS[8], KEYS[9], id, turn(task))
   end
-end
-
--- Returns whether a part of the task that a retry needs is only in the archive.
-local function in_archive(id)
-  local stub, result_left = unpack(fields(key_of(id), 'stub', 'resultLeft'), 1, 2)
-  return stub or result_left and has_archive()
 end
 
 -- Retries these ended tasks with their followers, or changes nothing. Returns the answer.
@@ -144,7 +136,7 @@ local function retry(ids)
     return 'STALE_STATE'
   end
   for i = 1, #ids + #followers do
-    if in_archive(ids[i] or followers[i - #ids][1]) then
+    if stage5.is_archived(ids[i] or followers[i - #ids][1]) then
       return 'ARCHIVED'
     end
   end
@@ -157,7 +149,7 @@ local function retry(ids)
   return 'OK'
 end
 
--- Returns whether nothing has happened to a task since a retry, except that it has asked for an approval or become late.
+-- Returns whether nothing has happened to a task since a retry, except for the notes of stage 5.
 local function just_retried(history)
   local retried = false
   for _, one in ipairs(redis.call('LRANGE', history, -3, -1)) do
@@ -182,7 +174,7 @@ end
 
 local answers, wanted, asked = {}, {}, {}
 for i = 1, count do
-  local id = ARGV[i + 2]
+  local id = ARGV[i + 3]
   -- A task that followed an earlier one of this call was retried by this call, too.
   answers[i] = reopened[id] and not asked[id] and 'OK' or check(KEYS[10 + 2 * i], KEYS[11 + 2 * i])
   asked[id] = true

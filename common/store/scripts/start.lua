@@ -6,11 +6,11 @@
 --         then per task: id, attempt
 -- Returns per task {answer, hash as a flat list}; the hash only with OK and SAME
 --         OK; SAME: granted to this boot before; FENCED: another boot has the lease or the task; STALE_ATTEMPT;
---         STALE_STATE: also while the system is on hold, or the task is not approved; TERMINAL: it has ended, or has just
---         missed its start deadline; NOT_FOUND
+--         STALE_STATE: also while stage 5 holds it back; TERMINAL: it has ended, or has just missed its start deadline;
+--         NOT_FOUND
 local agent, boot = ARGV[3], ARGV[4]
 local leased = redis.call('HGET', KEYS[8], 'boot') == boot
-local stopped = on_hold()
+local stopped = stage5.on_hold()
 local answers = {}
 local k = 10
 
@@ -49,9 +49,7 @@ end
 for at = 5, #ARGV, 2 do
   local answer, on_lost = start(KEYS[k], KEYS[k + 1], ARGV[at], ARGV[at + 1])
   local granted = answer == 'OK' or answer == 'SAME'
-  if on_lost == 'wait' then
-    wait_from_now(KEYS[k], KEYS[8])
-  end
+  stage5.on_start(KEYS[k], agent, on_lost)
   answers[#answers + 1] = { answer, granted and redis.call('HGETALL', KEYS[k]) or {} }
   k = k + 2
 end

@@ -6,7 +6,7 @@
 -- Returns per task {answer, task id}
 --         OK; SAME: it exists, with the same body; CONFLICT: it exists, with another body; FULL: too many tasks wait;
 --         NOT_FOUND: it needs a task that does not exist, and the id is that task's;
---         STALE_STATE: it is the run of a job that has another revision by now
+--         STALE_STATE: from `stage5.refuse_task`
 local room = tonumber(ARGV[3]) - redis.call('ZCARD', index.PENDING)
 local answers = {}
 local at, k = 4, 13
@@ -48,12 +48,7 @@ while at <= #ARGV do
   if not answer and room <= 0 then
     answer = { 'FULL', id }
   end
-  if not answer and ARGV[at + 4] == 'job' then
-    -- The first of two equal requests may have created a workflow, if the job was one then.
-    answer = redis.call('EXISTS', space .. 'workflow:' .. id) == 1 and { 'CONFLICT', id }
-      or stale_job(at + 4) and { 'STALE_STATE', id }
-  end
-  answer = answer or unknown_need(task, id, at + 4, at + 3 + count)
+  answer = answer or stage5.refuse_task(id, at + 4) or unknown_need(task, id, at + 4, at + 3 + count)
   if not answer then
     create(task, history, id, digest, request_id, at + 4, at + 3 + count)
     if request_id ~= '' then

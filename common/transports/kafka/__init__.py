@@ -1,1 +1,1 @@
-"""Kafka: its clients, the queue on a topic, the bus of topics, and its traffic seen from outside."""
+"""The clients of Kafka, and the settings of its topics."""

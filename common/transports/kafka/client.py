@@ -90,7 +90,7 @@ class KafkaConnections:
     def __init__(self, servers: str, name: str, access: Mapping[str, Any] = MappingProxyType({})) -> None:
         """`servers` is like kafka1:9092,kafka2:9092. `name` identifies this client in the broker's logs.
 
-        `access` has the options for authentication and TLS (see common.transports.kafka.access).
+        `access` has the options for authentication and TLS (see common.messaging.kafka.access).
         """
         self._servers = [server.strip() for server in servers.split(",") if server.strip()]
         if not self._servers or any(not server.rpartition(":")[2].isdigit() for server in self._servers):

@@ -1,1 +1,1 @@
-"""Redis: its clients, the queue on a list, the bus on lists, Sentinels and replicas."""
+"""The clients of Redis, also with Sentinels and replicas."""

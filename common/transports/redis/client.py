@@ -74,6 +74,8 @@ def _client(url: str, options: dict[str, Any]) -> ReplicatedClient:
         raise ValueError(
             "one looks like redis://127.0.0.1:6379/0, or redis+sentinel://host1:26379,host2:26379/mymaster"
         )
+    if scheme == "rediss":
+        options = options | redis_sentinel.TLS_OPTIONS
     return cast(
         ReplicatedClient, ReplicatedClient.from_url(url, connection_class=failover_connection(scheme), **options)
     )

@@ -159,6 +159,11 @@ def store_error(text: str) -> str:
     return Phrase(text, STORE_ERROR, text)
 
 
+def is_disk_full(message: str) -> bool:
+    """Return whether an error says that Redis can't write to its disk. Its message keeps the code that Redis gave."""
+    return "MISCONF" in message
+
+
 def _translated(error: Exception) -> Exception:
     cause = next((cause for words, cause in _TLS.items() if words in str(error)), "")
     away = f"Redis is away: {error}"

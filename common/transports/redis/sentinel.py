@@ -35,6 +35,8 @@ _NAME_MISMATCHES = (62, 64)
 """OpenSSL's codes for a certificate that is for another host name, and for another IP address."""
 
 Address = tuple[str, int]
+TLS_OPTIONS = {"ssl_exclude_verify_flags": [ssl.VERIFY_X509_STRICT]}
+"""For all TLS connections to Redis; see `dts_client.tls.default_context`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,8 +87,9 @@ def _address(text: str) -> Address:
 def sentinel_pool(url: str, options: Mapping[str, Any]) -> "MasterPool":
     """Return a pool of connections to the master for such a URL. Raises ValueError."""
     found = parse_sentinel_url(url)
-    master = MasterLocator(found.service, found.sentinels, found.asking)
-    return MasterPool(master, tls=found.tls, **{**options, **found.options})
+    secure = TLS_OPTIONS if found.tls else {}
+    master = MasterLocator(found.service, found.sentinels, {**secure, **found.asking})
+    return MasterPool(master, tls=found.tls, **{**secure, **options, **found.options})
 
 
 class MasterLocator:

@@ -12,7 +12,7 @@ COMMANDS = {
     "cancel": "dts_tools.cli.commands.tasks:cancel",
     "retry": "dts_tools.cli.commands.tasks:retry",
     # A plug-in has it, but finding that would take longer than the command.
-    "run": "stage5_ops.job_commands.run:run",
+    "run": "stage5_ops.automation.job_commands.run:run",
     "schedule": "dts_tools.cli.commands.schedule:schedule",
     "workflow": "dts_tools.cli.commands.workflow:workflow",
     "dlq": "dts_tools.cli.commands.dead_letters:dlq",
@@ -27,6 +27,7 @@ COMMANDS = {
     "tiny": "dts_tools.cli.commands.tiny:tiny",
     "demo": "dts_tools.cli.commands.demo:demo",
     "learn": "dts_tools.cli.commands.learn:learn",
+    "read": "dts_tools.cli.commands.read:read",
     "verify": "dts_tools.cli.commands.verify:verify",
     "look": "dts_tools.cli.commands.look:look",
     "diff": "dts_tools.cli.commands.diff:diff",
@@ -38,3 +39,5 @@ COMMANDS = {
     "docs": "dts_tools.cli.commands.docs:docs",
 }
 """Where each command is defined. To find it by an entry point takes longer than most commands need."""
+COMPLETE = "_DTS_COMPLETE"
+"""The environment variable by which a shell asks for completions; the scripts of `dts completion` set it."""

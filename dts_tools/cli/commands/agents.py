@@ -1,13 +1,14 @@
 """`dts agent list`, `drain`, `resume`: shows agents, and controls which ones get new tasks."""
 
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.groups import ExtensibleGroup
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.output.console import on_terminal, print_json, print_note, print_table
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.domain.status import Answer
@@ -36,6 +37,8 @@ def agent() -> None:
 def list_agents(ctx: click.Context, as_json: bool, redis_url: str | None) -> None:
     """List all agents, sorted by id. In a pipe the columns are: id, state, tasks, slots, host, pid, boot, version.
 
+    A terminal and --json also show what each agent does with untrusted tasks; see `dts docs sandbox`.
+
     \b
     States:
       live         running, and gets new tasks
@@ -52,14 +55,15 @@ def list_agents(ctx: click.Context, as_json: bool, redis_url: str | None) -> Non
     Exit codes: 0 listed, even if there is none · 5 no server
     """
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.views.console import on_terminal, print_json, print_note, print_table
 
     with open_connection(ctx, redis_url) as place:
-        found = place.tasks.agents()
+        found: Sequence[Mapping[str, Any]] = place.tasks.agents()
     if as_json:
         print_json({"agents": found})
     elif found or not on_terminal():
-        print_table(COLUMNS, ([str(one[name] if one[name] is not None else "") for name in COLUMNS] for one in found))
+        # Scripts read the last column as the version.
+        names = (*COLUMNS, "untrusted") if on_terminal() else COLUMNS
+        print_table(names, (["" if one.get(name) is None else str(one[name]) for name in names] for one in found))
         for one in found:
             if one.get("unready"):
                 print_note(f"{one['agent']} is unready: {one['unready']}")
@@ -112,7 +116,6 @@ def _each(
     done: str,
 ) -> None:
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.views.console import print_table
 
     with open_connection(ctx, redis_url) as place:
         answers = [ask(place, one) for one in agents]

@@ -1,13 +1,17 @@
 """`dts audit`: shows who changed what, and who was refused."""
 
 import re
+import threading
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.timestamps import from_datetime
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.output.console import on_terminal, print_json, print_note, print_table
 
 if TYPE_CHECKING:
     from common.domain.audit import AuditQuery
@@ -34,7 +38,7 @@ class MomentType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
                 moment = datetime.fromisoformat(str(value).strip().upper()).astimezone(UTC)
         except (ValueError, OverflowError):
             self.fail(f"{value!r} is not a time; write 2d, 12h, 30m or 2026-11-07T03:00.", param, ctx)
-        return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        return from_datetime(moment)
 
 
 MOMENT = MomentType()
@@ -81,7 +85,6 @@ def audit(
     from common.domain.audit import AuditQuery
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.views.audit import COLUMNS, audit_row, print_entry
-    from dts_tools.cli.views.console import on_terminal, print_json, print_note, print_table
 
     if follow and until:
         raise click.UsageError("--follow and --until can't be combined.")
@@ -116,9 +119,6 @@ def _entries(place: "Connection", query: "AuditQuery", limit: int | None, after:
 
 def _follow(place: "Connection", query: "AuditQuery", last: str, *, as_json: bool) -> None:
     """Print new entries, oldest first, until the command is interrupted."""
-    import threading
-    from dataclasses import replace
-
     from dts_tools.cli.views.audit import print_entry
 
     while True:

@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 import click
 from click.core import ParameterSource
 
+from dts_tools.cli.errors import CommandError
 from dts_tools.cli.options import json_option
+from dts_tools.output.console import Cell, on_terminal, print_json, print_note, print_table, waiting
 
 if TYPE_CHECKING:
     from dts_tools.bench.measurements import BenchmarkReport, Measurement
@@ -87,7 +89,6 @@ def bench(
     from dts_tools.bench.system import Target
     from dts_tools.cli.commands.demo import default_settings
     from dts_tools.cli.views.cluster import signals_as_interrupt, translating_errors
-    from dts_tools.cli.views.console import print_json
     from dts_tools.lab.stages import load_stages
     from dts_tools.lab.stages import stage as stage_of
 
@@ -113,8 +114,6 @@ def _chosen(words: Sequence[str]) -> list[str]:
 
 def _measure(plan: "BenchmarkPlan") -> "BenchmarkReport":
     from dts_tools.bench.plan import run_plan
-    from dts_tools.cli.errors import CommandError
-    from dts_tools.cli.views.console import waiting
     from dts_tools.lab.until import WaitTimeout
 
     try:
@@ -125,8 +124,6 @@ def _measure(plan: "BenchmarkPlan") -> "BenchmarkReport":
 
 
 def _progress(rounds: int, show: Callable[..., None]) -> Callable[[str, int, int, int], None]:
-    from dts_tools.cli.views.console import Cell
-
     def update(section: str, number: int, done: int, of: int) -> None:
         show(Cell(section, "bold"), f"round {number} of {rounds}:", f"{done:,} of {of:,}")
 
@@ -135,7 +132,6 @@ def _progress(rounds: int, show: Callable[..., None]) -> Callable[[str, int, int
 
 def _show(sheet: "BenchmarkReport") -> None:
     from dts_tools.bench.measurements import IN_MEMORY, QUIET
-    from dts_tools.cli.views.console import Cell, on_terminal, print_note, print_table
 
     columns = ("figure", "dts", "range", "floor", "of floor", "others", "what")
     for title, figures in sheet.groups.items():
@@ -167,7 +163,6 @@ def _row(figure: "Measurement") -> tuple[str, ...]:
 
 def _write(path: Path, sheet: "BenchmarkReport") -> None:
     from dts_tools.bench.html_report import render_html
-    from dts_tools.cli.views.console import print_note
 
     path.write_text(render_html(sheet), encoding="utf-8")
     print_note(f"The report is in {path}.")

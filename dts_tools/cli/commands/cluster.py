@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from common.domain.errors import DtsError
+from dts_tools.cli.commands.demo import complete_stage
 from dts_tools.cli.views.cluster import (
     note_cleared,
     note_stopped,
@@ -19,11 +21,9 @@ from dts_tools.cli.views.cluster import (
     translating_errors,
     watch_cluster,
 )
-from dts_tools.cli.views.console import print_json, print_line, print_note
+from dts_tools.output.console import print_json, print_line, print_note
 
 if TYPE_CHECKING:
-    from click.shell_completion import CompletionItem
-
     from dts_tools.lab.cluster.cluster import Cluster
     from dts_tools.lab.home import Home
     from dts_tools.lab.stages import RoleCounts
@@ -31,18 +31,7 @@ if TYPE_CHECKING:
 FAULTS = ("kill", "freeze", "thaw", "stop", "start")
 
 
-def _stages(_: click.Context, __: click.Parameter, incomplete: str) -> "list[CompletionItem]":
-    from click.shell_completion import CompletionItem
-
-    from dts_tools.lab.stages import load_stages
-
-    return [
-        CompletionItem(name, help=spec.title) for name, spec in load_stages().items() if name.startswith(incomplete)
-    ]
-
-
 def _members(_: click.Context, __: click.Parameter, incomplete: str) -> list[str]:
-    from common.domain.errors import DtsError
     from dts_tools.lab.home import Home
 
     try:
@@ -52,7 +41,7 @@ def _members(_: click.Context, __: click.Parameter, incomplete: str) -> list[str
 
 
 @click.command(short_help="Start a whole stage on this machine.")
-@click.argument("stage", shell_complete=_stages)
+@click.argument("stage", shell_complete=complete_stage)
 @click.option("-d", "--detach", is_flag=True, help="Run in the background; return when everything is ready.")
 @click.option(
     "--profile",

@@ -2,6 +2,8 @@
 
 import click
 
+from dts_tools.cli.commands import COMPLETE
+
 SHELLS = ("bash", "zsh", "fish")
 
 
@@ -19,8 +21,6 @@ def completion(ctx: click.Context, shell: str) -> None:
       dts completion fish > ~/.config/fish/completions/dts.fish      in fish
     """
     from click.shell_completion import get_completion_class
-
-    from dts_tools.cli.root import COMPLETE
 
     script = get_completion_class(shell)
     if script is None:

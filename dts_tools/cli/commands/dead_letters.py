@@ -6,10 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import json_option, server_option
+from dts_tools.output.console import Cell, on_terminal, print_details, print_json, print_note, print_table
 
 if TYPE_CHECKING:
-    from common.transports.dead_letters import AllDeadLetters, DeadLetter
+    from common.messaging.dead_letters import AllDeadLetters, DeadLetter
     from dts_tools.cli.connection import Backend
 
 
@@ -42,11 +44,10 @@ def list_letters(ctx: click.Context, limit: int, as_json: bool, redis_url: str |
     \b
     Exit codes: 0 listed, even if there is none · 5 no server
     """
-    from dts_tools.cli.views.console import Cell, on_terminal, print_json, print_note, print_table
     from dts_tools.cli.views.times import ago
 
-    with _queues(ctx, redis_url) as queues:
-        letters, now = queues.newest()[:limit], queues.now()
+    with _opened(ctx, redis_url) as (place, stored):
+        letters, now = stored.newest()[:limit], place.clock.time()
     if as_json:
         print_json({"deadLetters": [_fields(letter) for letter in letters]})
     elif letters or not on_terminal():
@@ -74,10 +75,8 @@ def show(ctx: click.Context, number: int, as_json: bool, redis_url: str | None) 
     \b
     Exit codes: 0 shown · 3 there are fewer · 5 no server
     """
-    from dts_tools.cli.views.console import print_details, print_json
-
-    with _queues(ctx, redis_url) as queues:
-        (letter,) = queues.chosen([number])
+    with _opened(ctx, redis_url) as (_, stored):
+        (letter,) = _chosen(stored.newest(), [number])
     if as_json:
         print_json(_fields(letter))
     else:
@@ -121,70 +120,45 @@ def drop(ctx: click.Context, numbers: Sequence[int], all_of_them: bool, redis_ur
     _each(ctx, redis_url, numbers, all_of_them, "drop")
 
 
-class _Queues:
-    """All dead letters, from Redis and Kafka."""
-
-    def __init__(self, place: "Backend", kept: "AllDeadLetters") -> None:
-        self._backend, self._letters = place, kept
-
-    def newest(self) -> "list[DeadLetter]":
-        return self._letters.newest()
-
-    def chosen(self, numbers: Sequence[int]) -> "list[DeadLetter]":
-        from dts_tools.cli.errors import NotFound
-
-        letters = self.newest()
-        if numbers and max(numbers) > len(letters):
-            raise NotFound(f"there is no dead letter {max(numbers)}. `dts dlq list` shows the existing ones")
-        return [letters[number - 1] for number in dict.fromkeys(numbers)] if numbers else letters
-
-    def drop(self, letters: "Sequence[DeadLetter]") -> int:
-        dropped = self._letters.drop(letters)
-        self._record("letter.drop", letters)
-        return dropped
-
-    def replay(self, letters: "Sequence[DeadLetter]") -> int:
-        replayed = self._letters.replay(letters)
-        self._record("letter.replay", letters)
-        return replayed
-
-    def _record(self, verb: str, letters: "Sequence[DeadLetter]") -> None:
-        from dts_tools.cli.connection import record_audit
-
-        record_audit(self._backend, verb, sorted({letter.queue for letter in letters}))
-
-    def now(self) -> float:
-        return self._backend.clock.time()
-
-
 @contextmanager
-def _queues(ctx: click.Context, redis_url: str | None) -> Iterator[_Queues]:
-    from common.transports.dead_letters import AllDeadLetters, open_dead_letters
+def _opened(ctx: click.Context, redis_url: str | None) -> "Iterator[tuple[Backend, AllDeadLetters]]":
+    from common.messaging.dead_letters import AllDeadLetters, open_dead_letters
     from dts_tools.cli.connection import backend
 
     with backend(ctx, redis_url) as place:
         keepers = open_dead_letters(place.redis, place.store.keys, place.kafka, place.kafka_access)
-        with closing(AllDeadLetters(keepers)) as all_letters:
-            yield _Queues(place, all_letters)
+        with closing(AllDeadLetters(keepers)) as stored:
+            yield place, stored
+
+
+def _chosen(letters: "list[DeadLetter]", numbers: Sequence[int]) -> "list[DeadLetter]":
+    if numbers and max(numbers) > len(letters):
+        raise NotFound(f"there is no dead letter {max(numbers)}. `dts dlq list` shows the existing ones")
+    return [letters[number - 1] for number in dict.fromkeys(numbers)] if numbers else letters
 
 
 def _each(ctx: click.Context, redis_url: str | None, numbers: Sequence[int], all_of_them: bool, what: str) -> None:
-    from dts_tools.cli.views.console import print_note
+    from dts_tools.cli.connection import record_audit
+
+    def handle(letters: "Sequence[DeadLetter]") -> int:
+        handled = stored.replay(letters) if what == "replay" else stored.drop(letters)
+        record_audit(place, f"letter.{what}", sorted({letter.queue for letter in letters}))
+        return handled
 
     if bool(numbers) == all_of_them:
         raise click.UsageError("give the numbers of dead letters, or --all.")
-    with _queues(ctx, redis_url) as queues:
-        letters = queues.chosen(numbers)
+    with _opened(ctx, redis_url) as (place, stored):
+        letters = _chosen(stored.newest(), numbers)
         if what == "replay":
             whole = [letter for letter in letters if letter.whole or numbers]
-            print_note(f"{queues.replay(whole)} sent again.")
+            print_note(f"{handle(whole)} sent again.")
             if len(whole) < len(letters):
                 print_note(f"{len(letters) - len(whole)} can't be sent again: only the first part of them was stored.")
             return
-        done = dropped = queues.drop(letters)
+        done = dropped = handle(letters)
         # `newest` reads a limited number of letters.
         while all_of_them and dropped:
-            dropped = queues.drop(queues.newest())
+            dropped = handle(stored.newest())
             done += dropped
     print_note(f"{done} dropped.")
 

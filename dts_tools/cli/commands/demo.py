@@ -6,15 +6,16 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.output.console import page_console
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
-    from rich.console import Console
 
     from dts_tools.demo.engine.observer import Observer
     from dts_tools.demo.engine.player import ScenarioListener
@@ -52,6 +53,11 @@ def complete_stage(_: click.Context, __: click.Parameter, incomplete: str) -> "l
 @click.option("--again", metavar="STEP", help="Show only this step.")
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the texts.  [default: from $LANG]")
 @click.option("--web", is_flag=True, help="Show it in a browser too, for a projector. Waits like --step by default.")
+@click.option(
+    "--record",
+    type=click.Path(dir_okay=False, writable=True, path_type=Path),
+    help="Run without pauses, and save the page of --web as one HTML file with a slider for time.",
+)
 @click.pass_context
 def demo(
     ctx: click.Context,
@@ -62,6 +68,7 @@ def demo(
     again: str | None,
     lang: str | None,
     web: bool,
+    record: Path | None = None,
 ) -> None:
     """Start the real processes and servers of STAGE, break them on purpose, and show how they recover.
 
@@ -76,6 +83,7 @@ def demo(
       dts demo 1                     with time to read
       dts demo 1 --step              wait for a key before each fault and after each step, for presentations
       dts demo 1 --web               the same in a browser, for a projector
+      dts demo 1 --record 1.html     a recording that plays in a browser, without dts
       dts demo 1 --again 8           show step 8 once more
       dts demo 1 --auto | less -R    without pauses
       dts demo 1 --lang zh-CN
@@ -87,6 +95,9 @@ def demo(
     from dts_tools.demo.engine.texts import language_of
     from dts_tools.demo.terminal.keyboard import at_keyboard
 
+    if record:
+        _check_recording(record, waits=web or pace == "step")
+        pace = "auto"
     if pace == "step" and not web and not (at_keyboard() and sys.stdout.isatty()):
         raise click.UsageError("--step needs a terminal to read keys from, or --web: use --auto.")
     with translating_errors(), default_settings():
@@ -94,7 +105,17 @@ def demo(
         part = _selected_steps(scenario, first, again)
         if profile != "real" and not any(scenario.beats[place] in scenario.playable(()) for place in part):
             raise click.UsageError(f"step {part.start + 1} needs a server that this profile lacks: add --profile real.")
-        ctx.exit(_DemoRun(spec, scenario, lang or language_of(), part, web=web).run(profile, pace))
+        ctx.exit(_DemoRun(spec, scenario, lang or language_of(), part, web=web, record=record).run(profile, pace))
+
+
+def _check_recording(file: Path, *, waits: bool) -> None:
+    """Raise UsageError if the demo can't be recorded to this file."""
+    if waits:
+        raise click.UsageError("--record runs without pauses: leave out --web and --step.")
+    if file.suffix != ".html":
+        raise click.UsageError("--record writes a web page: give a name that ends in .html.")
+    if not (file.parent.is_dir() and os.access(file.parent, os.W_OK)):
+        raise click.UsageError(f"--record can't write into {file.parent}: create that folder, or choose another.")
 
 
 def scenario_of(stage: str) -> "tuple[StageSpec, Scenario]":
@@ -123,14 +144,21 @@ class _DemoRun:
     """One run of a demo. Steps before `part` are played without a word, those after it are left out."""
 
     def __init__(
-        self, spec: "StageSpec", scenario: "Scenario", language: str, part: range, *, web: bool = False
+        self,
+        spec: "StageSpec",
+        scenario: "Scenario",
+        language: str,
+        part: range,
+        *,
+        web: bool = False,
+        record: Path | None = None,
     ) -> None:
         from dts_tools.demo.engine.texts import load
 
-        self._language, self._web = language, web
+        self._language, self._web, self._recording = language, web, record
         self._spec, self._scenario, self._selected_steps = spec, scenario, part
-        self._texts, self._phrases = load(scenario.texts, language), load("dts_tools.cli.phrases", language)
-        self._console = console()
+        self._texts, self._phrases = load(scenario.texts, language), load("dts_tools.demo.terminal.phrases", language)
+        self._console = page_console()
 
     def run(self, profile: str, pace: str | None) -> ExitCode:
         from dts_tools.demo.engine.worlds import private_world
@@ -146,10 +174,12 @@ class _DemoRun:
                     held = self._play(world, chosen, press)
             except Quit:
                 self._print("demo.ended")
+                self._print_next_step()
                 return ExitCode.OK
         if held is None:
             return ExitCode.FAILED
         self._print_summary(held, time.monotonic() - begun)
+        self._print_next_step()
         return ExitCode.OK
 
     def _play(self, world: Any, pace: "Pace", press: Callable[[str], None]) -> int | None:
@@ -162,6 +192,8 @@ class _DemoRun:
         if self._console.is_terminal:
             names.show_page = _open
         self._console.print(self._phrases("demo.aside", home=shlex.quote(str(world.home))), style="dim", soft_wrap=True)
+        if self._recording:
+            return self._record(world, observer, pace, self._recording)
         if not self._web:
             return self._narrate(world, observer, observer.look, pace)
         from dts_tools.demo.projector.projector import open_projector
@@ -172,6 +204,21 @@ class _DemoRun:
             shown = view.paced(pace)
             shown.rest(self._texts("intro"))
             return self._narrate(world, observer, view.look, shown, view)
+
+    def _record(self, world: Any, observer: "Observer", pace: "Pace", file: Path) -> int | None:
+        """Play the steps, and write the recording unless a claim was false. Return as `_play`."""
+        from dts_tools.demo.projector.recording import Recorder
+
+        recorder = Recorder(self._spec, self._scenario, self._language, world, observer.look)
+        with recorder.watching():
+            held = self._narrate(world, observer, recorder.look, pace, recorder)
+        if held is not None:
+            try:
+                file.write_text(recorder.html(), encoding="utf-8")
+            except OSError as error:
+                raise click.FileError(str(file), error.strerror) from error
+            self._console.print(self._phrases("demo.recorded", file=file), style="bold", soft_wrap=True, markup=False)
+        return held
 
     def _narrate(
         self,
@@ -244,26 +291,15 @@ class _DemoRun:
 
         show(self._console, summary(self._spec, self._scenario, self._texts, self._phrases, held, seconds))
 
+    def _print_next_step(self) -> None:
+        from dts_tools.learning_path.directions import what_next
+        from dts_tools.learning_path.steps import PathStep
+
+        directions = what_next(PathStep(self._spec.number, "demo"), self._language)
+        self._console.print(directions, style="bold", soft_wrap=True)
+
     def _print(self, phrase: str) -> None:
         self._console.print(self._phrases(phrase), style="dim")
-
-
-def console() -> "Console":
-    """The output of a demo or check: a terminal, limited to a readable width, or plain text in a pipe."""
-    import shutil
-
-    from rich.console import Console
-
-    from dts_tools.demo.terminal.narrator import WIDEST
-
-    return Console(
-        width=min(shutil.get_terminal_size((WIDEST, 24)).columns, WIDEST),
-        force_terminal=sys.stdout.isatty(),
-        markup=False,
-        highlight=False,
-        emoji=False,
-        legacy_windows=False,
-    )
 
 
 def _open(url: str) -> None:

@@ -1,12 +1,14 @@
 """`dts diff`: compares the composition roots and files of two stages."""
 
 from collections.abc import Mapping, Sequence
+from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from dts_tools.cli.commands.demo import LANGUAGES, complete_stage
 from dts_tools.cli.options import json_option
+from dts_tools.output.console import on_terminal, one_line, page_console, print_json
 
 if TYPE_CHECKING:
     from rich.table import Table
@@ -42,7 +44,6 @@ def diff(before: str, after: str, lang: str | None, as_json: bool) -> None:
     Exit codes: 0 shown, even if nothing differs · 2 there is no such stage.
     """
     from dts_tools.cli.views.cluster import translating_errors
-    from dts_tools.cli.views.console import on_terminal, print_json
     from dts_tools.demo.engine.texts import language_of
     from dts_tools.demo.engine.wiring import diff_stages
     from dts_tools.lab.stages import load_stages, stage
@@ -71,8 +72,6 @@ def _document(old: "StageSpec", new: "StageSpec", found: "StageDiff") -> dict[st
 
 
 def _print(old: "StageSpec", new: "StageSpec", found: "StageDiff") -> None:
-    from dts_tools.cli.views.console import one_line
-
     click.echo(f"# wires\tstage {old.number}\tstage {new.number}")
     for wire in found.wires:
         click.echo("\t".join((wire.place, *_sides(wire.before, wire.after))))
@@ -88,7 +87,6 @@ def _draw(old: "StageSpec", new: "StageSpec", found: "StageDiff", language: str)
     from rich.rule import Rule
     from rich.text import Text
 
-    from dts_tools.cli.commands.demo import console
     from dts_tools.demo.engine.purposes import translated_purposes
     from dts_tools.demo.engine.texts import load
     from dts_tools.lab.stages import load_stages
@@ -97,7 +95,7 @@ def _draw(old: "StageSpec", new: "StageSpec", found: "StageDiff", language: str)
         page.print()
         page.print(Rule(Text(text, style="bold"), align="left", style="cyan"))
 
-    page, phrases = console(), load("dts_tools.cli.phrases", language)
+    page, phrases = page_console(), load("dts_tools.demo.terminal.phrases", language)
     title = load(new.scenario().texts, language)("title") if new.scenario else new.title
     page.print(phrases("diff.title", before=old.number, after=new.number, title=title), style="bold")
     heading(phrases("diff.wires"))
@@ -121,9 +119,12 @@ def _wiring_table(old: "StageSpec", new: "StageSpec", found: "StageDiff", phrase
 def _files_table(found: "StageDiff", phrases: "Texts", purposes: Mapping[str, str]) -> "Table":
     from rich.text import Text
 
+    from dts_tools.demo.engine.purposes import described_as
+
     grid = _grid(phrases("diff.file"), phrases("diff.lines"), phrases("diff.about"))
-    for file in found.files:
-        grid.add_row(file.path, str(file.lines), Text(purposes.get(file.path, file.about)))
+    for path, group in groupby(found.files, lambda file: described_as(file.path, purposes)):
+        files = list(group)
+        grid.add_row(path, str(sum(file.lines for file in files)), Text(purposes.get(path, files[0].about)))
     return grid
 
 

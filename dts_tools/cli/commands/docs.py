@@ -2,7 +2,9 @@
 
 import click
 
+from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import json_option
+from dts_tools.output.console import on_terminal, print_json
 
 
 @click.command(short_help="Show a page of the documentation.")
@@ -24,8 +26,6 @@ def docs(page: str, as_json: bool) -> None:
     Exit codes: 0 shown · 3 there is no such page or section
     """
     from dts_tools import manual
-    from dts_tools.cli.errors import NotFound
-    from dts_tools.cli.views.console import print_json
 
     if not page:
         _list_pages(as_json)
@@ -45,7 +45,6 @@ def docs(page: str, as_json: bool) -> None:
 
 def _list_pages(as_json: bool) -> None:
     from dts_tools import manual
-    from dts_tools.cli.views.console import on_terminal, print_json
 
     names = manual.names()
     groups = {group: [page for page in pages if page.name in names] for group, pages in manual.groups().items()}

@@ -2,7 +2,8 @@
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING
@@ -10,8 +11,11 @@ from typing import TYPE_CHECKING
 import click
 from click.core import ParameterSource
 
-from dts_tools.cli.exit_codes import ExitCode
+from common.domain.errors import BadSetting, DtsError, Unavailable
+from common.process.plugins import plugin_modules
 from dts_tools.cli.options import json_option, server_option
+from dts_tools.output.console import print_note, waiting
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.contracts import Registry
@@ -30,7 +34,7 @@ _WAYS_TO_A_STORE = (
 @click.command(short_help="Check this machine, Redis and the stored data.")
 @click.option("--repair", is_flag=True, help="Repair what can be repaired safely, and list the repairs.")
 @click.option("--all", "everything", is_flag=True, help="Read every task with its history, not only a sample.")
-@click.option("--history", is_flag=True, help="Check the histories of all tasks against the invariants I1 to I28.")
+@click.option("--history", is_flag=True, help="Check the histories of all tasks against the invariants I1 to I30.")
 @click.option("--journal", type=RECORD, metavar="PATH", help="With --history: a record written by the tasks.")
 @click.option("--client-log", type=RECORD, metavar="FILE", help="With --history: a client's record of its calls.")
 @click.option("--data", type=RECORD, metavar="DIR", help="Check the data directory of `dts server`, as its owner.")
@@ -49,9 +53,10 @@ def doctor(
     redis_url: str | None,
 ) -> None:
     """Check that this machine can run an agent, that Redis is configured for dts, and that the stored data is
-    consistent: hashes, histories, indexes, queues, leases, and the archive.
+    consistent: hashes, histories, indexes, queues, leases, and the archive. If no Redis is set and no stage runs here,
+    it checks the default data directory of `dts server`.
 
-    It is safe on a running system, and changes nothing without --repair. That repairs only data that can be derived
+    It is safe on a running system, and changes no data without --repair. That repairs only data that can be derived
     from the tasks' hashes; for other problems it says what to do. In a pipe the columns are: verdict (ok, warn, bad,
     unknown, repaired), check, subject, finding, what to do or what was done.
 
@@ -62,7 +67,7 @@ def doctor(
     \b
     Examples:
       dts doctor
-      dts doctor --data ~/.local/state/dts-server
+      dts doctor --data /srv/dts
       dts doctor --repair --redis-url redis://10.0.0.7:6379/0
       dts doctor --all --json | jq -r '.findings[] | select(.repaired == null).subject'
       dts doctor --history --journal /var/log/tasks --client-log calls.jsonl
@@ -76,7 +81,7 @@ def doctor(
         raise click.UsageError("--history can't be combined with --all or --repair: it reads every task anyway.")
     if data and ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE:
         raise click.UsageError("--data and --redis-url can't be combined: name one store.")
-    if data := data or _server_plugin().directory_of_socket(redis_url):
+    if data := data or _server_plugin().directory_of_socket(redis_url) or _default_directory(ctx, redis_url):
         redis_url = ctx.with_resource(_data_directory(data))
     if history:
         from dts_tools.cli.commands.histories import check_histories
@@ -87,9 +92,23 @@ def doctor(
 
 
 def _server_plugin() -> ModuleType:
-    from common.process.plugins import plugin_modules
-
     return next(module for module in plugin_modules("doctor") if hasattr(module, "directory_variables"))
+
+
+def _default_directory(ctx: click.Context, redis_url: str | None) -> Path | None:
+    """Return the default data directory, if it exists and nothing names another store."""
+    from dts_tools.cli.connection import settings_for
+
+    path: Path | None = None if ctx.obj or not hasattr(os, "geteuid") else _server_plugin().own_directory()
+    if path:
+        try:
+            # The checks report a wrong setting.
+            with suppress(BadSetting):
+                settings_for(redis_url)
+        except Unavailable:
+            print_note(f"Checking the data directory {path}.")
+            return path
+    return None
 
 
 @contextmanager
@@ -111,7 +130,6 @@ def _data_directory(path: Path) -> Iterator[str]:
 def _run_checks(
     ctx: click.Context, redis_url: str | None, *, repair: bool, everything: bool, as_json: bool
 ) -> ExitCode:
-    from dts_tools.cli.views.console import waiting
     from dts_tools.cli.views.doctor import show, show_json
 
     with waiting("checking this machine …") as progress:
@@ -123,7 +141,6 @@ def _run_checks(
 def _build_report(
     ctx: click.Context, redis_url: str | None, *, repair: bool, everything: bool, progress: Callable[[str], None]
 ) -> "Report":
-    from common.domain.errors import BadSetting, Unavailable
     from common.process.settings import Settings
     from dts_tools.cli.connection import backend, settings_for
     from dts_tools.doctor.machine import machine_checks
@@ -175,8 +192,6 @@ def _check_store(
 ) -> None:
     from redis.exceptions import ResponseError
 
-    from common.domain.errors import DtsError
-    from common.process.plugins import plugin_modules
     from dts_tools.cli.connection import record_audit
     from dts_tools.doctor.roles import role_checks
     from dts_tools.doctor.server import server_checks
@@ -194,6 +209,8 @@ def _check_store(
             progress(f"checking the {module.SECTION} …")
             if found := list(module.checks(place.store, settings)):
                 report.more[module.SECTION] = found
+        for module in (module for module in plugin_modules("doctor") if hasattr(module, "same_checks")):
+            report.drop_repeats(module.SECTION, partial(module.same_checks, settings))
     except (DtsError, ResponseError) as error:
         report.why = str(error)
         if report.examination.finished:

@@ -1,62 +1,76 @@
 """`dts list --grep`: lists the tasks that have a text in their output."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 import click
 
+from common.clock import Clock
 from common.domain.query import Query
 from dts_client.api import search_page
+from dts_client.search import unreadable_message
 from dts_tools.cli.api_task import ApiTask
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.views.console import (
-    STATUS_STYLES,
-    on_terminal,
-    one_line,
-    print_json,
-    print_note,
-    print_table,
-    terminal,
-)
 from dts_tools.cli.views.task import ROW, task_row
+from dts_tools.output.console import on_terminal, one_line, print_json, print_note, print_table, status_cell, terminal
 
 Document = dict[str, Any]
 
+SECONDS = 10.0
+"""For how long the command continues a search by itself."""
 
-def list_matches(place: TaskConnection, text: str, query: Query, options: Document) -> None:
-    """Print one page of matches. `options` are those of `dts list`."""
-    page = _search(place, text, query, options["limit"], options["cursor"])
+
+def list_matches(place: TaskConnection, text: str, query: Query, options: Document) -> bool:
+    """Print one page of matches. `options` are those of `dts list`. Returns whether all its logs could be read."""
+    request = partial(_request, place, text, query, quick=options["quick"])
+    page = _search(request, place.clock, options["limit"], options["cursor"])
     if options["as_json"]:
         print_json(page)
-        return
-    matches, now = page["matches"], place.clock.time()
-    if on_terminal():
-        _draw(matches)
+    elif on_terminal():
+        _draw(page["matches"])
     else:
-        rows = ([*task_row(ApiTask.of(one["task"]), now), one["line"]] for one in matches)
+        now = place.clock.time()
+        rows = ([*task_row(ApiTask.of(one["task"]), now), one["line"]] for one in page["matches"])
         print_table((*ROW, "line"), rows)
+    for note in _notes(page, quick=options["quick"], as_json=options["as_json"]):
+        print_note(note)
+    return not page["unreadable"]
+
+
+def _notes(page: Document, *, quick: bool, as_json: bool) -> list[str]:
+    """Return the reasons why matches may be missing, or that there are no matches."""
+    notes = [unreadable_message(page["unreadable"])] if page["unreadable"] else []
+    if quick:
+        notes.append("Matches may be missing: --quick searches the first 512 bytes and last 2 KiB of archived logs.")
     if page["timedOut"]:
-        print_note(f"The search is not finished. Continue it with --cursor {page['nextCursor']}")
-    elif page["nextCursor"]:
-        print_note(f"There may be more: --cursor {page['nextCursor']}")
-    elif not matches and on_terminal():
-        print_note("No task has this text. Only the first 512 bytes and the last 2 KiB of each log are searched.")
+        notes.append(f"The search is not finished. Continue it with --cursor {page['nextCursor']}")
+        notes.append(f"{'--since or --job' if quick else '--since, --job or --quick'} make it faster.")
+    elif page["nextCursor"] and not as_json:
+        notes.append(f"There may be more: --cursor {page['nextCursor']}")
+    if not (notes or page["matches"] or as_json) and on_terminal():
+        return ["The text was not found."]
+    return notes
 
 
-def _search(place: TaskConnection, text: str, query: Query, limit: int, cursor: str) -> Document:
-    """Return `limit` matches, or fewer if there are no more or the server's time for a request is over."""
-    page = _request(place, text, query, limit, cursor)
-    while page["nextCursor"] and not page["timedOut"] and len(page["matches"]) < limit:
-        more = _request(place, text, query, limit - len(page["matches"]), page["nextCursor"])
-        page = more | {"matches": page["matches"] + more["matches"]}
-    return page
+def _search(request: Callable[[int, str], Document], clock: Clock, limit: int, cursor: str) -> Document:
+    """Return `limit` matches, or fewer if there are no more or the time is over."""
+    matches, unreadable, deadline = dict[str, Document](), set[str](), clock.monotonic() + SECONDS
+    while True:
+        page = request(limit - len(matches), cursor)
+        # A task that was running can be on a later page again, once it has ended.
+        matches |= {match["task"]["taskId"]: match for match in page["matches"]}
+        unreadable.update(page.get("unreadable", ()))
+        cursor = page["nextCursor"]
+        if not cursor or len(matches) >= limit or (page["timedOut"] and clock.monotonic() >= deadline):
+            return page | {"matches": list(matches.values()), "unreadable": sorted(unreadable - matches.keys())}
 
 
-def _request(place: TaskConnection, text: str, query: Query, limit: int, cursor: str) -> Document:
+def _request(place: TaskConnection, text: str, query: Query, limit: int, cursor: str, *, quick: bool) -> Document:
     if place.api:
-        return search_page(place.api, text, query, limit, cursor)
+        return search_page(place.api, text, query, limit, cursor, quick=quick)
     # An operation of a plug-in, whose types this package can't import.
-    search = getattr(place.tasks, "search_output", None)
+    search = getattr(place.tasks, "search_excerpts" if quick else "search_output", None)
     if search is None:
         raise click.UsageError("--grep needs the plug-in log_search; install dts again.")
     return dict(search(text, query, limit, cursor).document())
@@ -70,7 +84,8 @@ def _draw(matches: Sequence[Document]) -> None:
         task, line = one["task"], one["line"]
         about = f"  {task['createdAt'][:19].replace('T', ' ')} UTC"
         about += f"  attempt {one['attempt']}" if task["attempt"] > 1 else ""
-        status = (task["status"], STATUS_STYLES.get(task["status"], ""))
+        cell = status_cell(task["status"], task.get("warnings"))
+        status = (cell.text, cell.style)
         screen.print(Text.assemble(task["taskId"], "  ", status, "  ", one_line(task["name"]), (about, "dim")))
         parts = line[: one["start"]], line[one["start"] : one["end"]], line[one["end"] :]
         before, found, after = (one_line(part.replace("\t", " ")) for part in parts)

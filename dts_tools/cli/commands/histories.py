@@ -6,13 +6,19 @@ from typing import TYPE_CHECKING
 
 import click
 
-from dts_tools.cli.exit_codes import ExitCode
+from common.domain.errors import BadMessage, BadSetting, Unavailable
+from dts_tools.cli.errors import print_error
 from dts_tools.cli.views.histories import show, show_json
+from dts_tools.doctor.history.archived import archive_records
+from dts_tools.doctor.history.checker import CheckSettings
+from dts_tools.doctor.history.store_scan import check_all_histories
+from dts_tools.output.console import waiting
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.process.settings import Settings
     from dts_tools.cli.connection import Backend
-    from dts_tools.demo.terminal.attach import AttachedSystem
+    from dts_tools.demo.engine.observer import AttachedSystem
     from dts_tools.doctor.history.checker import CheckSettings
     from dts_tools.doctor.history.leftovers import Leftovers
     from dts_tools.doctor.history.store_scan import HistoryReport, RecordPaths
@@ -25,10 +31,6 @@ UNGATED = 3
 
 def check_histories(ctx: click.Context, redis_url: str | None, records: "RecordPaths", *, as_json: bool) -> ExitCode:
     """Run the checks, print the result and return the exit code."""
-    from common.domain.errors import BadMessage, BadSetting, Unavailable
-    from dts_tools.cli.errors import print_error
-    from dts_tools.cli.views.console import waiting
-
     try:
         with waiting("reading the histories …") as progress:
             visited = _check_all(ctx, redis_url, records, progress)
@@ -46,8 +48,6 @@ def _check_all(
 ) -> "HistoryReport":
     from common.process.settings import Settings
     from dts_tools.cli.connection import backend, settings_for
-    from dts_tools.doctor.history.archived import archive_records
-    from dts_tools.doctor.history.store_scan import check_all_histories
 
     with backend(ctx, redis_url) as place, _world(ctx, redis_url) as there:
         settings = settings_for(redis_url) if there else Settings.load()
@@ -66,15 +66,13 @@ def _world(ctx: click.Context, redis_url: str | None) -> "Iterator[AttachedSyste
     if isinstance(ctx.obj, Backend):
         yield None
         return
-    from dts_tools.demo.terminal.attach import attached
+    from dts_tools.cli.attach import attached
 
     with attached(redis_url) as there:
         yield there
 
 
 def _check_settings(stage: int | None, settings: "Settings") -> "CheckSettings":
-    from dts_tools.doctor.history.checker import CheckSettings
-
     ended = settings.grace + 2 * SCAN + settings.lease + settings.session
     return CheckSettings(
         0.0,

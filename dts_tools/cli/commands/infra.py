@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from dts_tools.cli.errors import NotFound, Refused
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.options import json_option
 from dts_tools.cli.views.cluster import (
     note_cleared,
@@ -19,7 +18,8 @@ from dts_tools.cli.views.cluster import (
     translating_errors,
     watch_cluster,
 )
-from dts_tools.cli.views.console import print_json, print_note
+from dts_tools.output.console import print_json, print_note
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from dts_tools.lab.cluster.cluster import Cluster

@@ -4,6 +4,7 @@ import click
 
 from dts_tools.cli.errors import CommandError
 from dts_tools.cli.options import json_option
+from dts_tools.output.console import print_json
 
 
 @click.group(short_help="Build the optional library that starts programs faster.")
@@ -36,7 +37,6 @@ def install(as_json: bool) -> None:
     Exit codes: 0 it is installed · 1 it can't be compiled or loaded here
     """
     from common.executors.launch.compiled import NotCompiled, compiled, compiled_file
-    from dts_tools.cli.views.console import print_json
 
     try:
         compiled()

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 import click
 
 from dts_tools.cli.commands.demo import LANGUAGES
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -29,7 +30,7 @@ def complete_step(_: click.Context, __: click.Parameter, incomplete: str) -> "li
 @click.argument(
     "what",
     nargs=-1,
-    metavar="[STEP [ANSWER] | start [LANGUAGE | STEP] | report DIR...]",
+    metavar="[STEP [ANSWER] | start [LANGUAGE | STAGE | STEP] | report DIR...]",
     shell_complete=complete_step,
 )
 @click.option("--show", "mode", flag_value="show", help="Show the problem with an example program.")
@@ -41,6 +42,20 @@ def complete_step(_: click.Context, __: click.Parameter, incomplete: str) -> "li
 @click.option("--stay", is_flag=True, help="After a mistake, keep the servers running until you press a key.")
 @click.option("--seed", type=int, metavar="N", help="Repeat a check with the same values.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON document.")
+@click.option("--csv", "as_csv", is_flag=True, help="report: print the points for a spreadsheet.")
+@click.option(
+    "--stage",
+    "stages",
+    type=click.IntRange(1, 5),
+    multiple=True,
+    metavar="N",
+    help="report: only this stage; repeatable.",
+)
+@click.option(
+    "--sandbox/--no-sandbox",
+    default=None,
+    help="report: require a sandbox, or use none.  [default: use one if possible]",
+)
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the texts.  [default: from $LANG]")
 @click.pass_context
 def learn(
@@ -51,6 +66,9 @@ def learn(
     seed: int | None,
     as_json: bool,
     lang: str | None,
+    as_csv: bool,
+    stages: tuple[int, ...],
+    sandbox: bool | None,
 ) -> None:
     """Write an agent and a scheduler yourself, in any language. dts starts your programs, breaks things on purpose, and
     says what went wrong.
@@ -61,6 +79,7 @@ def learn(
     \b
     Examples:
       dts learn start             make a first agent here, in Python; `start sh` makes one in sh
+      dts learn start 2           begin or continue stage 2: print its next task
       dts learn start 2.1         make the starter of a step that begins a new program or library
       dts learn                   check the next step
       dts learn 1.6 --show        see what goes wrong without step 1.6
@@ -69,15 +88,15 @@ def learn(
       dts learn 1                 check all steps of stage 1
       dts learn 5.1 frozen agent-2    answer the question of step 5.1, which has no program
       dts learn report class/*    check the folders of a class
+      dts learn report class/* --stage 1 --csv    their points for stage 1
 
     Exit codes: 0 passed · 1 a mistake was found · 2 wrong usage, or no learn.toml here ·
-    5 the servers of the check did not start · 130 Ctrl-C.
+    5 the servers of the check did not start, or a folder was not checked · 130 Ctrl-C.
     """
-    from dts_tools.cli.exit_codes import ExitCode
     from dts_tools.cli.views.cluster import translating_errors
     from dts_tools.course.terminal.dispatch import LearnOptions, run
     from dts_tools.demo.engine.texts import language_of
 
     with translating_errors(start_failed=ExitCode.UNREACHABLE):
-        code = run(LearnOptions(what, mode or "", lang or language_of(), stay=stay, seed=seed, as_json=as_json))
+        code = run(LearnOptions(what, mode or "", lang or language_of(), stay, seed, as_json, as_csv, stages, sandbox))
     ctx.exit(code)

@@ -10,11 +10,14 @@ from urllib.parse import urlsplit
 
 import click
 
+from common.domain.errors import BadText
+from common.domain.text import decode_text, trimmed
+from dts_client.clock import SystemClock
 from dts_client.errors import BadSetting, DtsError, NotAllowed, Unavailable, Untrusted
 from dts_tools.cli.errors import Refused, Unreachable
 from dts_tools.cli.options import json_option
 from dts_tools.cli.sso import described, earlier_login, end_session, is_session, log_in_by_sso, offers_sso
-from dts_tools.cli.views.console import print_json, print_line, print_note
+from dts_tools.output.console import print_json, print_line, print_note
 
 if TYPE_CHECKING:
     from dts_client.login import Login
@@ -234,9 +237,6 @@ def _confirmed_ca(url: str, *, changed: bool) -> str:
 
 
 def _read_token(file: BinaryIO | None, when_empty: str) -> str:
-    from common.domain.errors import BadText
-    from common.domain.text import decode_text, trimmed
-
     if file is None and sys.stdin.isatty():
         text = click.prompt(f"Token (empty {when_empty})", hide_input=True, default="", show_default=False, err=True)
     else:
@@ -272,7 +272,6 @@ def _check_token(login: "Login") -> None:
 
 
 def _get(login: "Login", path: str) -> None:
-    from dts_client.clock import SystemClock
     from dts_client.http import Http
 
     with closing(Http(login.url, login.token, SystemClock(), ca=login.ca)) as http:

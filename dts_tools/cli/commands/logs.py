@@ -4,7 +4,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import TASK_ID, json_option, tasks_option
+from dts_tools.output.console import print_json, print_note
 
 if TYPE_CHECKING:
     from dts_tools.cli.api_task import AnyTask
@@ -40,8 +42,6 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     """
     from common.domain.output import decoded_part
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.errors import NotFound
-    from dts_tools.cli.views.console import print_json, print_note
     from dts_tools.cli.views.output import TaskOutput
     from dts_tools.cli.waiting import exit_for, follow_output, noting_task_continues, print_outcome, print_output
     from dts_tools.cli.watcher import LogPosition, TaskWatcher
@@ -89,8 +89,6 @@ def _encoding(name: str) -> str:
 
 
 def _attempt(task: "AnyTask", asked: int | None) -> int:
-    from dts_tools.cli.errors import NotFound
-
     if asked is not None and asked > task.attempt:
         raise NotFound(f"task {task.task_id} has no attempt {asked}; attempts so far: {task.attempt}")
     return asked or task.attempt

@@ -5,12 +5,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.errors import Unavailable
 from dts_tools.cli.options import json_option, server_option
+from dts_tools.output.console import on_terminal, one_line, print_json, terminal
 
 if TYPE_CHECKING:
+    from dts_tools.demo.engine.observer import AttachedSystem
     from dts_tools.demo.engine.snapshot import SystemSnapshot
     from dts_tools.demo.engine.texts import Texts
-    from dts_tools.demo.terminal.attach import AttachedSystem
 
 EVERY = 0.2
 """Seconds between two updates."""
@@ -39,13 +41,12 @@ def look(once: bool, as_json: bool, redis_url: str | None) -> None:
 
     Exit codes: 0 shown · 5 no server.
     """
-    from dts_tools.cli.views.console import on_terminal, print_json
+    from dts_tools.cli.attach import attached
     from dts_tools.demo.engine.texts import language_of, load
-    from dts_tools.demo.terminal.attach import attached
 
     with attached(redis_url) as there:
         if on_terminal() and not (once or as_json):
-            _show_live(there, load("dts_tools.cli.phrases", language_of()))
+            _show_live(there, load("dts_tools.demo.terminal.phrases", language_of()))
             return
         picture = _full_snapshot(there)
         if as_json:
@@ -56,8 +57,6 @@ def look(once: bool, as_json: bool, redis_url: str | None) -> None:
 
 def _full_snapshot(there: "AttachedSystem") -> "SystemSnapshot":
     """Return one snapshot with all agents. Raises Unavailable."""
-    from common.domain.errors import Unavailable
-
     for _ in range(LOOKS):
         picture = there.observer.look()
         if picture.away:
@@ -72,11 +71,10 @@ def _show_live(there: "AttachedSystem", phrases: "Texts") -> None:
     from rich.live import Live
     from rich.text import Text
 
-    from dts_tools.cli.views.console import one_line, terminal
-    from dts_tools.cli.views.drawing import drawing
-    from dts_tools.cli.views.panels import FEW, MANY, ChangeTracker, counts, panels
+    from dts_tools.demo.terminal.drawing import drawing
     from dts_tools.demo.terminal.keyboard import keyboard
     from dts_tools.demo.terminal.pace import QUIT
+    from dts_tools.demo.terminal.panels import FEW, MANY, ChangeTracker, counts, panels
 
     news, console = ChangeTracker(FRESH), terminal()
 
@@ -103,8 +101,7 @@ def _show_live(there: "AttachedSystem", phrases: "Texts") -> None:
 
 def _print(picture: "SystemSnapshot") -> None:
     """Print tab-separated rows under headings that begin with #."""
-    from dts_tools.cli.views.console import one_line
-    from dts_tools.cli.views.panels import counts, panels, plain
+    from dts_tools.demo.terminal.panels import counts, panels, plain
 
     click.echo("# counts\t" + "\t".join(cell.text for cell in counts(picture)))
     for panel in panels(picture):

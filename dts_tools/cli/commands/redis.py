@@ -5,7 +5,9 @@ from typing import Any
 
 import click
 
+from dts_tools.cli.errors import Refused
 from dts_tools.cli.options import json_option, server_option
+from dts_tools.output.console import many_lines, print_json
 
 ENDLESS = ("MONITOR", "SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "SYNC", "PSYNC")
 
@@ -36,8 +38,6 @@ def redis(words: tuple[str, ...], as_json: bool, redis_url: str | None) -> None:
 
     from common.transports.redis.client import connect, redis_errors
     from dts_tools.cli.connection import settings_for
-    from dts_tools.cli.errors import Refused
-    from dts_tools.cli.views.console import many_lines, print_json
 
     if words[0].upper() in ENDLESS:
         raise click.UsageError(f"{words[0]} never ends, so it is not supported here. Use redis-cli.")

@@ -6,12 +6,15 @@ from typing import TYPE_CHECKING, Any, cast
 
 import click
 
+from common.domain.status import Answer
 from dts_tools.cli.commands.schedule_add import add
 from dts_tools.cli.commands.schedule_files import apply
 from dts_tools.cli.commands.schedule_import import import_crontab
 from dts_tools.cli.commands.schedule_storing import PAGE, all_schedules, calendar_options, warn_of_days
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.output.console import on_terminal, print_details, print_json, print_line, print_note, print_table
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.domain.responses import ChangeResult
@@ -80,6 +83,7 @@ def next(  # noqa: A001  the command's name
     from common.domain.schedules.timing import parse_time
     from dts_tools.cli.commands.schedule_preview import print_preview
 
+    given["onDayOff"] = given.pop("on_day_off")
     fields = {name: value for name, value in {"cron": list(cron) or None, **given}.items() if value is not None}
     timetable = Timetable.of(fields)
     warn_of_days([timetable])
@@ -105,15 +109,17 @@ def list_schedules(ctx: click.Context, as_json: bool, redis_url: str | None) -> 
     from dts_client.resources import read_all
     from dts_client.schedules import PATH
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.views.console import on_terminal, print_json, print_note
+    from dts_tools.cli.problem_notes import note_stuck, with_stuck
     from dts_tools.cli.views.schedule import print_schedules
 
     with open_tasks(ctx, redis_url) as place:
-        found = list(read_all(place.api, PATH, PAGE)) if place.api else all_schedules(cast("Tasks", place.tasks))
+        stored = list(read_all(place.api, PATH, PAGE)) if place.api else all_schedules(cast("Tasks", place.tasks))
+        found = with_stuck(place, "schedules", stored)
     if as_json:
         print_json({"schedules": found})
     elif found or not on_terminal():
         print_schedules(found)
+        note_stuck(found)
     else:
         print_note("No schedules. `dts schedule --help` shows how to write one.")
 
@@ -134,11 +140,12 @@ def show(ctx: click.Context, schedule_id: str, as_json: bool, redis_url: str | N
     Exit codes: 0 shown · 3 there is no such schedule · 5 no server
     """
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.views.console import on_terminal, print_details, print_json, print_line, print_table
+    from dts_tools.cli.problem_notes import with_stuck
     from dts_tools.cli.views.schedule import print_warnings, run_of, schedule_details
 
     with open_connection(ctx, redis_url) as place:
         found = _require_schedule(place.tasks.schedule(schedule_id), schedule_id)
+        (found,) = with_stuck(place, "schedules", [found])
     if as_json:
         print_json(found)
         return
@@ -207,10 +214,7 @@ def run(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
     \b
     Exit codes: 0 started or queued · 3 there is no such schedule · 4 the previous run has not ended · 5 no server
     """
-    from common.domain.status import Answer
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.errors import Refused
-    from dts_tools.cli.views.console import print_line, print_note
 
     with open_connection(ctx, redis_url) as place:
         changed = place.tasks.run_schedule(schedule_id, BY, place.clock.time())
@@ -243,7 +247,6 @@ def backfill(ctx: click.Context, schedule_id: str, first: str, last: str, redis_
     """
     from common.domain.schedules.schedule import to_utc
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.views.console import print_line, print_note
 
     with open_connection(ctx, redis_url) as place:
         changed = place.tasks.backfill_schedule(schedule_id, to_utc(first), to_utc(last), BY)
@@ -270,7 +273,6 @@ def delete(ctx: click.Context, schedule_ids: Sequence[str], redis_url: str | Non
     Exit codes: 0 deleted · 3 one of the ids does not exist · 5 no server
     """
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.views.console import print_table
 
     with open_connection(ctx, redis_url) as place:
         answers = [place.tasks.delete_schedule(one, BY) for one in schedule_ids]
@@ -280,7 +282,6 @@ def delete(ctx: click.Context, schedule_ids: Sequence[str], redis_url: str | Non
 
 
 def _note_state(changed: "ChangeResult", schedule_id: str, done: str) -> None:
-    from dts_tools.cli.views.console import print_note
     from dts_tools.cli.views.schedule import next_of
 
     found = _require_schedule(changed.document, schedule_id)
@@ -288,8 +289,6 @@ def _note_state(changed: "ChangeResult", schedule_id: str, done: str) -> None:
 
 
 def _require_schedule(document: dict[str, Any] | None, schedule_id: str) -> dict[str, Any]:
-    from dts_tools.cli.errors import NotFound
-
     if document is None:
         raise NotFound(f"there is no schedule {schedule_id!r}. `dts schedule list` shows the existing ones")
     return document

@@ -12,8 +12,10 @@ from dts_tools.cli.commands.schedule_storing import (
     put,
     show,
     warn_of_days,
+    warn_of_functions,
     warn_of_machines,
 )
+from dts_tools.cli.errors import Refused
 from dts_tools.cli.notify_options import notify_from, notify_options
 from dts_tools.cli.options import SECONDS, PairType, tasks_option
 
@@ -21,6 +23,7 @@ from dts_tools.cli.options import SECONDS, PairType, tasks_option
 @click.command(short_help="Create a schedule in one line.")
 @click.argument("schedule_id", metavar="ID")
 @click.argument("command", required=False)
+@click.option("-t", "--type", metavar="TYPE", help="CALL if COMMAND is a Python MODULE:FUNCTION.  [default: SHELL]")
 @click.option("--job", metavar="JOB", help="Run this job instead of a command (stage 5).")
 @click.option("-p", "--param", "params", type=PairType(), multiple=True, help="A parameter of the job (repeatable).")
 @click.option("--cron", metavar="EXPRESSION", multiple=True, help="When it runs, like '30 2 * * *' (repeatable).")
@@ -29,6 +32,7 @@ from dts_tools.cli.options import SECONDS, PairType, tasks_option
 @calendar_options
 @click.option("--timeout", type=SECONDS, help="Stop a run that takes longer than this.")
 @click.option("--retries", type=int, metavar="N", help="Run it again up to N times if it fails.")
+@click.option("--max-lost", type=int, metavar="N", help="Fail a run when its agent was lost or stopped N times.")
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
 @click.option("-e", "--env", type=PairType(), multiple=True, help="Set an environment variable (repeatable).")
 @click.option("--late-after", type=SECONDS, help="Report a run as late if it has not ended so long after its time.")
@@ -48,6 +52,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
       dts schedule add poll --every 15m --timeout 60 --retries 2 'curl -fsS http://127.0.0.1:9000/health'
       dts schedule add vacuum --cron @weekly --label dts.agent=db1 'vacuumdb --all'
       dts schedule add pay --cron '0 9 * * *' --calendar office --workday -1 ./payroll
+      dts schedule add bills --cron @daily --type CALL shop.tasks:nightly
       dts schedule add sales --cron '0 6 * * *' --job report -p day=yesterday
 
     \b
@@ -56,11 +61,11 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     """
     from common.domain.schedules.schedule import Schedule, check_id
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.errors import Refused
 
     check_id(schedule_id)
     schedule = Schedule.of(_fields(**given))
     warn_of_days([schedule])
+    warn_of_functions([] if given["type"] else [schedule], "--type CALL --replace")
     with open_connection(ctx, redis_url) as place:
         if schedule.job and schedule.params:
             schedule = schedule.model_copy(update={"params": _typed(place.tasks, schedule.job, schedule.params)})
@@ -80,7 +85,9 @@ def _fields(
 ) -> dict[str, Any]:
     """Return the fields of the schedule, as in a file."""
     task = {"content": command, "env": dict(env), "labels": dict(given.pop("labels"))}
-    task |= {name: given.pop(name) for name in ("timeout", "retries", "cwd")}
+    task |= {name: given.pop(name) for name in ("type", "timeout", "retries", "cwd")} | {
+        "maxLost": given.pop("max_lost")
+    }
     task = {name: value for name, value in task.items() if value not in (None, {})}
     if given["job"] and task:
         raise click.UsageError("with --job, the job says what runs and how: leave out COMMAND and the task's options")
@@ -90,6 +97,7 @@ def _fields(
     if len(dict(params)) < len(params):
         raise click.UsageError("a parameter is given twice: give each only once")
     notify = notify_from(given.pop("notify"), given.pop("notify_on"), given.pop("notify_header"))
+    given["onDayOff"] = given.pop("on_day_off")
     given["lateAfter"] = given.pop("late_after")
     fields = {"cron": list(cron), **given, "params": dict(params), "notify": notify, "task": task}
     return {name: value for name, value in fields.items() if value or value == 0}
@@ -97,7 +105,7 @@ def _fields(
 
 def _typed(tasks: Any, job_id: str, texts: dict[str, str]) -> dict[str, Any]:
     """Convert values to the types of the job's parameters. Invalid text stays, so that the server refuses it."""
-    from common.domain.job_reference import value_of
+    from common.domain.stage5.parameter_values import value_of
 
     declared = (tasks.job(job_id) or {}).get("params") or {}
     return {name: value_of(declared.get(name, {}).get("type"), text) for name, text in texts.items()}

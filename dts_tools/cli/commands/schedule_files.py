@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.errors import InvalidSchedule
 from dts_tools.cli.commands.schedule_import import import_crontab
 from dts_tools.cli.commands.schedule_storing import (
     BY,
@@ -18,8 +19,10 @@ from dts_tools.cli.commands.schedule_storing import (
     show,
     stored_or_none,
     warn_of_days,
+    warn_of_functions,
 )
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.output.console import print_json, print_note, print_table
 
 if TYPE_CHECKING:
     from common.domain.schedules.schedule import Schedule
@@ -56,6 +59,7 @@ def apply(ctx: click.Context, files: Sequence[Any], dry_run: bool, as_json: bool
 
     wanted = _read(files)
     warn_of_days(wanted.values())
+    warn_of_functions(wanted.values(), "`type: CALL`")
     if dry_run:
         _preview(wanted, stored_or_none(ctx, redis_url), as_json=as_json)
         return
@@ -67,8 +71,6 @@ def apply(ctx: click.Context, files: Sequence[Any], dry_run: bool, as_json: bool
 
 def _refuse_managed(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]]) -> None:
     """Raise InvalidSchedule if this would change a schedule that the next `dts apply` changes back."""
-    from common.domain.errors import InvalidSchedule
-
     for one in stored:
         if one.get("source") and one["scheduleId"] in wanted and changed_fields(wanted[one["scheduleId"]], one):
             raise InvalidSchedule(
@@ -78,7 +80,6 @@ def _refuse_managed(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]])
 
 def _read(files: Sequence[Any]) -> dict[str, "Schedule"]:
     """Return the schedules of all files by id. Raises InvalidSchedule if two files disagree about one."""
-    from common.domain.errors import InvalidSchedule
     from common.domain.schedules.files import parse_schedules
     from common.domain.yaml_files import read_file
 
@@ -97,8 +98,6 @@ def _read(files: Sequence[Any]) -> dict[str, "Schedule"]:
 
 
 def _preview(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]] | None, *, as_json: bool) -> None:
-    from dts_tools.cli.views.console import print_json, print_note, print_table
-
     by_id = {one["scheduleId"]: one for one in stored or ()}
     rows: list[tuple[str, str, list[str]]] = []
     for schedule_id, schedule in wanted.items():

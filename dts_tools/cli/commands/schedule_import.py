@@ -1,11 +1,14 @@
 """`dts schedule import`: converts a crontab to schedules."""
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.errors import InvalidSchedule
+from common.domain.text import decode_by_bom, decode_text, detect_encoding, trimmed
 from dts_tools.cli.commands.schedule_passwords import note_passwords, printable, with_secrets
 from dts_tools.cli.commands.schedule_storing import (
     all_schedules,
@@ -13,20 +16,20 @@ from dts_tools.cli.commands.schedule_storing import (
     delete_all,
     join_names,
     label_option,
-    put_all,
     reporting,
     stored_or_none,
     warn_of_days,
     warn_of_machines,
 )
-from dts_tools.cli.commands.schedule_users import for_agents, note_users, user_of
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.cli.commands.schedule_users import for_agents, note_users, put_lines, user_of
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.output.console import print_json, print_note
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
-    from common.domain.schedules.crontab import CrontabEntry
-    from common.domain.schedules.crontab_plan import ImportOptions, ImportPlan
     from common.service.tasks import Tasks
+    from dts_tools.crontab.parsing import CrontabEntry
+    from dts_tools.crontab.plan import ImportOptions, ImportPlan
 
 LARGEST = 1_000_000
 """The largest crontab, in bytes."""
@@ -77,7 +80,7 @@ def import_crontab(
     (`catchUp: none`). To change this, edit the output of --dry-run and apply it.
 
     Repeating an import changes nothing. With --replace, an edited line changes its schedule, which keeps its id. A
-    comment `# dts-id: NAME` above a line sets the id. `dts docs schedules` has the details.
+    comment `# dts-id: NAME` above a line sets the id. `dts docs crontab` has the details.
 
     \b
     Examples:
@@ -88,10 +91,10 @@ def import_crontab(
     \b
     Exit codes: 0 all lines converted · 2 some were not, or there is none; standard error says why · 5 no server
     """
-    from common.domain.schedules.crontab_passwords import Passwords
-    from common.domain.schedules.crontab_plan import plan_import
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.views.console import print_note
+    from dts_tools.cli.problem_notes import warn_without_receiver
+    from dts_tools.crontab.passwords import Passwords
+    from dts_tools.crontab.plan import plan_import
 
     options = _options(given)
     zone = given["timezone"] or _local_zone()
@@ -110,9 +113,10 @@ def import_crontab(
     else:
         with open_connection(ctx, redis_url) as place:
             stored = all_schedules(place.tasks)
-            plan = plan_import(entries, stored, for_agents(options, place.tasks.agents()))
+            plan = plan_import(entries, stored, for_agents(options, place.tasks.agents(), storing=True))
             _note_lines(entries, plan)
             _apply(place.tasks, plan, {one["scheduleId"]: one for one in stored}, as_json=as_json)
+            warn_without_receiver(place)
     _note_leftovers(plan, options)
     note_users(entries, plan)
     note_passwords(ctx, passwords, given["secrets"])
@@ -126,11 +130,8 @@ def import_crontab(
 
 
 def _options(given: dict[str, Any]) -> "ImportOptions":
-    import re
-
-    from common.domain.schedules.crontab_plan import ImportOptions
     from common.domain.schedules.schedule import ID
-    from common.domain.text import trimmed
+    from dts_tools.crontab.plan import ImportOptions
 
     source, prefix = trimmed(given["source"] or ""), given["prefix"]
     if not source and (given["prune"] or given["source"] is not None):
@@ -142,12 +143,9 @@ def _options(given: dict[str, Any]) -> "ImportOptions":
 
 def _entries(file: Any, zone: str, *, system: bool | None) -> list["CrontabEntry"]:
     """Read the crontab. Raises InvalidSchedule if it has no job, or if its meaning is unclear."""
-    from common.domain.errors import InvalidSchedule
-    from common.domain.schedules.crontab import parse_crontab
-    from common.domain.schedules.crontab_users import system_by_place
     from common.domain.schedules.schedule import Timetable
-    from common.domain.text import decode_by_bom, decode_text, detect_encoding
-    from dts_tools.cli.views.console import print_note
+    from dts_tools.crontab.parsing import parse_crontab
+    from dts_tools.crontab.users import system_by_place
 
     # One error for an unknown time zone, not one for each line.
     Timetable.of({"cron": "@daily", "timezone": zone})
@@ -174,8 +172,6 @@ def _entries(file: Any, zone: str, *, system: bool | None) -> list["CrontabEntry
 
 
 def _note_lines(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
-    from dts_tools.cli.views.console import print_note
-
     steps = {step.line: step for step in plan.steps}
     for entry in entries:
         step = steps.get(entry.line)
@@ -191,7 +187,6 @@ def _note_lines(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
 
 def _preview(plan: "ImportPlan", *, as_json: bool, compared: bool) -> None:
     from common.domain.schedules.files import schedules_to_yaml
-    from dts_tools.cli.views.console import print_json, print_note
 
     steps = [step for step in plan.steps if step.action != "refuse"]
     if as_json:
@@ -209,8 +204,6 @@ def _preview(plan: "ImportPlan", *, as_json: bool, compared: bool) -> None:
 
 
 def _apply(tasks: "Tasks", plan: "ImportPlan", stored: dict[str, dict[str, Any]], *, as_json: bool) -> None:
-    from dts_tools.cli.views.console import print_note
-
     steps = [step for step in plan.steps if step.action != "refuse"]
     deleted = plan.leftovers if plan.prune else []
     if steps:
@@ -227,12 +220,10 @@ def _apply(tasks: "Tasks", plan: "ImportPlan", stored: dict[str, dict[str, Any]]
         report.add((one.schedule_id, kept[one.action], stored[one.schedule_id]) for one in steps if one.action in kept)
         # Delete first, so that a job with a new id never runs twice.
         delete_all(tasks, deleted, report)
-        put_all(tasks, [(one.schedule_id, one.schedule) for one in steps if one.action not in kept], report)
+        put_lines(tasks, [one for one in steps if one.action not in kept], report)
 
 
 def _note_leftovers(plan: "ImportPlan", options: "ImportOptions") -> None:
-    from dts_tools.cli.views.console import print_note
-
     if options.prune and not plan.prune:
         print_note("Nothing is deleted, because --prune needs a crontab whose lines can all be imported.")
     if plan.leftovers and not plan.prune:

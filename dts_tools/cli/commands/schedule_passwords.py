@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING
 import click
 
 from dts_tools.cli.commands.schedule_storing import join_names
+from dts_tools.output.console import on_terminal, print_note
 
 if TYPE_CHECKING:
-    from common.domain.schedules.crontab import CrontabEntry
-    from common.domain.schedules.crontab_passwords import Passwords
-    from common.domain.schedules.crontab_plan import ImportPlan
+    from dts_tools.crontab.parsing import CrontabEntry
+    from dts_tools.crontab.passwords import Passwords
+    from dts_tools.crontab.plan import ImportPlan
 
 
 def with_secrets(
@@ -31,8 +32,6 @@ def with_secrets(
 
 def printable(plan: "ImportPlan", passwords: "Passwords", chosen: Sequence[str]) -> "ImportPlan":
     """Return the plan for --dry-run. A terminal gets names of secrets; other programs need the schedules whole."""
-    from dts_tools.cli.views.console import on_terminal, print_note
-
     variables = {one.variable for one in passwords.found} - set(chosen)
     if not variables:
         return plan
@@ -46,8 +45,6 @@ def printable(plan: "ImportPlan", passwords: "Passwords", chosen: Sequence[str])
 
 def note_passwords(ctx: click.Context, passwords: "Passwords", chosen: Sequence[str]) -> None:
     """Name the passwords that stay in the schedules, and print the commands that turn them into secrets."""
-    from dts_tools.cli.views.console import print_note
-
     left = [one for one in passwords.found if one.variable not in chosen]
     if not left:
         return

@@ -5,11 +5,12 @@ from typing import Any
 
 import click
 
+from common.domain.errors import InvalidSchedule
 from common.domain.schedules.schedule import Timetable
 from common.domain.schedules.timing import format_time
 from common.service.schedule_documents import preview_document, preview_of
-from dts_tools.cli.views.console import on_terminal, print_note, print_table
 from dts_tools.cli.views.schedule import print_warnings, skipped_days
+from dts_tools.output.console import on_terminal, print_note, print_table
 
 MOST_BY_API = 100
 
@@ -29,7 +30,6 @@ def print_preview(ctx: click.Context, timetable: Timetable, after: int, count: i
 
 
 def _asked(ctx: click.Context, timetable: Timetable, after: int, count: int) -> dict[str, Any]:
-    from common.domain.errors import InvalidSchedule
     from dts_client.http import Refused
     from dts_client.schedules import PATH
     from dts_tools.cli.connection import open_connection

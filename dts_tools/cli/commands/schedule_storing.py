@@ -3,14 +3,20 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
+from common.domain.batches import batches
+from common.domain.errors import InvalidSchedule, InvalidTask, NotAllowed, Unanswered, Unavailable
+from common.domain.status import Answer
+from dts_tools.cli.errors import Refused
 from dts_tools.cli.options import PairType
+from dts_tools.output.console import print_json, print_note, print_table, waiting
 
 if TYPE_CHECKING:
     from common.domain.schedules.schedule import Schedule, Timetable
+    from common.service.documents import Agents
     from common.service.tasks import Tasks
 
 BY = "cli"
@@ -27,11 +33,16 @@ _calendar_option = click.option("--calendar", metavar="NAME", help="Only on this
 _workday_option = click.option(
     "--workday", type=int, metavar="N", help="With --calendar: only on this working day of a month; -1 is the last."
 )
+_day_off_option = click.option(
+    "--on-day-off",
+    type=click.Choice(["skip", "next", "previous"]),
+    help="With --calendar: skip a run on a day off, or move it to that working day.  [default: skip]",
+)
 
 
 def calendar_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add --calendar and --workday."""
-    return _calendar_option(_workday_option(command))
+    """Add --calendar, --workday and --on-day-off."""
+    return _calendar_option(_workday_option(_day_off_option(command)))
 
 
 def changed_fields(schedule: "Schedule", stored: dict[str, Any]) -> list[str]:
@@ -39,7 +50,6 @@ def changed_fields(schedule: "Schedule", stored: dict[str, Any]) -> list[str]:
 
     The values of a receiver's headers don't count, because servers never show them.
     """
-    from common.domain.errors import InvalidSchedule
     from common.domain.notify_headers import hide_headers
     from common.domain.schedules.files import schedule_from_document
 
@@ -66,9 +76,7 @@ def all_schedules(schedules: "Tasks") -> list[dict[str, Any]]:
 
 def stored_or_none(ctx: click.Context, redis_url: str | None) -> list[dict[str, Any]] | None:
     """Return all schedules for a dry run, which also works without a server: then print a warning and return None."""
-    from common.domain.errors import NotAllowed, Unavailable
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.views.console import print_note
 
     try:
         with open_connection(ctx, redis_url) as place:
@@ -80,8 +88,6 @@ def stored_or_none(ctx: click.Context, redis_url: str | None) -> list[dict[str, 
 
 def put(schedules: "Tasks", schedule_id: str, schedule: "Schedule") -> Done:
     """Create or change a schedule, and say what was done."""
-    from dts_tools.cli.errors import Refused
-
     before = schedules.schedule(schedule_id)
     changed = schedules.put_schedule(schedule_id, schedule, BY)
     if not changed.answer.done:
@@ -109,11 +115,9 @@ class Report:
 
 def put_all(tasks: "Tasks", wanted: Sequence[tuple[str, "Schedule"]], report: Report) -> None:
     """Create or change schedules in order, many with each request. Raises the error of the first that is refused."""
-    from common.domain.errors import InvalidTask
     from dts_client.http import Refused
 
-    for start in range(0, len(wanted), BATCH):
-        batch = wanted[start : start + BATCH]
+    for batch in batches(wanted, BATCH):
         report.sent = [schedule_id for schedule_id, _ in batch]
         try:
             stored = tasks.put_schedules(batch, BY)["schedules"]
@@ -128,12 +132,10 @@ def put_all(tasks: "Tasks", wanted: Sequence[tuple[str, "Schedule"]], report: Re
 
 def delete_all(tasks: "Tasks", schedule_ids: Sequence[str], report: Report) -> None:
     """Delete schedules, many with each request. Raises InvalidSchedule if one belongs to a job."""
-    from common.domain.errors import InvalidTask
-    from common.domain.status import Answer
     from dts_client.http import Refused
 
-    for start in range(0, len(schedule_ids), BATCH):
-        batch = report.sent = schedule_ids[start : start + BATCH]
+    for batch in batches(schedule_ids, BATCH):
+        report.sent = batch
         try:
             answers = tasks.delete_schedules(batch, BY)
             gone = [one for one, answer in zip(batch, answers, strict=True) if answer is not Answer.FENCED]
@@ -153,9 +155,6 @@ def reporting(schedule_ids: Sequence[str], *, as_json: bool) -> Iterator[Report]
 
     If a request fails or is interrupted, this says which schedules are done and which not.
     """
-    from common.domain.errors import Unanswered
-    from dts_tools.cli.views.console import print_note, waiting
-
     total = len(schedule_ids)
     line: AbstractContextManager[Callable[..., None]]
     line = nullcontext(lambda *_: None) if as_json else waiting(f"0 of {total} schedules are done")
@@ -183,7 +182,6 @@ def reporting(schedule_ids: Sequence[str], *, as_json: bool) -> Iterator[Report]
 
 def show(done: Iterable[Done], *, as_json: bool) -> None:
     """Print what was done with each schedule."""
-    from dts_tools.cli.views.console import print_json, print_table
     from dts_tools.cli.views.schedule import next_of, print_warnings
 
     done = list(done)
@@ -199,22 +197,30 @@ def show(done: Iterable[Done], *, as_json: bool) -> None:
 def warn_of_days(timetables: Iterable["Timetable"]) -> None:
     """Warn about cron expressions that mean other days of the week in the system that they seem to come from."""
     from common.domain.schedules.cron_syntax import dialect_warning
-    from dts_tools.cli.views.console import print_note
 
     for warning in dict.fromkeys(dialect_warning(text) for one in timetables for text in one.expressions):
         if warning:
             print_note(f"warning: {warning}")
 
 
+def warn_of_functions(schedules: Iterable["Schedule"], option: str) -> None:
+    """Warn about shell commands that look like the name of a Python function. `option` makes them one."""
+    from common.domain.function_names import function_warning, tasks_by_path
+
+    for schedule in schedules:
+        for task in tasks_by_path(schedule.task, schedule.workflow).values():
+            if warning := function_warning(task, option):
+                print_note(f"warning: {warning}")
+
+
 def warn_of_machines(tasks: "Tasks", schedule: "Schedule") -> None:
     """Warn if the schedule's task may run on any of several machines, or if no agent has its labels."""
     from common.domain.workflows.expansion import AGENT_LABEL
     from common.service.documents import placement_warning
-    from dts_tools.cli.views.console import print_note
 
     if schedule.task is None:
         return
-    agents = tasks.agents()
+    agents = cast("Agents", tasks.agents())
     # An agent that is down for a moment counts, too.
     hosts = sorted({host for one in agents if (host := one.get("host") or (not one["stopped"] and one["seenOn"]))})
     if warning := placement_warning(schedule.task, agents):

@@ -1,22 +1,54 @@
-"""What `dts schedule import` adds if the agents are of stage 5: the crontab's users, and `wait`. Internal."""
+"""What `dts schedule import` adds if the agents are of stage 5: the crontab's users, and AS_IN_CRON. Internal."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from common.domain.errors import InvalidSchedule, InvalidTask
+from dts_tools.cli.commands.schedule_storing import Report, put_all
+from dts_tools.output.console import print_note
+
 if TYPE_CHECKING:
-    from common.domain.schedules.crontab import CrontabEntry
-    from common.domain.schedules.crontab_plan import ImportOptions, ImportPlan, ImportStep
+    from common.service.tasks import Tasks
+    from dts_tools.crontab.parsing import CrontabEntry
+    from dts_tools.crontab.plan import ImportOptions, ImportPlan, ImportStep
 
 
-def for_agents(options: "ImportOptions", agents: Sequence[Mapping[str, Any]]) -> "ImportOptions":
-    """Return the options with the defaults that suit these agents."""
+def for_agents(
+    options: "ImportOptions", agents: Sequence[Mapping[str, Any]], *, storing: bool = False
+) -> "ImportOptions":
+    """Return the options with the defaults that suit these agents. `storing`: without agents, `put_lines` decides."""
     from common.domain.versions import WAIT
 
     live = [one for one in agents if one["state"] != "gone"]
     # The API of an earlier release lists no `users`, and does not know that its agents lack `wait`.
-    wait = bool(live) and all("users" in one and WAIT not in one["lacks"] for one in live)
+    wait = bool(live or storing) and all("users" in one and WAIT not in one["lacks"] for one in live)
     return replace(options, new_users=any(one.get("joined") or one.get("users") for one in agents), new_wait=wait)
+
+
+def put_lines(tasks: "Tasks", steps: Sequence["ImportStep"], report: Report) -> None:
+    """Store the schedules of these steps. New ones lose the fields of AS_IN_CRON that the system refuses.
+
+    Only a try shows what all schedulers and task-managers take. An error with another cause comes with every try.
+    """
+    from dts_tools.crontab.stage5_fields import AS_IN_CRON, OF_0_5, with_fields_of
+
+    wanted = {step.schedule_id: step.schedule for step in steps}
+    new = [step.schedule_id for step in steps if step.action == "create" and step.schedule.start_by_next]
+    for fields in (AS_IN_CRON, OF_0_5, {}):
+        wanted |= {name: with_fields_of(wanted[name], fields) for name in new}
+        try:
+            put_all(tasks, list(wanted.items()), report)
+            break
+        except (InvalidSchedule, InvalidTask):
+            wanted = {name: schedule for name, schedule in wanted.items() if name not in report.done}
+            if not (fields and new and next(iter(wanted)) == new[0]):
+                raise
+    if fields is OF_0_5:
+        print_note(
+            "warning: a process of the server is too old for maxLost and startByNext. Unlike in cron, a run may start "
+            "again after a reboot, and runs may pile up. `dts docs crontab` says how to add them after the upgrade"
+        )
 
 
 def user_of(step: "ImportStep") -> str:
@@ -26,8 +58,6 @@ def user_of(step: "ImportStep") -> str:
 
 def note_users(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
     """Say which users the agents must list, or how to keep the users."""
-    from dts_tools.cli.views.console import print_note
-
     steps = [step for step in plan.steps if step.action != "refuse"]
     if users := sorted(set(filter(None, map(user_of, steps)))):
         print_note(f"The jobs keep their users. Their agents must be root, with DTS_USERS={','.join(users)}")

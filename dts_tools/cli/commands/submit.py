@@ -6,8 +6,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.errors import DtsError
+from common.domain.status import Answer, Status
+from dts_tools.cli.errors import Refused
 from dts_tools.cli.notify_options import notify_options
 from dts_tools.cli.options import SECONDS, TASK_ID, PairType, json_option, only_once, tasks_option
+from dts_tools.output.console import print_json, print_line, print_note
 
 if TYPE_CHECKING:
     from dts_client.status import Submitted
@@ -40,6 +44,7 @@ if TYPE_CHECKING:
 )
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
 @click.option("--user", metavar="NAME", help="Run it as this user, on an agent that lists it in DTS_USERS (stage 5).")
+@click.option("--sandbox", is_flag=True, help="Run it in a sandbox; see `dts docs sandbox` (stage 5).")
 @click.option(
     "--dependencies",
     type=click.Choice(["inline"], case_sensitive=False),
@@ -88,6 +93,12 @@ if TYPE_CHECKING:
     "--on-agent-lost",
     type=click.Choice(["requeue", "fail", "wait"], case_sensitive=False),
     help="If its agent is lost: run it again (default), fail, or let it go on and wait for the agent (stage 5).",
+)
+@click.option(
+    "--max-lost",
+    type=int,
+    metavar="N",
+    help="Fail when its agent was lost or stopped N times. With 1, only a retry starts it again (stage 5).",
 )
 @click.option(
     "--label", "labels", type=PairType(), multiple=True, help="Run it only on agents with this label (repeatable)."
@@ -163,7 +174,6 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
     """
     from common.clock import SystemClock
     from common.domain.ids import IdGenerator
-    from common.domain.status import Answer
     from dts_tools.cli.resubmission import note_repeat, reporting_stored
     from dts_tools.cli.sending import open_for, send
     from dts_tools.cli.submission import fields_of
@@ -190,9 +200,6 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
 
 def _warn(place: "TaskConnection", task_id: str, warning: str) -> None:
     """Print a warning if no agent can run the task now: it is stored, and waits."""
-    from common.domain.errors import DtsError
-    from dts_tools.cli.views.console import print_note
-
     with suppress(DtsError):
         decision = place.tasks.explain(task_id) or {}
         if "hold" in decision:
@@ -202,10 +209,6 @@ def _warn(place: "TaskConnection", task_id: str, warning: str) -> None:
 
 
 def _refuse(submitted: "Submitted", *, as_json: bool) -> None:
-    from common.domain.status import Answer
-    from dts_tools.cli.errors import Refused
-    from dts_tools.cli.views.console import print_json
-
     if submitted.answer.done:
         return
     if as_json:
@@ -221,9 +224,6 @@ def _refuse(submitted: "Submitted", *, as_json: bool) -> None:
 
 
 def _print_id(place: "TaskConnection", submitted: "Submitted", *, as_json: bool) -> None:
-    from common.domain.status import Answer, Status
-    from dts_tools.cli.views.console import print_json, print_line, print_note
-
     task_id, status = submitted.task_id, Status.PENDING
     if submitted.answer is Answer.SAME:
         task = place.tasks.get(task_id)
@@ -239,7 +239,6 @@ def _print_id(place: "TaskConnection", submitted: "Submitted", *, as_json: bool)
 def watch_task(place: "TaskConnection", submitted: "Submitted", *, encoding: str, follow: bool, as_json: bool) -> int:
     """Wait until the task has ended, print its output, or the task as JSON, and return the exit code."""
     from dts_tools.cli.api_task import json_of
-    from dts_tools.cli.views.console import print_json, print_note
     from dts_tools.cli.views.output import TaskOutput
     from dts_tools.cli.waiting import (
         exit_for,

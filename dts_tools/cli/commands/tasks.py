@@ -6,10 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from common.domain.errors import Unavailable
+from common.domain.errors import DtsError, Unavailable
+from common.domain.status import Status
 from dts_tools.cli.commands.audit import MOMENT
-from dts_tools.cli.exit_codes import ExitCode
+from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import STATUS, TASK_ID, PairType, json_option, tasks_option
+from dts_tools.output.console import on_terminal, print_details, print_json, print_line, print_note, print_table
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.domain.query import Query
@@ -77,8 +80,6 @@ def get(
         return
     from dts_tools.cli.api_task import json_of
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.errors import NotFound
-    from dts_tools.cli.views.console import print_details, print_json, print_line, print_table
     from dts_tools.cli.views.decision import decision_details
     from dts_tools.cli.views.task import TIMELINE, history_rows, task_details
 
@@ -119,6 +120,7 @@ def get(
 @click.option("--since", type=MOMENT, help="Only tasks from this time on: 30d, 12h, 30m or 2026-11-07T03:00.")
 @click.option("--until", type=MOMENT, help="Only tasks up to this time.")
 @click.option("--grep", metavar="TEXT", help="Only tasks with this text in their output; not a pattern, in any case.")
+@click.option("--quick", is_flag=True, help="With --grep: search only the beginning and end of archived logs.")
 @click.option("--oldest-first", is_flag=True, help="Oldest first instead of newest first.")
 @click.option("-l", "--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, help="At most so many.")
 @click.option("--cursor", default="", help="Continue a list; the last page printed this value.")
@@ -130,8 +132,8 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
     In a pipe the columns are: id, status, name, type, attempt, agent, created, run time in seconds.
 
-    --grep searches the first 512 bytes and the last 2 KiB of each attempt's output, and adds the matching line as the
-    last column. A search that takes more than a second prints what it has found, and a cursor to continue it.
+    --grep searches all stored output of each attempt, and adds the matching line as the last column. After ten
+    seconds it prints what it has found, and on stderr a cursor to continue the search.
 
     \b
     Examples:
@@ -144,18 +146,20 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
       dts list --json | jq -r '.tasks[].taskId'
 
     \b
-    Exit codes: 0 listed, even if there is none · 2 invalid cursor or text · 5 no server
+    Exit codes: 0 listed, even if there is none · 2 invalid cursor or text · 5 no server · 6 --grep can't read a log
     """
     from dts_tools.cli.api_task import json_of
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.views.console import on_terminal, print_json, print_note, print_table
     from dts_tools.cli.views.task import ROW, task_row
 
+    if options["quick"] and options["grep"] is None:
+        raise click.UsageError("--quick needs --grep TEXT.")
     with open_tasks(ctx, options["redis_url"]) as place:
         if options["grep"] is not None:
             from dts_tools.cli.commands.grep import list_matches
 
-            list_matches(place, options["grep"], _query(options), options)
+            if not list_matches(place, options["grep"], _query(options), options):
+                ctx.exit(ExitCode.INCOMPLETE)
             return
         tasks, cursor, error = _list_page(place, _query(options), options["limit"], options["cursor"])
         now = place.clock.time()
@@ -172,9 +176,8 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
 
 def _query(options: Mapping[str, Any]) -> "Query":
-    from common.domain.job_patterns import checked_patterns
     from common.domain.query import Query
-    from common.domain.status import Status
+    from common.domain.stage5.job_patterns import checked_patterns
 
     try:
         patterns = checked_patterns(options["jobs"]) if options["jobs"] else ()
@@ -268,8 +271,6 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
 
 def _held_back(place: "TaskConnection", task_ids: Sequence[str]) -> dict[str, str]:
     """Return the reason for those of these refused tasks that have ended themselves."""
-    from common.domain.errors import DtsError
-
     reasons = {}
     with suppress(DtsError):
         for task_id in task_ids:
@@ -282,9 +283,6 @@ def _held_back(place: "TaskConnection", task_ids: Sequence[str]) -> dict[str, st
 
 def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
     """Name the workflows of these retried tasks that can't succeed without more retries."""
-    from common.domain.errors import DtsError
-    from dts_tools.cli.views.console import print_note
-
     seen: set[str] = set()
     # The retry is stored, so this advice must not fail the command.
     with suppress(DtsError):
@@ -306,8 +304,11 @@ def _note_rest(place: "TaskConnection", task_ids: Sequence[str]) -> None:
 
 def _unsuccessful_tasks(members: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return the names of a workflow's tasks that failed, were cancelled, or were skipped because of that."""
-    ended = [one for one in members if one["status"] in ("FAILED", "CANCELLED")]
-    return [one["name"] for one in ended if one["error"] != "skipped: no task that it needs failed"]
+    handlers = {one["name"]: one["needs"] for one in members if one["skipped"] and one["when"] == "failure"}
+    fine = {one["name"] for one in members if one["status"] == "SUCCESS"}
+    while unneeded := {name for name in handlers.keys() - fine if fine.issuperset(handlers[name])}:
+        fine |= unneeded
+    return [one["name"] for one in members if one["status"] in ("FAILED", "CANCELLED") and one["name"] not in fine]
 
 
 def _each(
@@ -325,7 +326,6 @@ def _each(
     `reasons` has more exact texts for some ids. `ask` may add to it.
     """
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.views.console import print_json, print_table
 
     with open_tasks(ctx, redis_url) as place:
         answers = ask(place)

@@ -8,6 +8,7 @@ import click
 
 from dts_tools.cli.commands.demo import LANGUAGES
 from dts_tools.cli.errors import CommandError
+from dts_tools.output.console import colour_wanted
 
 if TYPE_CHECKING:
     from dts_tools.tiny.playground import Playground
@@ -23,7 +24,7 @@ def tiny(stage: str, name: str | None, by_hand: bool, lang: str | None) -> None:
 
     It starts private servers on this machine, shows the output of each process with its name, and reads commands:
     submit tasks, look into the servers, and kill, freeze or start a process. Ctrl-C stops everything and deletes the
-    data. Stages 2 to 4 need ZooKeeper or Kafka: run `dts infra install` once.
+    data. Stages 2 to 4 need ZooKeeper or Kafka: run `dts infra install --only zookeeper,kafka` once.
 
     \b
     Examples:
@@ -36,11 +37,12 @@ def tiny(stage: str, name: str | None, by_hand: bool, lang: str | None) -> None:
     5 a server, its jars or Java is missing · 130 a show was interrupted.
     """
     from dts_tools.cli.views.cluster import signals_as_interrupt, translating_errors
-    from dts_tools.cli.views.console import colour_wanted
     from dts_tools.demo.engine.texts import language_of, load
+    from dts_tools.learning_path.directions import language_option, what_next
+    from dts_tools.learning_path.steps import PathStep
     from dts_tools.tiny.playground import Mistake, playground
     from dts_tools.tiny.screen import Screen
-    from dts_tools.tiny.shows import Player, shows_of
+    from dts_tools.tiny.shows import TOUR, Player, shows_of
     from dts_tools.tiny.versions import VERSIONS
 
     shows = shows_of(int(stage))
@@ -48,7 +50,8 @@ def tiny(stage: str, name: str | None, by_hand: bool, lang: str | None) -> None:
         raise click.BadParameter(f"stage {stage} has {', '.join(shows)}.", param_hint="--show")
     if name and by_hand:
         raise click.UsageError("Give either --show or --by-hand.")
-    screen, texts = Screen(colour=colour_wanted(sys.stdout)), load("dts_tools.tiny", lang or language_of())
+    language = lang or language_of()
+    screen, texts = Screen(colour=colour_wanted(sys.stdout)), load("dts_tools.tiny", language)
     try:
         with translating_errors(), signals_as_interrupt(), playground(VERSIONS[int(stage)], screen, texts) as running:
             if name:
@@ -59,9 +62,15 @@ def tiny(stage: str, name: str | None, by_hand: bool, lang: str | None) -> None:
     except Mistake as mistake:
         raise CommandError(str(mistake)) from None
     screen.say("\n" + texts(f"shown.{stage}.{name}" if name else "stopped"), bold=True)
+    screen.say("\n" + texts("faults"))
+    for fault in shows:
+        if fault not in (TOUR, name):
+            screen.say(f"  dts tiny {stage} --show {fault}{language_option(language)}")
+    screen.say(what_next(PathStep(int(stage), "tiny"), language), bold=True)
 
 
 def _converse(running: "Playground", *, by_hand: bool) -> None:
+    from dts_tools.learning_path.directions import source_path
     from dts_tools.tiny.prompt import Prompt
     from dts_tools.tiny.shows import TOUR, shows_of
 
@@ -70,7 +79,7 @@ def _converse(running: "Playground", *, by_hand: bool) -> None:
         introduction = prompt.by_hand()
     else:
         running.start_all([program.name for program in version.programs])
-        files = dict.fromkeys(f"  {program.file}" for program in version.programs)
+        files = dict.fromkeys(f"  {source_path(program.file)}" for program in version.programs)
         tour = [f"`{step.command}`" for step in shows_of(version.stage)[TOUR].steps if step.command]
         introduction = "\n".join((texts("files"), *files, texts("next", commands=", ".join(tour))))
     screen.say(f"\n{texts('commands')}\n{prompt.help()}\n\n{introduction}\n")

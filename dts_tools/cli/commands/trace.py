@@ -6,7 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.domain.errors import Unavailable
+from common.domain.text import as_utf8
+from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import TASK_ID, json_option, tasks_option
+from dts_tools.output.console import print_json, print_note
 
 if TYPE_CHECKING:
     from dts_tools.cli.task_trace import LogSource, TraceEvent
@@ -43,9 +47,7 @@ def trace(ctx: click.Context, task_id: str, paths: Sequence[str], as_json: bool,
     \b
     Exit codes: 0 shown · 2 a log can't be read · 3 the task was not found · 5 no server, and no log has the task
     """
-    from dts_tools.cli.errors import NotFound
     from dts_tools.cli.task_trace import sort_events, source_for
-    from dts_tools.cli.views.console import print_json
     from dts_tools.cli.views.trace import document_of, show
 
     sources = [source_for(path) for path in paths] if paths else _logs_here()
@@ -65,10 +67,8 @@ def _history(
     ctx: click.Context, redis_url: str | None, task_id: str, logged: Sequence["TraceEvent"]
 ) -> list["TraceEvent"]:
     """Return the stored history, or nothing if the store is away and logs exist. Raises Unavailable without both."""
-    from common.domain.errors import Unavailable
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.task_trace import history_events
-    from dts_tools.cli.views.console import print_note
 
     try:
         with open_connection(ctx, redis_url) as place:
@@ -98,7 +98,6 @@ def _logs_here() -> list["LogSource"]:
 
 
 def _events_in(source: "LogSource", task_id: str) -> Iterator["TraceEvent"]:
-    from common.domain.text import as_utf8
     from dts_tools.cli.task_trace import log_events
 
     with _opened(source.path) as file:
@@ -110,8 +109,6 @@ def _opened(path: str) -> Any:
 
 
 def _note_missing(sources: Sequence["LogSource"], logged: Sequence["TraceEvent"]) -> None:
-    from dts_tools.cli.views.console import print_note
-
     if not sources:
         print_note("No logs were read, because nothing started by `dts up` runs here. Give logs with --log FILE.")
     elif not logged:

@@ -5,12 +5,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from dts_tools.cli.commands.demo import LANGUAGES, complete_stage
-from dts_tools.cli.exit_codes import ExitCode
+from common.domain.errors import Unavailable
+from dts_tools.cli.commands.demo import LANGUAGES, complete_stage, scenario_of
+from dts_tools.cli.errors import print_error
 from dts_tools.cli.options import json_option, server_option
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
-    from dts_tools.demo.terminal.attach import AttachedSystem
+    from dts_tools.demo.engine.observer import AttachedSystem
     from dts_tools.lab.stages import StageSpec
 
 
@@ -40,13 +42,10 @@ def verify(
     Exit codes: 0 all claims are true · 1 a claim is false · 2 the check could not run: nothing runs, another stage
     runs, no agent is live, Redis can't be reached, all slots are in use, or there is no such stage.
     """
-    from common.domain.errors import Unavailable
-    from dts_tools.cli.commands.demo import scenario_of
-    from dts_tools.cli.errors import print_error
+    from dts_tools.cli.attach import attached
     from dts_tools.cli.views.cluster import translating_errors
-    from dts_tools.cli.views.reporters import make_reporter
     from dts_tools.demo.engine.texts import language_of
-    from dts_tools.demo.terminal.attach import attached
+    from dts_tools.demo.terminal.reporters import make_reporter
     from dts_tools.demo.terminal.verifier import Verifier
 
     with translating_errors():

@@ -5,7 +5,7 @@ import click
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import api_option, json_option
 from dts_tools.cli.sso import local_time
-from dts_tools.cli.views.console import print_details, print_json
+from dts_tools.output.console import print_details, print_json
 
 
 @click.command(short_help="Show who you are for the server, and your role.")

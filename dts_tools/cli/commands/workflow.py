@@ -6,8 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from dts_tools.cli.exit_codes import ExitCode
+from common.domain.status import Answer, Status
+from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.output.console import on_terminal, print_json, print_line, print_note, print_table, status_cell, waiting
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.domain.workflows.workflow import Workflow
@@ -70,14 +73,11 @@ def submit(
       4 refused: the id is taken, or the queue is full · 5 no server
     """
     from common.domain.ids import IdGenerator
-    from common.domain.status import Answer
     from common.domain.workflows.files import parse_workflow
     from common.domain.workflows.workflow import check_id
     from common.domain.yaml_files import read_file
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.errors import Refused
     from dts_tools.cli.resubmission import reporting_stored, submit_with_retries
-    from dts_tools.cli.views.console import print_json, print_line, print_note
 
     wanted = parse_workflow(*read_file(file))
     given_id = check_id(workflow_id) if workflow_id else wanted.workflow_id
@@ -126,7 +126,6 @@ def list_workflows(ctx: click.Context, limit: int, as_json: bool, redis_url: str
     Exit codes: 0 listed, even if there is none · 5 no server
     """
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.views.console import on_terminal, print_json, print_note, print_table
     from dts_tools.cli.views.workflow import ROW, workflow_row
 
     found: list[dict[str, Any]] = []
@@ -164,7 +163,6 @@ def show(ctx: click.Context, workflow_id: str, as_json: bool, redis_url: str | N
     Exit codes: 0 shown, whatever its status · 3 there is none of that id · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.views.console import print_json
     from dts_tools.cli.views.workflow import show_workflow
 
     with open_tasks(ctx, redis_url) as place:
@@ -190,10 +188,7 @@ def cancel(ctx: click.Context, workflow_id: str, always: bool, redis_url: str | 
     \b
     Exit codes: 0 cancelled, or requested · 3 there is none of that id · 4 it had ended already · 5 no server
     """
-    from common.domain.status import Answer, Status
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.errors import Refused
-    from dts_tools.cli.views.console import print_note
 
     with open_connection(ctx, redis_url) as place:
         found = require_workflow(place, workflow_id)
@@ -226,10 +221,7 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
     Exit codes: 0 it runs again · 3 there is none of that id · 4 nothing has failed, or a clean-up has not ended
       5 no server
     """
-    from common.domain.status import Answer
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.errors import Refused
-    from dts_tools.cli.views.console import print_line, print_note
 
     with open_connection(ctx, redis_url) as place:
         if everything:
@@ -253,8 +245,6 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
 
 def require_workflow(place: "TaskConnection", workflow_id: str) -> dict[str, Any]:
     """Return the workflow. Raises NotFound."""
-    from dts_tools.cli.errors import NotFound
-
     found = place.tasks.workflow(workflow_id)
     if found is None:
         raise NotFound(f"there is no workflow {workflow_id!r}. `dts workflow list` shows the existing ones")
@@ -265,7 +255,6 @@ def _preview(workflow_id: str | None, wanted: "Workflow", *, as_json: bool) -> N
     """Print the workflow as it would be stored, without the values of its notifications' headers."""
     from common.domain.notify_headers import hide_headers
     from common.domain.yaml_files import yaml_text
-    from dts_tools.cli.views.console import print_json, print_note
 
     fields = {**({"workflowId": workflow_id} if workflow_id else {}), **hide_headers(wanted.document())}
     if as_json:
@@ -277,8 +266,6 @@ def _preview(workflow_id: str | None, wanted: "Workflow", *, as_json: bool) -> N
 
 def print_agents(each: dict[str, dict[str, Any]]) -> None:
     """Print which agents got a task of their own, and which did not."""
-    from dts_tools.cli.views.console import print_note
-
     for name, one in each.items():
         print_note(f"{name} runs on {len(one['agents'])} agents: {', '.join(one['agents'])}")
         for agent, why in one["leftOut"].items():
@@ -288,8 +275,6 @@ def print_agents(each: dict[str, dict[str, Any]]) -> None:
 @contextmanager
 def noting_workflow_continues(workflow_id: str) -> Iterator[None]:
     """If the user stops waiting, print that the workflow continues."""
-    from dts_tools.cli.views.console import print_note
-
     try:
         yield
     except KeyboardInterrupt:
@@ -302,10 +287,8 @@ def noting_workflow_continues(workflow_id: str) -> Iterator[None]:
 
 def watch_workflow(place: "TaskConnection", workflow_id: str, *, as_json: bool) -> int:
     """Wait until the workflow has ended and show it. Returns the exit code."""
-    from common.domain.status import Status
     from dts_client.workflows import last_to_end
     from dts_tools.cli.approval_notes import ApprovalNotes
-    from dts_tools.cli.views.console import print_json, print_note, status_cell, waiting
     from dts_tools.cli.views.workflow import progress_of, show_workflow
     from dts_tools.cli.watcher import TaskWatcher
 

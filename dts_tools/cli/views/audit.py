@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from dts_tools.cli.views.console import Cell, print_line
+from dts_tools.output.console import Cell, print_line
 
 COLUMNS = ("at", "user", "address", "verb", "ids", "refused", "times", "request")
 SHOWN = 3

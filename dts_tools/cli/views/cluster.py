@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from dts_tools.cli.errors import CommandError
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.interrupts import interrupt
-from dts_tools.cli.views.console import Cell, many_lines, on_terminal, print_line, print_note, print_table, terminal
+from dts_tools.output.console import Cell, many_lines, on_terminal, print_line, print_note, print_table, terminal
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from dts_tools.lab.cluster.cluster import Cluster

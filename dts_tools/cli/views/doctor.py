@@ -4,18 +4,10 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from dts_tools.cli.views.console import (
-    Cell,
-    on_terminal,
-    print_details,
-    print_json,
-    print_line,
-    print_note,
-    print_table,
-)
 from dts_tools.doctor.report import Report
 from dts_tools.doctor.rules import Finding
 from dts_tools.doctor.verdicts import CheckResult, Verdict
+from dts_tools.output.console import Cell, on_terminal, print_details, print_json, print_line, print_note, print_table
 
 SHOWN = 20
 """How many findings are shown on a terminal."""

@@ -3,18 +3,10 @@
 from collections.abc import Iterator
 from typing import Any
 
-from dts_tools.cli.views.console import (
-    Cell,
-    on_terminal,
-    print_details,
-    print_json,
-    print_line,
-    print_note,
-    print_table,
-)
 from dts_tools.doctor.history.checker import InvariantResult
 from dts_tools.doctor.history.invariants import Violation
 from dts_tools.doctor.history.store_scan import HistoryReport
+from dts_tools.output.console import Cell, on_terminal, print_details, print_json, print_line, print_note, print_table
 
 SHOWN = 20
 """How many violations are shown on a terminal."""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from dts_tools.cli.views.cluster import STATE_STYLES
 from dts_tools.cli.views.cluster import record as member_record
-from dts_tools.cli.views.console import Cell, print_json, print_line, print_note, print_table, terminal
+from dts_tools.output.console import Cell, print_json, print_line, print_note, print_table, terminal
 
 if TYPE_CHECKING:
     from dts_tools.lab.cluster.cluster import Cluster

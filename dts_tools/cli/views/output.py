@@ -5,7 +5,7 @@ from codecs import getincrementaldecoder
 
 from common.domain.output import as_bytes
 from common.domain.terminal import TerminalFilter
-from dts_tools.cli.views.console import colour_wanted, on_terminal
+from dts_tools.output.console import colour_wanted, on_terminal
 
 
 class TaskOutput:

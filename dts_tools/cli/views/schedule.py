@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from common.domain.schedules.summary import command_of
-from dts_tools.cli.views.console import Cell, on_terminal, print_note, print_table, status_cell
+from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
 
 COUNTS = ("fired", "skipped", "missed")
 _OUTCOMES = {"fired": "green", "skipped": "yellow", "missed": "bold red"}
@@ -27,6 +27,8 @@ def when_of(schedule: Mapping[str, Any]) -> str:
 def _days_of(schedule: Mapping[str, Any]) -> str:
     if not schedule.get("calendar"):
         return ""
+    if schedule.get("onDayOff") in ("next", "previous"):
+        return f" or the {schedule['onDayOff']} working day of {schedule['calendar']}"
     days = f"working day {schedule['workday']}" if schedule.get("workday") else "working days"
     return f" on {days} of {schedule['calendar']}"
 
@@ -46,11 +48,13 @@ def print_warnings(schedule: Mapping[str, Any], prefix: str = "") -> None:
 
 
 def result_of(schedule: Mapping[str, Any]) -> Cell:
-    """Return the status of the schedule's last run that has ended, "missed", or "-"."""
+    """Return the status of the schedule's last run that has ended, "stuck", "missed", or "-"."""
+    if "stuck" in schedule:
+        return Cell("stuck", "bold red")
     last = schedule.get("lastResult") or {}
     if last.get("outcome") == "missed":
         return Cell("missed", _OUTCOMES["missed"])
-    return status_cell(last.get("status") or "-")
+    return status_cell(last.get("status") or "-", last.get("warnings"))
 
 
 def print_schedules(schedules: Iterable[Mapping[str, Any]]) -> None:
@@ -70,8 +74,7 @@ def print_schedules(schedules: Iterable[Mapping[str, Any]]) -> None:
 def schedule_details(schedule: Mapping[str, Any]) -> Iterator[tuple[str, Cell | str]]:
     """Yield names and values, the most important first."""
     yield "schedule", schedule["scheduleId"]
-    if schedule["trouble"]:
-        yield "trouble", Cell(str(schedule["trouble"]), "bold red")
+    yield from ((name, Cell(str(schedule[name]), "bold red")) for name in ("trouble", "stuck") if schedule.get(name))
     yield "when", f"{when_of(schedule)}: {schedule['words']}"
     yield "command", command_of(schedule)
     if schedule.get("ownedByJob"):
@@ -81,6 +84,7 @@ def schedule_details(schedule: Mapping[str, Any]) -> Iterator[tuple[str, Cell | 
     yield from _times(schedule)
     yield "overlap", str(schedule["overlap"])
     yield "catch up", str(schedule["catchUp"])
+    yield from [("start by", "the next time")] if schedule.get("startByNext") else []
     if schedule.get("lateAfter"):
         yield "late after", f"{schedule['lateAfter']:.15g} s"
     yield "runs", "  ".join(f"{schedule[name]} {name}" for name in COUNTS)
@@ -104,7 +108,7 @@ def run_of(run: Mapping[str, Any]) -> tuple[Cell | str, ...]:
     """Return a row for the table of last runs."""
     time = str(run["time"]) if not run.get("until") else f"{run['time']} to {run['until']} ({run['count']})"
     outcome = str(run["outcome"])
-    status = status_cell(run["status"]) if run.get("status") else ""
+    status = status_cell(run["status"], run.get("warnings")) if run.get("status") else ""
     return (
         time,
         Cell(

@@ -7,9 +7,10 @@ from typing import Any
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
 from common.domain.task_limits import UNPLACEABLE
 from common.domain.terminal import render_plain
+from common.domain.timestamps import seconds_between, to_seconds_or_none
 from dts_tools.cli.api_task import AnyTask, json_of
-from dts_tools.cli.views.console import Cell, status_cell
-from dts_tools.cli.views.times import ago, format_duration, seconds_between
+from dts_tools.cli.views.times import ago, format_duration
+from dts_tools.output.console import Cell, status_cell
 
 ROW = ("task id", "status", "name", "type", "attempt", "agent", "created", "took")
 TIMELINE = ("when", "act", "from", "to", "attempt", "by", "more")
@@ -19,7 +20,7 @@ def task_row(task: AnyTask, now: float) -> Sequence[Cell | str]:
     """Return the task as a row for the columns in `ROW`."""
     return (
         task.task_id,
-        status_cell(task.status),
+        status_cell(task.status, task.warnings),
         task.spec.name,
         task.spec.type,
         str(task.attempt),
@@ -34,9 +35,12 @@ def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
     document = json_of(task)
     for name, value in document.items():
         filled = value is not False and value not in (None, "", [], {})
-        unusual = {"when": bool(document.get("needs")), "backgroundEnded": bool(value)}
+        unusual = {"when": bool(document.get("needs")), "backgroundEnded": bool(value), "warnings": False}
         if name == "returned" and value is not None:
             yield name, json.dumps(value, ensure_ascii=False)
+        elif name == "status":
+            yield name, status_cell(value, task.warnings)
+            yield from (("warning", warning.message) for warning in task.warnings)
         elif name == "job" and value:
             yield from job_details(value)
         elif filled and unusual.get(name, True):
@@ -58,7 +62,7 @@ def run_time(task: AnyTask, now: float) -> Cell | str:
     """Return how long the latest attempt ran, or has run so far."""
     seconds = seconds_between(task.started_at, task.finished_at)
     if seconds is None and task.status == "RUNNING":
-        begun = seconds_between("1970-01-01T00:00:00Z", task.started_at)
+        begun = to_seconds_or_none(task.started_at)
         seconds = None if begun is None else now - begun
     return "" if seconds is None else Cell(format_duration(seconds), plain=f"{seconds:.3f}")
 
@@ -83,8 +87,6 @@ def history_rows(history: Sequence[Mapping[str, Any]]) -> Iterator[Sequence[Cell
 
 
 def _detail(name: str, value: Any, now: float) -> Cell | str:
-    if name == "status":
-        return status_cell(value)
     if name.endswith(("At", "Until", "Since")):
         return _time(value, now, exact=True)
     if name == "result":

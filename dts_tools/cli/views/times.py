@@ -1,6 +1,6 @@
 """Formats times and durations for people. Invalid times are shown unchanged."""
 
-from datetime import datetime
+from common.domain.timestamps import to_seconds_or_none
 
 MINUTE, HOUR, DAY = 60, 3600, 86_400
 
@@ -20,20 +20,7 @@ def format_duration(seconds: float) -> str:
 
 def ago(stamp: str, now: float) -> str:
     """Format the time between the ISO 8601 `stamp` and `now` (seconds since 1970), like `3.2 s ago`."""
-    then = _seconds(stamp)
+    then = to_seconds_or_none(stamp)
     if then is None:
         return stamp
     return f"in {format_duration(then - now)}" if then > now + 1 else f"{format_duration(now - then)} ago"
-
-
-def seconds_between(start: str, end: str) -> float | None:
-    """Return the seconds between two ISO 8601 times, or None if one is missing or invalid."""
-    first, last = _seconds(start), _seconds(end)
-    return None if first is None or last is None else last - first
-
-
-def _seconds(stamp: str) -> float | None:
-    try:
-        return datetime.fromisoformat(stamp).timestamp()
-    except ValueError:
-        return None

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from dts_tools.cli.task_trace import TraceEvent, role_position
-from dts_tools.cli.views.console import STATUS_STYLES, Cell, on_terminal, one_line, print_table, terminal
+from dts_tools.output.console import STATUS_STYLES, Cell, on_terminal, one_line, print_table, terminal
 
 LINE = ("when", "who", "level", "try", "what", "more")
 NARROWEST = 16

@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from dts_tools.cli.views.console import Cell, on_terminal, print_note, print_table, status_cell
+from common.domain.timestamps import seconds_between, to_seconds_or_none
 from dts_tools.cli.views.task import job_details
-from dts_tools.cli.views.times import ago, format_duration, seconds_between
+from dts_tools.cli.views.times import ago, format_duration
+from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
 
 ROW = ("workflow", "status", "ended", "tasks", "created", "took")
 TREE = ("task", "status", "attempt", "agent", "took", "needs", "message")
@@ -18,7 +19,7 @@ def workflow_row(workflow: Mapping[str, Any], now: float) -> Sequence[Cell | str
     created = str(workflow["createdAt"])
     return (
         str(workflow["workflowId"]),
-        status_cell(str(workflow["status"])),
+        status_cell(workflow["status"], workflow.get("warnings")),
         str(ended),
         str(all_tasks),
         Cell(ago(created, now), plain=created),
@@ -37,10 +38,16 @@ def show_workflow(workflow: Mapping[str, Any], now: float) -> None:
     rows = ((_drawn(name, depth), *_task_cells(task, now)) for name, depth, task in tree_of(workflow["tasks"]))
     if not on_terminal():
         print_table(TREE, rows)
+        print_run_warnings(workflow)
         return
     took = _took(workflow, now)
     seconds = took.text if isinstance(took, Cell) else took
-    print_note(str(workflow["workflowId"]), status_cell(str(workflow["status"])), seconds, f"({progress_of(workflow)})")
+    print_note(
+        str(workflow["workflowId"]),
+        status_cell(workflow["status"], workflow.get("warnings")),
+        seconds,
+        f"({progress_of(workflow)})",
+    )
     if workflow.get("late") or (workflow.get("lateAt") and not workflow["finishedAt"]):
         print_note(f"{'late since' if workflow['late'] else 'late at'} {workflow['lateAt']}")
     if job := workflow.get("job"):
@@ -48,6 +55,13 @@ def show_workflow(workflow: Mapping[str, Any], now: float) -> None:
     # The tree shows what each task needs; the message has the reason why it did not run.
     shown = [at for at, column in enumerate(TREE) if column != "needs"]
     print_table([TREE[at] for at in shown], ([row[at] for at in shown] for row in rows), elastic=["message"])
+    print_run_warnings(workflow)
+
+
+def print_run_warnings(workflow: Mapping[str, Any]) -> None:
+    """Print its warnings on stderr. Internal."""
+    for warning in workflow.get("warnings", ()):
+        print_note(f"warning: {warning['message']}")
 
 
 def tree_of(tasks: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, int, Mapping[str, Any]]]:
@@ -79,12 +93,12 @@ def _drawn(name: str, depth: int) -> Cell:
 
 
 def _task_cells(task: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
-    status = Cell("SKIPPED", "dim", plain=str(task["status"])) if task["skipped"] else status_cell(str(task["status"]))
+    status = status_cell(task["status"], task.get("warnings"))
     waits = f"needs {task['waitsFor']}" if task["waitsFor"] else ""
     if task.get("approval") == "waiting":
         waits = f"waits for approval: dts approve {task['taskId']}"
     return (
-        status,
+        Cell("SKIPPED", "dim", plain=str(task["status"])) if task["skipped"] else status,
         str(task["attempt"] or ""),
         str(task["agent"] or ""),
         _took(task, now),
@@ -99,7 +113,7 @@ def _took(one: Mapping[str, Any], now: float) -> Cell | str:
         return ""
     seconds = seconds_between(one["startedAt"], one["finishedAt"] or "")
     if seconds is None:
-        begun = seconds_between("1970-01-01T00:00:00Z", one["startedAt"])
+        begun = to_seconds_or_none(one["startedAt"])
         seconds = now - begun if begun is not None else 0.0
     return Cell(format_duration(seconds), plain=f"{seconds:.3f}")
 

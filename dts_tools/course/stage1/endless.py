@@ -3,6 +3,10 @@
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import process_gone, sleeping
 from dts_tools.course.step import SourceRef, Step
+from dts_tools.course.student_programs import CheckFailed
+
+KILLS_WITHIN = 20.0
+"""In seconds. An agent may send SIGTERM first, and wait for a while."""
 
 
 def check(trial: CheckRun) -> None:
@@ -21,6 +25,13 @@ def check(trial: CheckRun) -> None:
     # More than the 64 KiB that a pipe holds, and less than the 128 KiB that a shell can pass as one argument.
     chatty = trial.push(trial.task("chatty", "seq 15000"), timeout=5)
     trial.expect("chatty", trial.fields(chatty, status="SUCCESS"))
+    broken = trial.push(trial.task("broken", "exit 3"), timeout=90)
+    trial.expect("other", trial.fields(broken, status="FAILED"))
+    if trial.redis.hget(broken.key, "reason") == "TIMEOUT":
+        raise CheckFailed("other", seen="reason=TIMEOUT")
+    stubborn = trial.push(trial.task("stubborn", f'trap "" TERM; sleep {seconds}'), timeout=1)
+    trial.expect("stubborn", trial.fields(stubborn, status="FAILED"), within=KILLS_WITHIN)
+    trial.expect("stubborn", sleeping(trial.run, seconds, 0), within=KILLS_WITHIN)
 
 
 def show(trial: CheckRun) -> None:

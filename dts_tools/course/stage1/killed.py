@@ -151,4 +151,4 @@ def show(trial: CheckRun) -> None:
     trial.tell("show.end")
 
 
-STEP = Step("killed", check, show, (SourceRef("common/transports/redis/list.py", "take"),))
+STEP = Step("killed", check, show, (SourceRef("common/messaging/redis/list.py", "take"),))

@@ -19,6 +19,17 @@ def check(trial: CheckRun) -> None:
     both = trial.push(trial.task("both", "echo half; echo no more >&2; exit 1"))
     trial.wait_for(trial.fields(both, status="FAILED"), WITHIN)
     trial.expect("both", trial.fields(both, result="half\nno more\n"), within=0.5)
+    _only_the_exit_code_decides(trial)
+
+
+def _only_the_exit_code_decides(trial: CheckRun) -> None:
+    warns = trial.push(trial.task("warns", "echo warning >&2; echo done"))
+    trial.expect("warned", trial.fields(warns, status="SUCCESS"))
+    trial.expect("order", trial.fields(warns, result="warning\ndone\n"))
+    for code, status in (("0", "SUCCESS"), ("4", "FAILED")):
+        quiet = trial.push(trial.task("quiet", f"exit {code}"))
+        trial.expect("quiet", trial.fields(quiet, status=status, exitCode=code), code=code, status=status)
+    trial.expect("signal", trial.fields(trial.push(trial.task("killed", "kill -9 $$")), status="FAILED"))
 
 
 def show(trial: CheckRun) -> None:

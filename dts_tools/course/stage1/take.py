@@ -12,7 +12,7 @@ IDLE = 5.5
 
 
 def check(trial: CheckRun) -> None:
-    """Push four tasks with random output. Before the third one, the queue is empty for a while."""
+    """Push five tasks with random output. Before the third one, the queue is empty for a while."""
     trial.start()
     hello, stored = _echo(trial, "hello")
     once = trial.runs(hello, 1)
@@ -24,6 +24,8 @@ def check(trial: CheckRun) -> None:
         trial.wait(IDLE)
         trial.expect("idle", _echo(trial, "late")[1])
     trial.expect("last", _echo(trial, "last")[1])
+    lines = trial.push(trial.task("lines", "echo one; echo two"))
+    trial.expect("lines", trial.fields(lines, result="one\ntwo\n"))
     trial.expect("taken", trial.length("queue:tasks", 0), within=1)
 
 

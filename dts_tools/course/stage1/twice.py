@@ -1,5 +1,7 @@
 """1.4: the same task twice."""
 
+from dataclasses import replace
+
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.lab.fair_clock import poll_until
@@ -29,6 +31,8 @@ def check(trial: CheckRun) -> None:
     # An agent that runs several tasks at once may begin the copy after the task behind it.
     poll_until(lambda: len(pay.seen()) > 1, within=0.2)
     trial.expect("remembered", trial.runs(pay, 1), within=0)
+    other = trial.push(replace(pay, id=f"rent-{trial.word()}"))
+    trial.expect("other", trial.fields(other, status="SUCCESS"))
 
 
 def show(trial: CheckRun) -> None:

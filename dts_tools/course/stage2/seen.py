@@ -27,6 +27,8 @@ def check(trial: CheckRun) -> None:
     task = trial.give("agent-1", trial.task("hello", "echo hi"))
     trial.expect("works", trial.fields(task, status="SUCCESS", agent="agent-1"))
     trial.kill("agent-1")
+    other = trial.give("agent-2", trial.task("other", "echo hi"))
+    trial.expect("named", trial.fields(other, status="SUCCESS", agent="agent-2"))
     trial.expect("killed", trial.live("agent-2"), within=SESSION + SLACK)
     # Not earlier: until the other's session ended, agent-2 was idle and had time to take the task.
     trial.expect("own", trial.length("queue:tasks", 1), within=0, task=unassigned.id)

@@ -106,4 +106,4 @@ def show(trial: CheckRun) -> None:
     trial.tell("show.end", victim=victim)
 
 
-STEP = Step("dies", check, show, (SourceRef("common/transports/kafka/queue.py", "ack"),), MANAGER)
+STEP = Step("dies", check, show, (SourceRef("common/messaging/kafka/queue.py", "ack"),), MANAGER)

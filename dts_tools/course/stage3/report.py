@@ -37,6 +37,11 @@ def check(trial: CheckRun) -> None:
     trial.expect("key", _in_one_partition(trial), within=0.1)
     trial.expect("numbered", _numbered(trial), within=0.1)
     trial.expect("writes", _writes(trial), within=0.1)
+    quiet = leader.assign(trial.task("quiet", "exit 4"), boot)
+    trial.expect("failed", reported(trial, quiet, "RUNNING", describe_end("FAILED", 4, "")))
+    price = leader.assign(trial.task("price", "printf 5€ >&2"), boot)
+    trial.expect("done", reported(trial, price, "RUNNING", describe_end("SUCCESS", 0, "5€")))
+    trial.expect("log", _log(trial, price, "5€"), within=0)
 
 
 def describe_end(status: str, code: int, output: str) -> str:
@@ -80,6 +85,14 @@ def _reason(trial: CheckRun, task: JournaledTask) -> Expectation:
         return found == ["EXIT_CODE"], "  ".join(found)
 
     return Expectation("EXIT_CODE", look, f"{TOPIC} | grep {task.id}")
+
+
+def _log(trial: CheckRun, task: JournaledTask, output: str) -> Expectation:
+    """Expect this output as the log in a report that has arrived, with its size."""
+    end = next(update for update in _updates(trial, task.id) if isinstance(update, FinishedAttempt))
+    wanted = format_fields({"log": output, "output_bytes": str(len(output.encode()))})
+    found = format_fields({"log": end.log.text, "output_bytes": str(end.result.output_bytes)})
+    return Expectation(wanted, lambda: (found == wanted, found), f"{TOPIC} | grep {task.id}")
 
 
 def _sender(trial: CheckRun, attempt: Attempt) -> Expectation:

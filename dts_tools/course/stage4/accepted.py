@@ -28,6 +28,7 @@ def check(trial: CheckRun) -> None:
     trial.expect("created", reply.is_one_of([201], "taskId"), within=0)
     trial.expect("stored", pending(trial, reply.task_id))
     trial.expect("queued", queued(trial, reply.task_id, content=content))
+    trial.expect("typed", queued(trial, reply.task_id, type="SHELL"), within=0)
     _killed(trial, lambda _: True)
     start_api(trial)
     _fresh(trial)

@@ -22,8 +22,16 @@ WRONG: tuple[tuple[bytes, str], ...] = (
     (b'{"content": "echo hi", "retries": "three"}', "retries"),
     (b'{"content": "echo hi", "timeout": 0}', "timeout"),
     (b'{"content": "echo hi", "taskId": "../etc"}', "taskId"),
+    (b'{"content": "echo hi", "retries": 1.5}', "retries"),
+    (b'{"content": "echo hi", "retries": true}', "retries"),
+    (b'{"content": "echo hi", "timeout": -1}', "timeout"),
+    (b'{"content": "echo hi", "timeout": "ten"}', "timeout"),
+    (b'{"content": "echo hi", "taskId": "a/b"}', "taskId"),
+    (b'{"content": "echo hi", "requestId": 7}', "requestId"),
 )
 """Invalid requests, each with the name of the wrong field."""
+VALID: tuple[dict[str, object], ...] = ({"retries": 0}, {"timeout": 1}, {"taskId": "Db_2.x"}, {"requestId": "order 7"})
+"""Fields that a rule refuses if it is too strict."""
 
 
 def check(trial: CheckRun) -> None:
@@ -33,7 +41,7 @@ def check(trial: CheckRun) -> None:
         request = raw.decode()
         reply = post(trial, raw)
         _expect_no_server_error(reply, request)
-        trial.expect("refused", reply.is_one_of([400, 422]), within=0, request=request)
+        trial.expect("refused", reply.is_one_of([422] if field else [400, 422]), within=0, request=request)
         trial.expect("named", reply.is_one_of([400, 422], field), within=0, request=request, field=field)
         good = post(trial, {"content": "echo good", "timeout": 1.5, "retries": 2})
         trial.expect("good", good.is_one_of([201]), within=0, request=request)
@@ -42,6 +50,8 @@ def check(trial: CheckRun) -> None:
     trial.expect("nothing", trial.length("queue:tasks", len(WRONG)), within=0, count=len(WRONG))
     _unknown(trial)
     _taken(trial)
+    for valid in VALID:
+        trial.expect("valid", post_until_accepted(trial, {"content": "echo hi", **valid}).is_one_of([201]), within=0)
 
 
 def _expect_no_server_error(reply: Reply, request: str) -> None:

@@ -9,6 +9,7 @@ from http.client import HTTPConnection, HTTPException
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import MOST, Expectation
 from dts_tools.course.tasks import JournaledTask
+from dts_tools.course.trace import CHECK
 from dts_tools.lab.fair_clock import poll_until
 from dts_tools.lab.ports import LOOPBACK
 
@@ -124,10 +125,13 @@ def _request(trial: CheckRun, method: str, path: str, raw: bytes | None = None, 
 
     try:
         poll_until(connected, CONNECTS_WITHIN)
+        trial.trace.add(CHECK, to, f"{method} {path if raw is None else raw.decode(errors='replace')}")
         connection.request(method, path, raw, {"Content-Type": "application/json"} if raw is not None else {})
         answer = connection.getresponse()
-        return Reply(answer.status, answer.read().decode(errors="replace"))
+        reply = Reply(answer.status, answer.read().decode(errors="replace"))
     except (OSError, HTTPException):
         return Reply(0)
     finally:
         connection.close()
+    trial.trace.add(to, CHECK, str(reply))
+    return reply

@@ -112,4 +112,4 @@ def _logged(trial: CheckRun, count: int) -> Expectation:
     return Expectation(str(count), look, "tail -1 manager-1.log")
 
 
-STEP = Step("figures", check, show, (SourceRef("stage5_ops/metrics/manager.py"),), ALL)
+STEP = Step("figures", check, show, (SourceRef("stage5_ops/system/metrics/manager.py"),), ALL)

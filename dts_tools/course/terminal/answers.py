@@ -2,17 +2,17 @@
 
 from collections.abc import Sequence
 
-from dts_tools.cli.commands.demo import console
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.course.course import Lesson
 from dts_tools.course.grading import StepResult
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.terminal.page import StepPage, headline
+from dts_tools.output.console import page_console
+from dts_tools.output.exit_codes import ExitCode
 
 
 def answer(lesson: Lesson, words: Sequence[str], language: str) -> ExitCode:
     """Print whether the answer is right, or a clue. Raises NoPendingQuestion if no check of this step is waiting."""
-    page, texts = StepPage(console(), lesson, language), lesson.texts(language)
+    page, texts = StepPage(page_console(), lesson, language), lesson.texts(language)
     try:
         if lesson.step.answer:
             lesson.step.answer(words)

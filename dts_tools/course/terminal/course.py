@@ -9,7 +9,6 @@ from itertools import groupby
 from rich.console import Console
 from rich.text import Text
 
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.folder import BadFolder, StudentFolder
 from dts_tools.course.grading import StepResult, check
@@ -18,6 +17,9 @@ from dts_tools.course.terminal.demonstration import DemonstrationPage
 from dts_tools.course.terminal.page import StepPage
 from dts_tools.course.terminal.solution import SolutionPage
 from dts_tools.demo.terminal.pace import Pace, Quit
+from dts_tools.learning_path.directions import language_option, what_next
+from dts_tools.learning_path.steps import PathStep
+from dts_tools.output.exit_codes import ExitCode
 
 STUCK = 3
 """After so many failed checks of a step, the solution is offered."""
@@ -50,7 +52,22 @@ class CourseSession:
             if not one.runs_here:
                 self.console.print(Text(one.texts(self.language)("step.needs_linux", number=one), style="yellow"))
         groups = groupby((one for one in lessons(stage) if one.runs_here), self._servers)
-        return next((ExitCode.FAILED for _, steps in groups if self._check(steps, again=False)), ExitCode.OK)
+        if any(self._check(steps, again=False) for _, steps in groups):
+            return ExitCode.FAILED
+        self.go_on(stage)
+        return ExitCode.OK
+
+    def go_on(self, stage: int, after: int = 0, *, brief: bool = False) -> None:
+        """Print the next open step of a stage, or what follows the stage. `brief` omits the assignment. Internal."""
+        passed = self.folder.passed()
+        left = [lesson for lesson in lessons(stage) if lesson.runs_here and str(lesson) not in passed]
+        if not left:
+            self.console.print(what_next(PathStep(stage, "course"), self.language), style="bold", soft_wrap=True)
+            return
+        following = next((lesson for lesson in left if lesson.number > after), left[0])
+        if not brief:
+            self.announce(following)
+        self._offer_check(following)
 
     def announce(self, lesson: Lesson | None = None) -> None:
         """Print the assignment of a step, or of the first one that is not passed."""
@@ -59,6 +76,7 @@ class CourseSession:
             texts, passed = lessons()[0].texts(self.language), self.folder.passed()
             left = [texts("step.needs_linux", number=one) for one in lessons() if str(one) not in passed]
             self.console.print("\n".join(left) or texts("course.finished"))
+            self.go_on(lessons()[-1].stage)
             return
         page = StepPage(self.console, lesson, self.language)
         page.title()
@@ -77,6 +95,7 @@ class CourseSession:
             return ExitCode.OK
         self.console.print()
         stage.assignment(why=False)
+        self._offer_check(lesson)
         return ExitCode.OK
 
     def hint(self, lesson: Lesson) -> ExitCode:
@@ -98,6 +117,10 @@ class CourseSession:
         else:
             page.whole()
         return ExitCode.OK
+
+    def _offer_check(self, lesson: Lesson) -> None:
+        text = lesson.texts(self.language)("course.check", number=lesson)
+        self.console.print(f"\n{text}\n  dts learn {lesson}{language_option(self.language)}", style="bold")
 
     def _servers(self, lesson: Lesson) -> Sequence[str]:
         return lesson.servers_for(self.folder.commands())

@@ -6,12 +6,12 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from dts_tools.cli.views.console import one_line
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.course import Lesson, write_programs
 from dts_tools.course.servers import Servers
 from dts_tools.course.terminal.page import StepPage
 from dts_tools.demo.terminal.pace import Pace
+from dts_tools.output.console import one_line
 
 
 class DemonstrationPage(StepPage):

@@ -10,11 +10,8 @@ from pathlib import Path
 import click
 from rich.console import Console
 
-from dts_tools.cli.commands.demo import console
-from dts_tools.cli.exit_codes import ExitCode
-from dts_tools.cli.views.console import print_json
 from dts_tools.course.course import STAGES, Lesson, lesson, lessons
-from dts_tools.course.folder import PROGRESS, BadFolder, NoFolder, StudentFolder
+from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.servers import Servers
 from dts_tools.course.starters import begin, languages
 from dts_tools.course.step_starters import copy_starters
@@ -26,6 +23,8 @@ from dts_tools.demo.engine.texts import Texts, load
 from dts_tools.demo.terminal.keyboard import at_keyboard, keyboard
 from dts_tools.demo.terminal.pace import KeyPace, NoPause
 from dts_tools.lab.until import until
+from dts_tools.output.console import page_console, print_json
+from dts_tools.output.exit_codes import ExitCode
 
 PASSED_OVER = ("__pycache__", "node_modules", "target")
 """Folders that are ignored when looking for changed files."""
@@ -41,16 +40,21 @@ class LearnOptions:
     stay: bool = False
     seed: int | None = None
     as_json: bool = False
+    as_csv: bool = False
+    stages: Sequence[int] = ()
+    sandbox: bool | None = None
 
 
 def run(wanted: LearnOptions) -> ExitCode:
     """Run the command. Raises UsageError, NoSuchStep, BadFolder, or LabError if servers can't be started."""
     word, *more = wanted.what or [""]
     texts = load("dts_tools.course", wanted.language)
+    if word != "report" and (wanted.as_csv or wanted.stages or wanted.sandbox is not None):
+        raise click.UsageError("--stage, --csv, --sandbox and --no-sandbox are options of `dts learn report DIR...`")
     if word == "start":
         return _start(more, texts, wanted)
     if word == "report":
-        return report([Path(folder) for folder in more or ["."]], wanted.language, as_json=wanted.as_json)
+        return _report([Path(folder) for folder in more or ["."]], wanted)
     if more and (one := next((one for one in lessons() if str(one) == word), None)) and one.step.answer:
         return answer(one, more, wanted.language)
     if more:
@@ -61,8 +65,24 @@ def run(wanted: LearnOptions) -> ExitCode:
         raise error.translated(wanted.language) from error
 
 
+def _report(folders: Sequence[Path], wanted: LearnOptions) -> ExitCode:
+    if wanted.as_json and wanted.as_csv:
+        raise click.UsageError("choose either --json or --csv")
+    for folder in folders:
+        if str(folder) in map(str, STAGES) and not folder.exists():
+            raise click.UsageError(f"there is no folder {folder}; to choose a stage, write --stage {folder}")
+    return report(
+        folders,
+        wanted.language,
+        as_json=wanted.as_json,
+        as_csv=wanted.as_csv,
+        stages=wanted.stages,
+        sandbox=wanted.sandbox,
+    )
+
+
 def _learn(number: str, texts: Texts, wanted: LearnOptions) -> ExitCode:
-    page, folder = console(), StudentFolder(Path.cwd())
+    page, folder = page_console(), StudentFolder(Path.cwd())
     stay = _stay(page, texts) if wanted.stay else None
     course = CourseSession(folder, page, wanted.language, wanted.seed, stay)
     if number.isdigit() and int(number) in STAGES:
@@ -107,10 +127,12 @@ def _as_json(course: CourseSession, one: Lesson) -> ExitCode:
 
 
 def _check(course: CourseSession, one: Lesson) -> ExitCode:
-    known = course.folder.current()
+    repeated = str(one) in course.folder.passed()
     code = course.check(one)
-    if code is ExitCode.OK and one == known:
+    if code is ExitCode.OK and not repeated and course.folder.current() is None:
         course.announce()
+    elif code is ExitCode.OK:
+        course.go_on(one.stage, one.number, brief=repeated)
     return code
 
 
@@ -122,28 +144,41 @@ def _welcome(page: Console, texts: Texts) -> None:
 
 def _start(more: Sequence[str], texts: Texts, wanted: LearnOptions) -> ExitCode:
     language = more[0] if more else "python"
+    if language in map(str, STAGES):
+        return _start_stage(int(language), texts, wanted)
     if language[:1].isdigit():
         return _start_step(lesson(language), texts, wanted)
     if language not in languages():
         known = ", ".join(languages())
         raise click.UsageError(f"there is no first program in {language!r}, only in {known}; any language will do")
-    page, folder = console(), Path.cwd()
+    page, folder = page_console(), Path.cwd()
     made, kept = begin(language, folder)
     for name in kept:
         page.print(texts("course.kept", file=name))
     if made:
         page.print(texts("course.made", files=", ".join(made)))
-    CourseSession(StudentFolder(folder), page, wanted.language).announce()
-    page.print()
-    page.print(texts("course.first"), style="bold", soft_wrap=True)
+        prose(page, texts("course.first"))
+    course = CourseSession(StudentFolder(folder), page, wanted.language)
+    course.go_on((course.folder.current() or lessons()[-1]).stage)
     return ExitCode.OK
+
+
+def _start_stage(stage: int, texts: Texts, wanted: LearnOptions) -> ExitCode:
+    page, folder = page_console(), StudentFolder(Path.cwd())
+    if (folder.path / COMMANDS).exists():
+        CourseSession(folder, page, wanted.language).go_on(stage)
+        return ExitCode.OK
+    if stage == STAGES[0]:
+        return _start([], texts, wanted)
+    prose(page, texts("course.elsewhere", stage=stage, before=lessons(stage - 1)[-1]))
+    return ExitCode.USAGE
 
 
 def _start_step(one: Lesson, texts: Texts, wanted: LearnOptions) -> ExitCode:
     if not one.starters():
         known = ", ".join(str(other) for other in lessons() if other.starters())
         raise click.UsageError(texts("starter.none", number=one, known=known))
-    page, folder = console(), StudentFolder(Path.cwd())
+    page, folder = page_console(), StudentFolder(Path.cwd())
     try:
         copied = copy_starters(one, folder)
     except BadFolder as error:

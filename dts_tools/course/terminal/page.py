@@ -7,13 +7,14 @@ from rich.rule import Rule
 from rich.syntax import Syntax
 from rich.text import Text
 
-from dts_tools.cli.views.console import one_line
-from dts_tools.cli.views.values import aligned
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.grading import StepResult
 from dts_tools.course.source import excerpt
+from dts_tools.course.terminal.diagram import diagram
 from dts_tools.demo.engine.texts import Texts
 from dts_tools.demo.terminal.wrapping import paragraphs
+from dts_tools.output.console import one_line
+from dts_tools.output.values import aligned
 
 MARGIN = 4
 LAST = 3
@@ -100,6 +101,7 @@ class StepPage:
         wrong = verdict.wrong
         if wrong is None:
             return
+        self._draw(verdict)
         self.prose(headline(verdict, self._texts), sign=("✗ ", "bold red"), style="red")
         self._console.print()
         for command in wrong.before or verdict.done[-LAST:]:
@@ -140,6 +142,15 @@ class StepPage:
     def prose(self, text: str, sign: tuple[str, str] = ("", ""), style: str = "") -> None:
         """Print paragraphs after a sign."""
         prose(self._console, text, sign, style)
+
+    def _draw(self, verdict: StepResult) -> None:
+        """Print the diagram. It comes before the mistake, which has to stay on a small screen."""
+        if lines := list(diagram(verdict.events, self._console.width - MARGIN, self._texts("step.lost"))):
+            self._console.print()
+            self.prose(self._texts("step.diagram"))
+            for line in lines:
+                self._line(line, "")
+            self._console.print()
 
     def _printed(self, verdict: StepResult) -> None:
         """Print the last lines of the programs, or only of those that have ended by themselves."""

@@ -1,60 +1,89 @@
 """`dts learn report`: checks the folders of many students again."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
 from pathlib import Path
 
-from dts_tools.cli.exit_codes import ExitCode
-from dts_tools.cli.views.console import Cell, print_json, print_note, print_table
+import click
+
+from common.executors.spawn import NoSandbox
 from dts_tools.course.course import STAGES, Lesson, lessons
 from dts_tools.course.folder import BadFolder, NoFolder, StudentFolder
 from dts_tools.course.grading import StepResult, check
+from dts_tools.course.sandboxed import SandboxedChecks
 from dts_tools.course.servers import Servers, private_servers
+from dts_tools.course.student_result import StudentResult
 from dts_tools.course.terminal.page import headline
+from dts_tools.course.terminal.points import PointsTable
 from dts_tools.demo.engine.texts import load
+from dts_tools.output.console import print_json, print_note
+from dts_tools.output.exit_codes import ExitCode
 
 SEED = 1
 """All students get the same random values."""
 
 
-@dataclass(slots=True)
-class StudentResult:
-    """The result of one student."""
-
-    folder: Path
-    passed: list[str] = field(default_factory=list)
-    mistake: str = ""
-    """The first mistake, or '' if there is none so far."""
-    at_end: bool = False
-    """Whether the first step that is not solved was found. Later stages are only checked if the student began them."""
-
-
-def report(folders: Sequence[Path], language: str, *, as_json: bool) -> ExitCode:
-    """Check all folders, each stage up to its first mistake, and print a table."""
-    texts = load("dts_tools.course", language)
-    found = [StudentResult(path) for path in folders]
-    for stage in STAGES:
-        steps = [lesson for lesson in lessons(stage) if not lesson.step.answer]
-        able = [one for one in found if _can_be_checked(one, steps)]
-        if able:
-            roles = {role for one in able for role in StudentFolder(one.folder).commands()}
-            with private_servers(steps[0].servers_for(roles)) as servers:
-                for one in able:
-                    print_note(f"{one.folder} …")
-                    _check_stage(one, steps, servers, language)
-        for one in found:
-            one.passed += [
-                str(lesson) for lesson in lessons(stage) if lesson.step.answer and _recorded_as_passed(one, [lesson])
-            ]
-    if as_json:
-        print_json({"students": [_record(one) for one in found]})
+def report(
+    folders: Sequence[Path],
+    language: str,
+    *,
+    as_json: bool,
+    as_csv: bool = False,
+    stages: Sequence[int] = (),
+    sandbox: bool | None = None,
+) -> ExitCode:
+    """Check all folders, and print their points. Without `sandbox`, use one if the machine can make it."""
+    texts, stages = load("dts_tools.course", language), sorted(set(stages))
+    checks = None
+    try:
+        checks = None if sandbox is False else SandboxedChecks(folders)
+    except NoSandbox as error:
+        if sandbox:
+            raise click.UsageError(f"--sandbox: {error}") from error
+        print_note(texts("report.unsafe", why=error))
+    if checks:
+        found = [_check_inside(checks, folder, stages, language) for folder in folders]
     else:
-        columns = [texts(f"report.{name}") for name in ("folder", "passed", "first")]
-        print_table(columns, [_row(one) for one in found], elastic=columns[-1:])
+        found = check_folders(folders, stages, language)
+    points = PointsTable(stages or STAGES, texts)
+    if as_json:
+        print_json({"students": [points.record(student) for student in found], "sandbox": bool(checks)})
+    elif as_csv:
+        points.print_csv(found)
+    else:
+        points.print_table(found)
+    if any(student.error for student in found):
+        print_note(texts("report.incomplete"))
+        return ExitCode.UNREACHABLE
     return ExitCode.OK
 
 
-def _can_be_checked(one: StudentResult, steps: Sequence[Lesson]) -> bool:
+def _check_inside(checks: SandboxedChecks, folder: Path, stages: Sequence[int], language: str) -> StudentResult:
+    try:
+        StudentFolder(folder).commands()
+    except (NoFolder, BadFolder) as error:
+        return StudentResult(folder, mistake=str(error))
+    print_note(f"{folder} …")
+    return checks.check(folder, stages, language)
+
+
+def check_folders(folders: Sequence[Path], stages: Sequence[int], language: str) -> list[StudentResult]:
+    """Internal. Check each stage up to its first mistake. Without `stages`, check those that a student has reached."""
+    found = [StudentResult(path) for path in folders]
+    for stage in stages or STAGES:
+        steps = [lesson for lesson in lessons(stage) if not lesson.step.answer]
+        able = [student for student in found if _can_be_checked(student, steps, chosen=bool(stages))]
+        if able:
+            roles = {role for student in able for role in StudentFolder(student.folder).commands()}
+            with private_servers(steps[0].servers_for(roles)) as servers:
+                for student in able:
+                    print_note(f"{student.folder} …")
+                    _check_stage(student, steps, servers, language)
+        for student in found:
+            student.credit(_recorded_as_passed(student, [lesson for lesson in lessons(stage) if lesson.step.answer]))
+    return found
+
+
+def _can_be_checked(one: StudentResult, steps: Sequence[Lesson], *, chosen: bool) -> bool:
     """Return whether a student has programs for these steps of a stage.
 
     Those of an earlier stage may have been changed for a later one. Then its steps count as noted in the folder.
@@ -67,9 +96,9 @@ def _can_be_checked(one: StudentResult, steps: Sequence[Lesson]) -> bool:
     roles = {role for lesson in steps for role in lesson.step.roles}
     later = [lesson for lesson in lessons() if lesson.stage > steps[0].stage and lesson.step.roles & roles]
     if _recorded_as_passed(one, later):
-        one.passed += _recorded_as_passed(one, steps)
+        one.credit(_recorded_as_passed(one, steps))
         return False
-    return steps[0].step.roles <= there and bool(not one.at_end or _recorded_as_passed(one, steps))
+    return steps[0].step.roles <= there and bool(chosen or not one.at_end or _recorded_as_passed(one, steps))
 
 
 def _recorded_as_passed(one: StudentResult, steps: Sequence[Lesson]) -> Sequence[str]:
@@ -85,7 +114,7 @@ def _check_stage(one: StudentResult, steps: Sequence[Lesson], servers: Servers, 
     moving = "service" in commands and any("service" in lesson.step.roles for lesson in steps)
     for lesson in steps:
         if moving and "service" not in lesson.step.roles and _recorded_as_passed(one, [lesson]):
-            one.passed.append(str(lesson))
+            one.credit([str(lesson)])
             continue
         verdict = check(lesson, servers, commands, one.folder, SEED) if lesson.step.roles <= commands.keys() else None
         if verdict is None or verdict.wrong:
@@ -113,11 +142,3 @@ def record(verdict: StepResult, language: str) -> Mapping[str, object]:
         "seed": verdict.seed,
         "seconds": round(verdict.seconds, 1),
     }
-
-
-def _record(one: StudentResult) -> Mapping[str, object]:
-    return {"folder": str(one.folder), "passed": one.passed, "mistake": one.mistake or None}
-
-
-def _row(one: StudentResult) -> Sequence[Cell | str]:
-    return (str(one.folder), f"{len(one.passed)}/{len(lessons())}", one.mistake)

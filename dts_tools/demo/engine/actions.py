@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
+from common.domain.formatting import json_object
 from common.domain.messages import StartedAttempt, StatusUpdate
 from common.domain.result import Reason, failure
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.names import ScenarioNames
-from dts_tools.demo.engine.snapshot import parsed
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.aliases import LEADER
 from dts_tools.lab.cluster.bus_tap import BusTap
@@ -206,5 +206,5 @@ class InjectFault:
     def _member_of_task(self, world: World, names: ScenarioNames) -> str:
         with redis_errors():
             if self.writer_of:
-                return str(parsed(str(world.redis.lindex(names.history(self.writer_of), -1))).get("by", ""))
+                return str(json_object(str(world.redis.lindex(names.history(self.writer_of), -1))).get("by", ""))
             return str(world.redis.hget(names.task(self.task), "agent") or "")

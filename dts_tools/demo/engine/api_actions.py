@@ -12,10 +12,10 @@ from http import HTTPStatus
 from http.client import HTTPException
 from typing import Any
 from urllib.error import HTTPError
-from urllib.request import Request, urlopen
+from urllib.request import Request
 
 from common.domain.errors import Unavailable
-from common.rpc.client import RpcConnection
+from common.rpc.connections import RpcConnection
 from common.rpc.providers import TASK_MANAGER, provider_addresses, provider_group
 from dts_tools.demo.engine.actions import InjectFault
 from dts_tools.demo.engine.api_endpoint import ApiEndpoint
@@ -24,6 +24,7 @@ from dts_tools.demo.engine.responses import RecordedResponse
 from dts_tools.demo.engine.scenario import Disrupt, Do
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.errors import WrongState
+from dts_tools.lab.http import open_url
 from dts_tools.lab.until import WaitTimeout, until
 
 WITHIN = 15.0
@@ -223,7 +224,7 @@ def _request(endpoint: ApiEndpoint, outgoing: _Request) -> RecordedResponse:
     if data is not None:
         request.add_header("Content-Type", "application/json")
     try:
-        with urlopen(request, timeout=WITHIN) as answer:  # noqa: S310
+        with open_url(request, timeout=WITHIN) as answer:
             answered = RecordedResponse(answer.status, _parsed(answer.read()))
     except HTTPError as refusal:
         with refusal:

@@ -2,11 +2,12 @@
 
 from dataclasses import dataclass
 from urllib.error import URLError
-from urllib.request import Request, urlopen
+from urllib.request import Request
 
 from dts_tools.demo.engine.names import ScenarioNames
 from dts_tools.demo.engine.responses import RecordedResponse
 from dts_tools.demo.engine.worlds import World
+from dts_tools.lab.http import open_url
 
 WITHIN = 15.0
 
@@ -25,7 +26,7 @@ class Browse:
         url = f"{world.api.url}{self.path}"
         names.answers.ask(self.name, self.command(names))
         try:
-            with urlopen(Request(url, headers={"Accept": "text/html"}), timeout=WITHIN) as answer:  # noqa: S310
+            with open_url(Request(url, headers={"Accept": "text/html"}), timeout=WITHIN) as answer:  # noqa: S310
                 kind = answer.headers.get_content_type()
             names.answers.note(self.name, RecordedResponse(kind))
         except URLError as error:

@@ -3,13 +3,13 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from urllib.error import URLError
-from urllib.request import urlopen
 
 from prometheus_client.parser import text_string_to_metric_families
 
 from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.rpc.providers import provider_addresses, provider_group
+from dts_tools.lab.http import open_url
 
 METRICS = provider_group("metrics")
 """The registry group of all processes with metrics."""
@@ -36,7 +36,7 @@ def scrape(registry: Registry | None, name: str = "") -> Sequence[MetricSample]:
 
 def _scrape_one(address: str, name: str) -> list[MetricSample]:
     try:
-        with urlopen(f"http://{address}/metrics", timeout=WITHIN) as answer:
+        with open_url(f"http://{address}/metrics", timeout=WITHIN) as answer:
             text = answer.read().decode()
     except (URLError, OSError):
         return []

@@ -13,7 +13,7 @@ from dts_tools.lab.ports import LOOPBACK
 REDIS_CLI = "redis-cli"
 DEFAULT_PORT = 6379
 STATUS_TOPIC, HEARTBEAT_TOPIC = "task-status-update-topic", "agent-heartbeat-topic"
-"""The topics in common/transports/kafka/bus.py, without a namespace."""
+"""The topics in common/messaging/kafka/bus.py, without a namespace."""
 
 
 class ScenarioNames:

@@ -1,10 +1,12 @@
 """Reads the state of a running system many times a second. It changes nothing, and reads only a little each time."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import cache, partial
 from typing import Any
 
 from common.domain.errors import Unavailable
+from common.domain.formatting import json_object
 from common.domain.status import Status
 from common.rpc.providers import TASK_MANAGER, provider_group
 from common.transports.redis.client import redis_errors
@@ -17,7 +19,6 @@ from dts_tools.demo.engine.snapshot import (
     RegistrySnapshot,
     SystemSnapshot,
     TaskSnapshot,
-    parsed,
 )
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.demo.engine.topics import read_topics
@@ -148,7 +149,7 @@ class Observer:
         }
         logs = self._logs({task_id: fields for task_id, (fields, _) in found.items()})
         return {
-            task_id: TaskSnapshot(fields, [parsed(entry) for entry in history], log)
+            task_id: TaskSnapshot(fields, [json_object(entry) for entry in history], log)
             for (task_id, (fields, history)), log in zip(found.items(), logs, strict=True)
         }
 
@@ -196,3 +197,16 @@ def _present(values: Sequence[str | None]) -> dict[str, str]:
 
 def _number(text: str) -> int:
     return int(text) if text.isdigit() else 0
+
+
+@dataclass(frozen=True, slots=True)
+class AttachedSystem:
+    """A running system, and its observer."""
+
+    world: World
+    names: ScenarioNames
+    observer: Observer
+    place: str
+    """Its name for messages, without a password."""
+    stage: int | None
+    """The stage that runs there; None if unknown."""

@@ -3,7 +3,6 @@
 It contains what a client would show: the fields of hashes, the lengths of queues, process ids.
 """
 
-import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
@@ -14,15 +13,6 @@ from dts_tools.demo.engine.metrics import MetricSample
 from dts_tools.demo.engine.names import ScenarioNames
 
 Fields = Mapping[str, str]
-
-
-def parsed(text: str) -> Mapping[str, Any]:
-    """Parse a JSON object; empty if the text is not one."""
-    try:
-        value = json.loads(text)
-    except ValueError:
-        return {}
-    return value if isinstance(value, dict) else {}
 
 
 @dataclass(frozen=True, slots=True)

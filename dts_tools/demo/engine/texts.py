@@ -47,4 +47,7 @@ def language_of(environ: Mapping[str, str] = os.environ) -> str:
     """Return the language of the environment if there are texts in it, or else English."""
     # POSIX defines this order. Empty variables are ignored.
     wanted = next((environ[name] for name in ("LC_ALL", "LC_MESSAGES", "LANG") if environ.get(name)), "")
+    # As in gettext, LANGUAGE needs no installed locale, and the locale C ignores it.
+    if wanted not in ("C", "POSIX") and environ.get("LANGUAGE", "").startswith("zh"):
+        return "zh-CN"
     return "zh-CN" if wanted.lower().startswith("zh") else "en"

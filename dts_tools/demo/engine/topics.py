@@ -23,7 +23,7 @@ def read_topics(world: World, keys: Keys, agents: Sequence[str]) -> Sequence[Top
 
 def _in_kafka(tap: BusTap, agents: Sequence[str]) -> list[TopicSnapshot]:
     # Imported here, because the other profile does not need the Kafka client.
-    from common.transports.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
+    from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, LOGS, STATUS
 
     traffic, readers = tap.traffic(), tap.readers()
 

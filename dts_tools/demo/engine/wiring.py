@@ -57,7 +57,8 @@ def diff_stages(before: StageSpec, after: StageSpec, known: Sequence[StageSpec])
     old, new = _Root(before.package), _Root(after.package)
     places = [*new.wires, *(place for place in old.wires if place not in new.wires)]
     wires = [WiringChange(place, old.wires.get(place, ()), new.wires.get(place, ())) for place in places]
-    added = [path for path in _lineage(after, new, known) if path not in set(_lineage(before, old, known))]
+    earlier = set(_lineage(before, old, known))
+    added = [path for path in _lineage(after, new, known) if path not in earlier]
     diff = unified_diff(old.source.splitlines(), new.source.splitlines(), old.path, new.path, lineterm="")
     return StageDiff(
         [wire for wire in wires if set(wire.before) != set(wire.after)], [_file(path) for path in added], list(diff)

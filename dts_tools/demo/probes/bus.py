@@ -3,12 +3,13 @@
 import json
 from collections.abc import Callable, Sequence
 
+from common.domain.formatting import json_object
 from common.domain.messages import agent_loads
 from common.store.keys import Keys
 from dts_tools.demo.engine.names import STATUS_TOPIC
 from dts_tools.demo.engine.observer import HEAD
 from dts_tools.demo.engine.probe import Probe, at_least_one
-from dts_tools.demo.engine.snapshot import SystemSnapshot, parsed
+from dts_tools.demo.engine.snapshot import SystemSnapshot
 
 
 def queue_length(queue: Callable[[Keys], str], expected: int) -> Probe:
@@ -25,7 +26,7 @@ def dead_letter(task: str, reason: str) -> Probe:
 
     def see(picture: SystemSnapshot) -> str:
         marker = json.dumps(picture.names.id(task))
-        for letter in map(parsed, _dead_letters(picture)):
+        for letter in map(json_object, _dead_letters(picture)):
             if marker in str(letter.get("body", "")):
                 given = str(letter.get("reason", ""))
                 return reason if reason in given else given

@@ -25,9 +25,21 @@ def open_projector(
 
     `press` gets the keys that are pressed in the page.
     """
-    view = ProjectorView(scenario, {member.name: member.through for member in spec.members(USUAL)}, observe)
+    view = ProjectorView(scenario, cables_of(spec), observe)
+    about = describe_demo(spec, scenario, language, world)
+    with serving(view, about, press, world.fault) as address, view.watching():
+        yield view, address
+
+
+def cables_of(spec: StageSpec) -> dict[str, str]:
+    """Return the cable by which each member is connected; '' without one. Internal."""
+    return {member.name: member.through for member in spec.members(USUAL)}
+
+
+def describe_demo(spec: StageSpec, scenario: Scenario, language: str, world: World) -> dict[str, object]:
+    """Return the JSON document with the steps and texts that the page needs. Internal."""
     playable = scenario.playable({member.role for member in world.members()})
-    about = {
+    return {
         "stage": spec.number,
         "steps": [beat.id for beat in scenario],
         "skipped": [beat.id for beat in scenario if beat not in playable],
@@ -40,5 +52,3 @@ def open_projector(
             for name in LANGUAGES
         },
     }
-    with serving(view, about, press, world.fault) as address, view.watching():
-        yield view, address

@@ -5,8 +5,9 @@ from collections.abc import Mapping
 from dataclasses import asdict
 from typing import Any
 
+from common.domain.formatting import json_object
 from common.domain.status import FINAL
-from dts_tools.demo.engine.snapshot import SystemSnapshot, TaskSnapshot, parsed
+from dts_tools.demo.engine.snapshot import SystemSnapshot, TaskSnapshot
 
 MOST = 60
 """Tasks that are drawn at once."""
@@ -72,7 +73,7 @@ class SceneBuilder:
         self._ended |= {name: task.fields.get("updatedAt", "") for name, task in known.items() if task.status in FINAL}
         shown = [_task(task) for name, task in known.items() if self._old.get(name) != task.fields.get("updatedAt", "")]
         queue = picture.queues.get(picture.names.keys.tasks_queue)
-        messages = [str(parsed(message).get("taskId", "")) for message in queue.head] if queue else []
+        messages = [str(json_object(message).get("taskId", "")) for message in queue.head] if queue else []
         # A message that nobody has taken waits like a task.
         arrived = ["PENDING", "", "", 0]
         new = [{"id": name, "name": name, "trail": [arrived]} for name in messages if name and name not in known]

@@ -166,10 +166,13 @@ class ProjectorView:
         if shown == self._shown and self._documents:
             return
         self._shown = shown
+        self._publish({**shown, "at": round(time.monotonic(), 2)})
+
+    def _publish(self, document: Mapping[str, Any]) -> None:
         if len(self._documents) >= KEPT:
             del self._documents[0]
             self._first += 1
-        self._documents.append(json.dumps({**shown, "at": round(time.monotonic(), 2)}, ensure_ascii=False))
+        self._documents.append(json.dumps(document, ensure_ascii=False))
         self._changed.notify_all()
 
 

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from rich.console import Console, Group, RenderableType
 from rich.text import Text
 
-from dts_tools.cli.views.panels import Panel
 from dts_tools.demo.engine.texts import Texts
+from dts_tools.demo.terminal.panels import Panel
 
 ROWS, FEW_ROWS = 10, 3
 """The most rows of a panel, and how many it keeps for as long as something else can be left out."""

@@ -16,20 +16,18 @@ from rich.rule import Rule
 from rich.text import Text
 
 from common.domain.errors import DtsError
-from dts_tools.cli.views.console import one_line
-from dts_tools.cli.views.drawing import drawing
-from dts_tools.cli.views.panels import FEW, MANY, ChangeTracker, Panel, panels
-from dts_tools.cli.views.values import aligned, format_value
 from dts_tools.demo.engine.player import ClaimOutcome, ScenarioListener
 from dts_tools.demo.engine.scenario import Beat, Claim, Disrupt, Gap, Scenario
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.engine.texts import Texts
+from dts_tools.demo.terminal.drawing import drawing
 from dts_tools.demo.terminal.fitting import ASIDE, PROSE, ROWS, Fitting
 from dts_tools.demo.terminal.pace import Pace
+from dts_tools.demo.terminal.panels import FEW, MANY, ChangeTracker, Panel, panels
 from dts_tools.demo.terminal.wrapping import paragraphs
+from dts_tools.output.console import one_line
+from dts_tools.output.values import aligned, format_value
 
-WIDEST = 100
-"""The longest line, in columns."""
 WIDE = 90
 """The width from which on all statuses are counted, in columns."""
 FRAMES = 10

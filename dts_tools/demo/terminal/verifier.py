@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.domain.status import Status
-from dts_tools.cli.exit_codes import ExitCode
-from dts_tools.cli.views.reporters import BROKEN, HELD, UNKNOWN, ClaimResult, ResultReporter, Totals
+from dts_tools.demo.engine.observer import AttachedSystem
 from dts_tools.demo.engine.player import ClaimFailed, ClaimOutcome, Player
 from dts_tools.demo.engine.scenario import Beat, Claim, Gap, Scenario
 from dts_tools.demo.engine.snapshot import SystemSnapshot
-from dts_tools.demo.terminal.attach import AttachedSystem
+from dts_tools.demo.terminal.reporters import BROKEN, HELD, UNKNOWN, ClaimResult, ResultReporter, Totals
+from dts_tools.output.exit_codes import ExitCode
 
 
 class Verifier:

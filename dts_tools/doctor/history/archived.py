@@ -1,13 +1,13 @@
-"""What the checker needs from an archive. The part `history_records` of a plug-in provides it. Internal."""
+"""What the checker needs from an archive. Stage 5 provides it. Internal."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from redis import Redis
 
-from common.process.plugins import plugin_modules
+from common.process.plugins import Hook
 from common.store.keys import Keys
 
 if TYPE_CHECKING:
@@ -47,12 +47,11 @@ class ArchiveRecords(Protocol):
         """Yield the ids and fields of the entries of the audit log that have left Redis."""
 
 
-@contextmanager
-def archive_records(redis: Redis, keys: Keys, settings: "Settings") -> Iterator[ArchiveRecords | None]:
+_OPEN_RECORDS = Hook[Callable[[Redis, Keys, "Settings"], AbstractContextManager[ArchiveRecords | None]]](
+    "archive_records"
+)
+
+
+def archive_records(redis: Redis, keys: Keys, settings: "Settings") -> AbstractContextManager[ArchiveRecords | None]:
     """Open the archive of this store; None if it has none. Raises BadSetting if the settings don't name it."""
-    for module in plugin_modules("history_records"):
-        with module.open_records(redis, keys, settings) as records:
-            if records is not None:
-                yield records
-                return
-    yield None
+    return _OPEN_RECORDS.target(redis, keys, settings)

@@ -32,6 +32,7 @@ from dts_tools.doctor.history.runs import check_runs
 from dts_tools.doctor.history.schedule_times import ScheduleHistory, check_schedule_times
 from dts_tools.doctor.history.secret_uses import check_secret_uses
 from dts_tools.doctor.history.transitions import check_transitions
+from dts_tools.doctor.history.trust import Lookup, TrustCheck, check_refusals
 from dts_tools.doctor.history.waiting import check_waiting
 
 KEPT = 1000
@@ -63,6 +64,8 @@ class CheckSettings:
     revocations: Revocations = field(default_factory=dict)
     archived: bool = False
     """Whether the system has an archive, in which ids and requestIds can recur."""
+    lookup: Lookup | None = None
+    """Reads the jobs, workflows and needs of tasks. Without it, the rules that depend on them are left out."""
 
 
 @dataclass(slots=True)
@@ -105,6 +108,7 @@ class HistoryChecker:
         self._requests, self._ids = Requests(STUBS if terms.archived else math.inf), TaskIds()
         self._places, self._deliveries = ConcurrencyLimitCheck(), Deliveries()
         self._crowds = AgentConcurrency(terms.agents.slots)
+        self._trust = TrustCheck(terms.lookup, terms.now) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
         self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
@@ -209,6 +213,8 @@ class HistoryChecker:
         yield from check_held_task(life, terms.holds)
         yield from check_waiting(life)
         yield from check_approvals(life)
+        yield from self._trust.check(life) if self._trust else ()
+        yield from check_refusals(life, terms.agents.refusing)
         yield from check_lateness(life, now=terms.now, quiet=terms.quiet)
         yield from self._deliveries.note(life)
         yield from check_revocations(life, terms.revocations, terms.quiet)

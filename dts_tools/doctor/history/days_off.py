@@ -1,4 +1,4 @@
-"""Checks that a schedule runs on no day that its calendar skips: I27. Internal.
+"""Checks that a schedule runs on no day that its calendar skips, and moves runs to the right day: I27. Internal.
 
 I16 compares all times with those that the scheduler's own code computes. This check reads the stored calendar itself,
 so that a mistake in that code can't hide here, too.
@@ -7,20 +7,22 @@ so that a mistake in that code can't hide here, too.
 import json
 from calendar import monthrange
 from collections.abc import Iterator, Mapping
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from typing import Any
 
 from redis import Redis
 
 from common.domain.errors import InvalidSchedule
 from common.domain.schedules.schedule import load_zone
+from common.domain.schedules.timing import Timing
+from common.domain.timestamps import to_seconds_or_zero
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I27, Violation
-from dts_tools.doctor.history.records import moment
 from dts_tools.doctor.history.schedule_times import ScheduleHistory
 
 _WEEKDAYS = ("MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN")
+_DAY, _FARTHEST = timedelta(days=1), 92
 
 
 def check_days_off(plan: ScheduleHistory, redis: Redis, keys: Keys) -> Iterator[Violation]:
@@ -44,14 +46,30 @@ def _runs_on_days_off(plan: ScheduleHistory, calendar: Mapping[str, Any]) -> Ite
     if not schedule.calendar:
         # A command of an earlier release has replaced the schedule, and left the hash's field.
         return
-    zone, since = load_zone(schedule.timezone).info, moment(fields["since"])
+    zone, since = load_zone(schedule.timezone).info, to_seconds_or_zero(fields["since"])
     for entry in plan.history:
-        if entry.get("outcome") != "fired" or entry.get("manual") or moment(entry["time"]) <= since:
+        if entry.get("outcome") != "fired" or entry.get("manual") or to_seconds_or_zero(entry["time"]) <= since:
             continue
         day = datetime.fromisoformat(entry["time"]).astimezone(zone).date()
         if not _runs_on(day, calendar, schedule.workday):
             seen = f"schedule {fields['scheduleId']} ran on {day}, which the calendar {fields['calendar']} skips"
             yield Violation(I27, "", seen, (json.dumps(entry),))
+        elif schedule.timing.moves_runs and not _gets_runs(day, calendar, schedule.timing):
+            seen = f"schedule {fields['scheduleId']} ran on {day}, but no run is planned for that day or moves to it"
+            yield Violation(I27, "", seen, (json.dumps(entry),))
+
+
+def _gets_runs(day: date, calendar: Mapping[str, Any], timing: Timing) -> bool:
+    """Return whether a run is planned for this working day, or for the days off whose runs move to it."""
+
+    def is_open(other: date) -> bool:
+        return _is_working_day(other, calendar) and not any(low <= other <= high for low, high in timing.excepted)
+
+    edge, step = day, -_DAY if timing.on_day_off == "next" else _DAY
+    while abs(edge - day).days < _FARTHEST and not is_open(edge + step):
+        edge += step
+    planned = Timing(timing.sources, timing.zone, timing.excepted).next(timing.start_of(min(day, edge)) - 1)
+    return is_open(day) and planned is not None and timing.day_of(planned) <= max(day, edge)
 
 
 def _runs_on(day: date, calendar: Mapping[str, Any], workday: int | None) -> bool:

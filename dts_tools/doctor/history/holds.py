@@ -4,12 +4,12 @@ import json
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any
 
 from redis import Redis
 
 from common.domain.status import Verb
+from common.domain.timestamps import to_seconds
 from common.store.hold import read_hold
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
@@ -68,4 +68,4 @@ def check_held_schedule(
 
 
 def _seconds(stamp: str) -> float:
-    return datetime.fromisoformat(stamp).timestamp() if stamp else 0.0
+    return to_seconds(stamp) if stamp else 0.0

@@ -1,4 +1,4 @@
-"""The invariants I1 to I28, and violations of them."""
+"""The invariants I1 to I30, and violations of them."""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -37,7 +37,9 @@ I6 = Invariant("I6", "an attempt starts at most once", RecordKind.JOURNAL)
 I7 = Invariant("I7", "runs of one task never overlap", RecordKind.JOURNAL)
 I8 = Invariant("I8", "every start had permission, and none comes after the task has ended", RecordKind.JOURNAL)
 I9 = Invariant("I9", "the stored result is that of the current attempt", more=RecordKind.JOURNAL)
-I10 = Invariant("I10", "a task is retried at most as often as its retries allow, and loses at most DTS_MAX_LOST agents")
+I10 = Invariant(
+    "I10", "a task is retried at most as often as its retries allow, and loses at most maxLost or DTS_MAX_LOST agents"
+)
 I11 = Invariant("I11", "one requestId creates one task", more=RecordKind.CLIENT_LOG)
 I12 = Invariant("I12", "an old leader assigns nothing after a newer one has")
 I13 = Invariant(
@@ -60,11 +62,13 @@ I25 = Invariant("I25", "a task that needs an approval starts only after somebody
 I26 = Invariant("I26", "a task that has not ended in time is marked as late once, and no other task is")
 I27 = Invariant("I27", "a schedule runs on no day that its calendar skips")
 I28 = Invariant("I28", "one delivery of a webhook starts one run")
+I29 = Invariant("I29", "a trusted task gets only results that an admin has chosen, unless its job takes any input")
+I30 = Invariant("I30", "an untrusted task does not run on an agent that refuses such tasks", more=RecordKind.JOURNAL)
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
     *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
-    *(I25, I26, I27, I28),
+    *(I25, I26, I27, I28, I29, I30),
 )
 """All invariants, in the order of the report."""
 

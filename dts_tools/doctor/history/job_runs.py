@@ -1,6 +1,6 @@
 """Checks that each run of a job is what its revision says: I22. Internal.
 
-It reads the keys of stage5_ops.jobs itself, so that a mistake in the code that builds runs can't hide here, too.
+It reads the keys of jobs itself, so that a mistake in the code that builds runs can't hide here, too.
 """
 
 import json

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from common.domain.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I26, Violation
 from dts_tools.doctor.history.records import Entry, TaskRecords
@@ -20,13 +21,15 @@ def check_lateness(life: TaskRecords, *, now: float, quiet: FaultPeriods) -> Ite
         yield Violation(I26, life.task_id, "it has no time at which it is late", evidence)
         return
     ended = _end_by(life, stored.late_at)
+    # If only its report came too late, the mark depends on whether the check was before the report.
+    waited = any(0 < to_seconds_or_zero(entry.more.get("finishedAt", "")) <= stored.late_at for entry in life.entries)
     if len(marks) > 1:
         yield Violation(I26, life.task_id, f"it was marked as late {len(marks)} times", evidence)
     if marks and (early := stored.late_at - marks[0].at) > 0:
         yield Violation(I26, life.task_id, f"it was marked as late {early:.1f} s too early", evidence)
     elif marks and ended:
         yield Violation(I26, life.task_id, "it had ended in time, and was marked as late", (ended.raw, *evidence))
-    elif not (marks or ended) and now > quiet.later(max(stored.late_at, life.created), WITHIN):
+    elif not (marks or ended or waited) and now > quiet.later(max(stored.late_at, life.created), WITHIN):
         seen = "it had not ended in time, and is not marked as late"
         yield Violation(I26, life.task_id, seen, tuple(entry.raw for entry in life.entries[-1:]))
 

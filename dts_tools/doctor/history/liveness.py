@@ -1,13 +1,14 @@
 """Checks that each task ends, changes or has a reason to wait: I2."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Set
 from dataclasses import dataclass, field
 
 from common.domain.status import Status
+from common.domain.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.approvals import open_until
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I2, Violation
-from dts_tools.doctor.history.records import StoredTask, TaskRecords, moment
+from dts_tools.doctor.history.records import StoredTask, TaskRecords
 
 WITHIN = 30.0
 """Within how many seconds a task must change, unless it waits for a time."""
@@ -23,6 +24,8 @@ class AvailableAgents:
     """How many free slots there are, except on drained agents."""
     slots: Mapping[str, int] = field(default_factory=dict)
     """How many slots each agent has."""
+    refusing: Set[tuple[str, str]] = frozenset()
+    """The agents that refuse untrusted tasks, each with its boot."""
 
 
 def check_liveness(
@@ -33,7 +36,7 @@ def check_liveness(
     if stored is None or stored.status.final or not life.entries:
         return
     last = life.entries[-1]
-    since = max(last.at, *map(moment, (stored.due_at, str(last.more.get("retryAt", "")))))
+    since = max(last.at, *map(to_seconds_or_zero, (stored.due_at, str(last.more.get("retryAt", "")))))
     if stored.status is Status.RUNNING:
         since = max(since, stored.wait_until)
     if expires := open_until(life.entries):

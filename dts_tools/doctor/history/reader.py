@@ -2,14 +2,16 @@
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import datetime
 from itertools import zip_longest
 from typing import Any
 
 from redis import Redis
 
-from common.domain.run_limit import TO_FILL_NEEDS, TO_START
+from common.domain.batches import batches
+from common.domain.stage5.run_limit import TO_FILL_NEEDS, TO_START
+from common.domain.stage5.trust import REFUSE
 from common.domain.status import Status
+from common.domain.timestamps import to_seconds
 from common.store.keys import Keys
 from common.store.reading import TaskReader
 from common.transports.redis.client import redis_errors
@@ -17,7 +19,6 @@ from dts_tools.doctor.history.archived import ArchivedTask, ArchiveRecords
 from dts_tools.doctor.history.liveness import AvailableAgents
 from dts_tools.doctor.history.records import StoredApproval, StoredTask, TaskRecords, entries_of, late_marks_of
 from dts_tools.doctor.scanning import scan_members
-from dts_tools.doctor.tasks import batches
 
 BATCH = 50
 """How many tasks to read in one transaction, which takes the server about a millisecond."""
@@ -39,6 +40,7 @@ _FIELDS = (
     "timeout",
     "waitUntil",
     *("job", "jobStartedBy", "jobRequest", "approval", "lateAfter", "lateAt"),
+    *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -49,6 +51,8 @@ _TEXTS = {
     "waits_for": "waitsFor",
     "workflow": "workflow",
     "started_by": "jobStartedBy",
+    "job": "job",
+    "input": "input",
 }
 """The fields of a StoredTask that are text, and their names in the hash."""
 
@@ -87,9 +91,16 @@ class TaskRecordsReader:
             for agent in slots:
                 pipe.zcard(self._keys.held_tasks(agent))
             held = dict(zip(slots, pipe.execute(), strict=True))
-        return AvailableAgents(
-            boots, sum(max(0, slots[agent] - held[agent]) for agent in slots if agent not in shut), slots
-        )
+        room = sum(max(0, slots[agent] - held[agent]) for agent in slots if agent not in shut)
+        refusing = {(agent, boots[agent]) for agent, lease in leases.items() if lease.get("untrusted") == REFUSE}
+        return AvailableAgents(boots, room, slots, refusing)
+
+    def fields(self, key: str, *names: str) -> Sequence[str]:
+        """Return fields of a hash, with '' for missing ones. `key` is without the namespace. Internal."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            pipe.hmget(f"{self._keys.namespace}{key}", names)
+            (values,) = pipe.execute(raise_on_error=False)
+        return [value or "" for value in values] if isinstance(values, list) else [""] * len(names)
 
     def now(self) -> float:
         """Return the store's time, as used in histories."""
@@ -147,21 +158,25 @@ def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
         needs=_needs(found["needs"]),
         linked=bool(found["linked"] or found["workflow"]),
         limits=_limits(found["limits"]),
-        approval=_approval(found["approval"]) if found["approval"] else None,
+        approval=_approval(found["approval"], found["approvalAfter"]) if found["approval"] else None,
         late_after=float(found["lateAfter"] or 0),
         late_at=_time(found["lateAt"]),
+        max_lost=_whole(found["maxLost"]),
+        revision=_whole(found["jobRevision"]),
+        trusted=found["trusted"] == "1",
         **values,
     )
 
 
 def _time(text: str) -> float:
-    return datetime.fromisoformat(text).timestamp() if text else 0.0
+    return to_seconds(text) if text else 0.0
 
 
-def _approval(text: str) -> StoredApproval:
+def _approval(text: str, after: str) -> StoredApproval:
     try:
         rule = json.loads(text)
-        return StoredApproval(float(rule["within"]), tuple(map(str, rule.get("scheduledBy", ()))))
+        schedulers, authors = (tuple(map(str, rule.get(name) or ())) for name in ("scheduledBy", "writtenBy"))
+        return StoredApproval(float(rule["within"]), schedulers, authors, int(after) if after else None)
     except (KeyError, TypeError) as error:
         raise ValueError(f"its approval is invalid: {error!r}") from error
 

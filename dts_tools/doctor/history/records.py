@@ -3,10 +3,10 @@
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
 from typing import Any
 
 from common.domain.status import Status, Verb
+from common.domain.timestamps import to_seconds, to_seconds_or_zero
 
 _LATE = '"verb":"late"'
 
@@ -31,7 +31,7 @@ class Entry:
             content = json.loads(raw)
             before = Status(content["from"]) if content["from"] else None
             verb, after, attempt = Verb(content["verb"]), Status(content["to"]), int(content["attempt"])
-            return cls(datetime.fromisoformat(content["at"]).timestamp(), verb, before, after, attempt, content, raw)
+            return cls(to_seconds(content["at"]), verb, before, after, attempt, content, raw)
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
             raise ValueError(f"an entry of its history is invalid: {error!r}") from error
 
@@ -65,6 +65,10 @@ class StoredApproval:
     """After how many seconds a request expires."""
     scheduled_by: tuple[str, ...] = ()
     """Who has written its schedule, or has asked that for runs."""
+    written_by: tuple[str, ...] = ()
+    """Who wrote the jobs and the workflow of its run."""
+    after: int | None = None
+    """If its job added the rule or made it stricter while the task waited: the last attempt that needed no approval."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,9 +101,17 @@ class StoredTask:
     approval: StoredApproval | None = None
     delivery: tuple[str, str] | None = None
     """If a webhook started it: the job, and the digest of the delivery."""
+    max_lost: int = 0
+    """Its own `maxLost`; 0 without one."""
     late_after: float = 0.0
     late_at: float = 0.0
     """When it is late unless it has ended, in seconds since 1970; 0 if never."""
+    job: str = ""
+    revision: int = 0
+    """The revision of its job that it runs."""
+    trusted: bool = False
+    input: str = ""
+    """From which needed tasks it gets results (common.domain.stage5.trust)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,14 +184,6 @@ class TaskRecords:
         return next((entry for entry in self.entries if (entry.verb, entry.attempt) == (verb, attempt)), None)
 
 
-def moment(text: object) -> float:
-    """Convert an ISO 8601 time to seconds since 1970; anything else to 0."""
-    try:
-        return datetime.fromisoformat(str(text)).timestamp()
-    except ValueError:
-        return 0.0
-
-
 def entries_of(texts: Sequence[str] | Exception) -> list[Entry]:
     """Read the entries of a history, except its late marks. Raises ValueError if one is invalid."""
     if isinstance(texts, Exception):
@@ -190,4 +194,4 @@ def entries_of(texts: Sequence[str] | Exception) -> list[Entry]:
 def late_marks_of(texts: Sequence[str] | Exception) -> list[LateMark]:
     """Read the late marks of a history. Raises ValueError if one is invalid."""
     found = [] if isinstance(texts, Exception) else [text for text in texts if _LATE in text]
-    return [LateMark(moment(json.loads(text).get("at")), text) for text in found]
+    return [LateMark(to_seconds_or_zero(json.loads(text).get("at")), text) for text in found]

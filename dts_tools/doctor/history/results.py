@@ -46,6 +46,10 @@ def _budgets(life: TaskRecords, entries: Sequence[Entry], max_lost: int) -> Iter
     again = [entry for entry in entries if entry.after is Status.PENDING]
     failed = [entry for entry in again if entry.verb is Verb.REPORT and entry.more.get("reason") in _CHARGED]
     lost = [entry for entry in again if _lost(entry)]
+    if life.stored and life.stored.max_lost:
+        # The task's own limit counts every attempt that was interrupted, whatever the reason.
+        max_lost = life.stored.max_lost
+        lost = [entry for entry in again if entry.before is Status.RUNNING and entry not in failed]
     retries = life.stored.retries if life.stored else len(failed)
     if len(failed) > retries:
         seen = f"{len(failed)} failures were retried, but it has only {retries} retries"

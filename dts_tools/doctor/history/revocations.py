@@ -5,11 +5,11 @@ import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime
 
 from redis import Redis
 
 from common.domain.status import Verb
+from common.domain.timestamps import to_seconds
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.fault_periods import FaultPeriods
@@ -23,7 +23,7 @@ IN_FLIGHT = 2.0
 
 
 def read_revocations(redis: Redis, keys: Keys) -> Revocations:
-    """Read them from the identities of stage5_ops.enrollment. Raises Unavailable."""
+    """Read them from the identities of stage5_ops.agents.enrollment. Raises Unavailable."""
     with redis_errors():
         records = redis.hvals(f"{keys.namespace}agents:credentials")
     identities: dict[str, list[tuple[float, float]]] = defaultdict(list)
@@ -31,7 +31,7 @@ def read_revocations(redis: Redis, keys: Keys) -> Revocations:
         # A damaged identity gives no access, and has no time of revoking.
         with suppress(ValueError, KeyError, TypeError):
             one = json.loads(record)
-            times = _seconds(one["joinedAt"]), _seconds(one["revokedAt"]) if "revokedAt" in one else math.inf
+            times = to_seconds(one["joinedAt"]), to_seconds(one["revokedAt"]) if "revokedAt" in one else math.inf
             identities[one["agent"]].append(times)
     return {
         agent: [
@@ -52,7 +52,3 @@ def check_revocations(life: TaskRecords, revocations: Revocations, quiet: FaultP
             if quiet.later(revoked, IN_FLIGHT) < entry.at < rejoined:
                 seen = f"a {entry.verb} by {agent} was accepted {entry.at - revoked:.1f} s after it was revoked"
                 yield Violation(I21, life.task_id, seen, (entry.raw,))
-
-
-def _seconds(stamp: str) -> float:
-    return datetime.fromisoformat(stamp).timestamp()

@@ -13,7 +13,7 @@ from redis import Redis
 from common.domain.errors import InvalidSchedule
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import WorkingDays, format_time, parse_time
-from common.service.calendars import stored_calendars
+from common.service.stage5 import stored_calendars
 from common.store.keys import Keys
 from common.store.scheduling import StoredSchedule
 from common.transports.redis.client import redis_errors
@@ -84,7 +84,8 @@ def check_schedule_times(plan: ScheduleHistory, *, now: float, quiet: FaultPerio
             yield Violation(I16, "", f"schedule {name}: its calendar is missing, damaged, or has another revision")
             return
         schedule = schedule.loaded(lambda _: calendar)
-        # Runs that waited when the calendar was changed keep their turn. Their times are those of the old calendar.
+    if schedule.calendar or "rewoundFrom" in fields:
+        # Runs that waited when the calendar or the clock was changed keep their turn. Their times don't count.
         since = max(since, parse_time(fields["since"]))
         waiting = [time for time in waiting if time > since]
         entries = [entry for entry in entries if "time" in entry and parse_time(entry["time"]) > since]

@@ -1,28 +1,33 @@
 """Checks by the audit log that a secret was given only to tasks that may have it: I23. Internal."""
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime
 from itertools import chain
 from typing import Any
 
 from redis import Redis
 
 from common.domain.attempt import Attempt
-from common.domain.job_patterns import matches
+from common.domain.stage5.job_patterns import matches
 from common.domain.status import Verb
+from common.domain.timestamps import to_seconds
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.invariants import I23, Violation
+from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.records import Entry, TaskRecords, entries_of
+from dts_tools.doctor.history.trust import Lookup
 
 USED = "secret.use"
-"""The verb that the start gate of stage5_ops.secrets logs. Its ids: the task, attempt:N, and the secrets."""
+"""The verb that the start gate of stage5_ops.access.secrets logs. Its ids: the task, attempt:N, and the secrets.
+
+The use of a receiver has other ids: notify, perhaps a job, and the secret. It gives nothing to a task.
+"""
 PAGE = 1000
-_FIELDS = ("job", "secrets", "secretFiles")
+_FIELDS = ("job", "jobRevision", "vouched", "workflow", "trusted", "createdAt", "secrets", "secretFiles")
 
 
 def check_secret_uses(redis: Redis, keys: Keys, archive: ArchiveRecords | None = None) -> Iterator[Violation]:
@@ -34,7 +39,7 @@ def check_secret_uses(redis: Redis, keys: Keys, archive: ArchiveRecords | None =
         if not redis.exists(f"{keys.namespace}secrets", f"{keys.namespace}secrets:used"):
             return
         for entry_id, fields in chain(archive.audit() if archive else (), _audit(redis, keys)):
-            if fields.get("verb") != USED:
+            if fields.get("verb") != USED or " attempt:" not in fields.get("ids", ""):
                 continue
             at = int(entry_id.partition("-")[0]) / 1000
             task_id, attempt, *names = fields["ids"].split()
@@ -64,9 +69,10 @@ def _wrong(place: tuple[Redis, Keys, ArchiveRecords | None], at: float, to: Atte
         pipe.lrange(keys.history(task_id), 0, -1)
         pipe.hmget(f"{keys.namespace}secrets", names)
         pipe.hmget(keys.agent(agent), "boot", "labels")
-        (job, *mappings), history, records, (boot, labels) = pipe.execute(raise_on_error=False)
+        values, history, records, (boot, labels) = pipe.execute(raise_on_error=False)
     if archive and not history and (task := archive.newest([task_id]).get(task_id)):
-        (job, *mappings), history = map(task.fields.get, _FIELDS), task.history
+        values, history = [task.fields.get(name) for name in _FIELDS], task.history
+    fields = {name: value or "" for name, value in zip(_FIELDS, values, strict=True)}
     entries = [entry for entry in entries_of(history) if entry.at <= at + 0.001]
     if not entries:
         # The task was deleted after its retention.
@@ -76,21 +82,42 @@ def _wrong(place: tuple[Redis, Keys, ArchiveRecords | None], at: float, to: Atte
     if not (assigned and start and assigned.boot[0] == agent):
         yield f"{agent} got the secrets of attempt {to.attempt}, but had no permission to start it"
         return
-    asked = {name for text in mappings for name in json.loads(text or "{}").values()}
+    asked = {name for kind in ("secrets", "secretFiles") for name in json.loads(fields[kind] or "{}").values()}
+    outdated = _why_outdated(TaskRecordsReader(redis, keys).fields, fields, entries_of(history), start)
     # The labels of an earlier boot are unknown.
     known = json.loads(labels or "{}") if boot == assigned.boot[1] else None
     for name, record in zip(names, records, strict=True):
         if name not in asked:
             yield f"it got the secret {name}, which it does not name"
-        elif record and (why := _against_rules(json.loads(record), start, job or "", (agent, known))):
+        elif record and (why := _against_rules(json.loads(record), start, fields["job"], (agent, known), outdated)):
             yield f"it got the secret {name}, {why}"
 
 
-def _against_rules(rules: Mapping[str, Any], start: Entry, job: str, to: tuple[str, dict[str, str] | None]) -> str:
-    if datetime.fromisoformat(rules.get("updatedAt", "")).timestamp() >= start.at:
+def _why_outdated(lookup: Lookup, task: Mapping[str, str], entries: Sequence[Entry], start: Entry) -> str:
+    """Return why the attempt must not get the secrets of its job, which was changed before its start; otherwise ''."""
+    retried = max((at for at, entry in enumerate(entries) if entry.verb is Verb.RETRY), default=0)
+    # The hash only says who made the last retry, and automatic retries keep their secrets.
+    if not task["job"] or next((entry for entry in entries[retried:] if entry.verb is Verb.START), None) != start:
+        return ""
+    did = "retried" if task["vouched"] == "0" else ""
+    if task["workflow"] and task["trusted"] and not retried:
+        created, trusted, job = lookup(f"workflow:{task['workflow']}", "createdAt", "trusted", "job")
+        did = "kept waiting" if created == task["createdAt"] and not trusted and job != task["job"] else ""
+    (following,) = lookup(f"job:{task['job']}:revisions", f"{int(task['jobRevision']) + 1}:about") if did else ("",)
+    if following and to_seconds(json.loads(following)["updatedAt"]) < start.at:
+        return f"although its job had changed, and it was {did} without an admin naming it"
+    return ""
+
+
+def _against_rules(
+    rules: Mapping[str, Any], start: Entry, job: str, to: tuple[str, dict[str, str] | None], outdated: str
+) -> str:
+    if to_seconds(rules.get("updatedAt", "")) >= start.at:
         return ""
     if not rules.get("anyTask") and not (job and matches(rules.get("jobs", ()), job)):
         return f"which the job {job} may not use" if job else "which is only for jobs"
+    if outdated and not rules.get("anyTask"):
+        return outdated
     agent, known = to
     wanted = rules.get("labels", {})
     labels = (wanted if known is None else known) | {AGENT_LABEL: agent}

@@ -57,14 +57,14 @@ def check_all_histories(
 ) -> HistoryReport:
     """Check all tasks. At the end, `left` returns what a system at rest still has; None if it is not at rest.
 
-    `now`, `agents`, `holds` and `revocations` of `terms` are read from the store. Checks some thousand tasks a second,
-    in batches, so that Redis can serve other clients.
+    `now`, `agents`, `holds`, `revocations` and `lookup` of `terms` come from the store. Checks some thousand tasks a
+    second, in batches, so that Redis can serve other clients.
 
     Raises Unavailable, and BadMessage or OSError if a record can't be read.
     """
     begun, lives = time.monotonic(), TaskRecordsReader(*place, archive)
     terms = replace(terms, now=lives.now(), agents=lives.agents(), holds=read_holds(*place))
-    terms = replace(terms, revocations=read_revocations(*place))
+    terms = replace(terms, revocations=read_revocations(*place), lookup=lives.fields)
     if archive:
         terms = replace(terms, archived=True, retention=max(terms.retention, archive.retention))
     told("reading the journal and the client's log …")

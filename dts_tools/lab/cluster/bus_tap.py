@@ -14,9 +14,9 @@ from common.contracts import Traffic
 from common.domain.errors import Unavailable
 from common.domain.ids import IdGenerator
 from common.domain.messages import Heartbeat
+from common.messaging.factory import create_bus
 from common.process.settings import Settings
 from common.store.keys import Keys
-from common.transports.factory import create_bus
 from common.transports.redis.client import redis_errors
 
 if TYPE_CHECKING:
@@ -104,7 +104,7 @@ class BusTap:
         """Return all messages to the managers that Kafka still has. Redis lists keep none. Raises Unavailable."""
         if not self._settings.kafka:
             return []
-        from common.transports.kafka.queue import Codec, KafkaQueue
+        from common.messaging.kafka.queue import Codec, KafkaQueue
 
         link, status = self._kafka()
         # A new consumer group starts at the beginning. It commits nothing.
@@ -137,7 +137,7 @@ class BusTap:
         return {kind: [str(holder)] if holder else [] for kind, holder in zip(queues, holders, strict=True)}
 
     def _group_members(self) -> dict[str, list[str]]:
-        from common.transports.kafka.bus import MANAGERS, STATUS, status_topic
+        from common.messaging.kafka.bus import MANAGERS, STATUS, status_topic
 
         group = status_topic(self._settings.namespace).name.removesuffix(STATUS) + MANAGERS
         groups = {"status": group, "logs": f"{group}-logs"}
@@ -146,8 +146,8 @@ class BusTap:
         return {kind: sorted({one["client_id"] for one in found[name]["members"]}) for kind, name in groups.items()}
 
     def _kafka(self) -> "tuple[KafkaConnections, Topic]":
-        from common.transports.kafka.access import kafka_access
-        from common.transports.kafka.bus import status_topic
+        from common.messaging.kafka.access import kafka_access
+        from common.messaging.kafka.bus import status_topic
         from common.transports.kafka.client import KafkaConnections
 
         return KafkaConnections(self._settings.kafka, NAME, kafka_access(self._settings)), status_topic(

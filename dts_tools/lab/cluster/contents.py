@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 
 from common.domain.errors import DtsError
+from common.domain.formatting import plural
 from common.store.keys import Keys
 from dts_tools.lab.cluster import launch
 from dts_tools.lab.home import Home
@@ -16,7 +17,7 @@ class Contents:
     schedules: int = 0
 
     def __str__(self) -> str:
-        return f"{_counted(self.tasks, 'task')} and {_counted(self.schedules, 'schedule')}"
+        return f"{plural(self.tasks, 'task')} and {plural(self.schedules, 'schedule')}"
 
 
 def contents_of(home: Home) -> Contents | None:
@@ -46,7 +47,3 @@ def _count(url: str) -> Contents | None:
     except RedisError:
         return None
     return Contents(tasks, schedules)
-
-
-def _counted(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"

@@ -54,7 +54,7 @@ def preloaded(state: LocalClusterState) -> list[str]:
     registries = "zookeeper.registry" if "zookeeper" in there else "redis_lease"
     buses = ["kafka.bus" if "kafka" in there else "redis.bus"] if "manager" in there else []
     roots = [f"{package}.__main__" for package in dict.fromkeys(packages)]
-    return [*roots, f"common.registries.{registries}", *(f"common.transports.{bus}" for bus in buses)]
+    return [*roots, f"common.registries.{registries}", *(f"common.messaging.{bus}" for bus in buses)]
 
 
 def is_role(member: ClusterMember) -> bool:

@@ -23,6 +23,8 @@ VERSION = "4.09"
 """4.18 holds back all writes for 15 s after each start."""
 BUCKET = ACCESS_KEY = "dts"
 SECRET_KEY = "DTS_ARCHIVE_S3_SECRET_KEY"  # noqa: S105  a variable's name
+DOMAIN = "s3.test"
+"""The server also takes the bucket from a host name below this domain."""
 CREATED = "bucket-created"
 PARTS = ("s3", "master", "volume", "filer")
 """Each has a port for HTTP and one for gRPC."""
@@ -33,6 +35,7 @@ OPTIONS = (
     # Without this, the filer would serve all objects without a key, also to scripts of web pages.
     *("-filer", "-filer.localSocket=filer.sock", "-disableHttp"),
     *("-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0", "-s3.iam=false"),
+    f"-s3.domainName={DOMAIN}",
 )
 
 

@@ -54,6 +54,10 @@ class FenceLink:
         """Say that no tasks run until the next deadline."""
         self.send_deadline(math.inf)
 
+    def disconnected(self) -> bool:
+        """Return whether the fence has died."""
+        return self._disconnected
+
     def on_disconnect(self, act: Callable[[], None]) -> None:
         """Set what to do when the fence has died. If it has died already, this calls `act`."""
         with self._lock:

@@ -96,6 +96,8 @@ class LeaseKeeper(Service):
         self._clock, self._lost, self._on_deadline, self._also = clock, lost, on_deadline, also
         self._deadline = 0.0
         self._over = False
+        self.killed: Callable[[], bool] = lambda: False
+        """Whether the agent was killed. Its lease then expires, because a release means a stop on purpose."""
         self._server = ""
 
     def acquire(self, pause: Callable[[float], bool]) -> bool:
@@ -155,7 +157,7 @@ class LeaseKeeper(Service):
         return max(self._deadline, self._also())
 
     def close(self) -> None:
-        if not self._over:
+        if not (self._over or self.killed()):
             try:
                 self._leases.release(self._holder.agent, self._holder.boot)
             except Unavailable as error:

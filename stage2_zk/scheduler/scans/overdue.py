@@ -1,10 +1,10 @@
 """OverdueTaskScan: evicts agents whose tasks run long after their time limit, because such an agent can't stop them."""
 
 import logging
-from datetime import datetime
 
 from common.domain.status import Answer
 from common.domain.term import Term
+from common.domain.timestamps import to_seconds
 from common.process.logs import task_fields
 from common.process.service import Service
 from common.store.tasks import TaskStore
@@ -54,4 +54,4 @@ class OverdueTaskScan(Service):
         lease = self._store.leases([agent])[agent]
         if lease.get("boot") != boot:
             return True
-        return datetime.fromisoformat(lease["startedAt"]).timestamp() + self._late > self._store.now()
+        return to_seconds(lease["startedAt"]) + self._late > self._store.now()

@@ -13,10 +13,11 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.service.calendars import stored_calendars, with_calendar
-from common.service.job_references import run_for
+from common.service import stage5
+from common.service.admission import scheduled_run
 from common.store.scheduling import DueSchedule, ScheduleChange, ScheduleChangeResult, StoredSchedule
 from common.store.tasks import TaskStore
+from stage2_zk.scheduler.scans.rewind import Rewinder
 
 log = logging.getLogger("dts.schedules")
 
@@ -45,9 +46,12 @@ class ScheduleScan(Service):
         self._unreviewed: list[str] | None = None
         """Schedules whose next time has to be computed again; None before the first check."""
         self._next_review = 0.0
+        self._rewinder = Rewinder(store, term)
 
     def step(self) -> float:
         now, first, all_due = self._store.due_schedules(self._term.leader)
+        if self._rewinder.step(now) or self._rewinder.undo(all_due, now):
+            return 0
         if all_due:
             self._act(all_due, now)
             return EVERY if self._term.lost.is_set() else 0
@@ -82,7 +86,7 @@ class ScheduleScan(Service):
         if schedule.overlap == "replace" and decision.due and not decision.late:
             turn = decision.due[-1]
         try:
-            run = (turn, run_for(self._store, schedule, due.schedule_id, turn)) if turn else None
+            run = (turn, scheduled_run(self._store, schedule, due, turn)) if turn else None
         except Rejected as error:
             # The time waits, and runs when its job can be started again.
             log.error("schedule %s does not run: %s", due.schedule_id, error)  # noqa: TRY400
@@ -95,7 +99,7 @@ class ScheduleScan(Service):
         """Read new and changed definitions."""
         new = [due for due in all_due if (due.schedule_id, due.revisions) not in self._known]
         # A calendar may be newer than `due` says. Then the script refuses what is decided with it.
-        calendars = stored_calendars(self._store.redis, self._store.keys)
+        calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
         for due, stored in zip(new, self._store.schedules([due.schedule_id for due in new]), strict=True):
             if stored is None or stored.fields.get("revision") != due.revision:
                 continue
@@ -122,9 +126,8 @@ class ScheduleScan(Service):
             # UTC has no rules. Reading all definitions would delay the start of a term.
             return False
         try:
-            return (
-                with_calendar(self._store, stored.schedule).timing.next(stored.due.state.last) != stored.due.state.next
-            )
+            timing = stage5.with_calendar(self._store, stored.schedule).timing
+            return timing.next(stored.due.state.last) != stored.due.state.next
         except InvalidSchedule:
             # This is reported when the schedule is due.
             return False

@@ -2,15 +2,14 @@
 
 import logging
 from collections.abc import Mapping
-from datetime import datetime
 from typing import TypeVar
 
 from common.clock import Clock
 from common.contracts import Dispatches
 from common.domain.messages import Cancel, Heartbeat
 from common.domain.status import IN_PROGRESS, Answer, Status
-from common.domain.task import Task
 from common.domain.term import Term
+from common.domain.timestamps import to_seconds_or_zero
 from common.process.logs import task_fields
 from common.process.service import Service
 from common.store.tasks import TaskStore
@@ -83,7 +82,7 @@ class ReconciliationScan(Service):
             and task.status is Status.RUNNING
             and (task.agent, task.boot) == (agent, boot)
             # It may have been missing only because its order was late. Then the heartbeat can be older than its start.
-            and _started(task) + SETTLE <= now
+            and to_seconds_or_zero(task.started_at) + SETTLE <= now
         ]
         answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
@@ -115,14 +114,6 @@ class ReconciliationScan(Service):
                 )
         if orders:
             self._dispatches.publish(orders)
-
-
-def _started(task: Task) -> float:
-    """Return when the attempt started, in seconds since 1970 by the store's clock; 0 if that is unreadable."""
-    try:
-        return datetime.fromisoformat(task.started_at).timestamp()
-    except ValueError:
-        return 0.0
 
 
 def _settled(known: dict[K, tuple[float, int]], found: Mapping[K, Heartbeat], now: float) -> list[K]:

@@ -270,6 +270,14 @@ const chooseDay = ({ target }) => {
   else if (target.value) days.querySelector("[type=date]").value = "";
 };
 
+// Shows and sends "today" or "yesterday" as the date in the browser's time zone.
+const useLocalDate = (input) => {
+  const now = new Date();
+  const day = Date.UTC(now.getFullYear(), now.getMonth(), now.getDate() + Number(input.dataset.days));
+  input.value = new Date(day).toISOString().slice(0, 10);
+  for (const label of input.form.querySelectorAll(`[data-date=${input.name.slice(5)}]`)) label.textContent = input.value;
+};
+
 // Tab stops only at the newest run of a job, and the arrow keys lead to the others.
 const moveInMarks = ({ target, key }) => {
   const next = { ArrowLeft: target.previousElementSibling, ArrowRight: target.nextElementSibling }[key];
@@ -306,6 +314,17 @@ const preview = (form) => {
   ask().catch(() => {});
 };
 
+// A field of one line drops line breaks, so several lines go to the text area that it names.
+function keepLines(event) {
+  const field = event.target, text = (event.clipboardData || event.dataTransfer).getData("text");
+  if (!field.dataset?.lines || !/[\r\n]/.test(text.trim())) return;
+  event.preventDefault();
+  const area = field.form.elements[field.dataset.lines];
+  [field.value, area.value, area.closest("details").open] = ["", text, true];
+  area.focus();
+}
+
+for (const kind of ["paste", "drop"]) document.addEventListener(kind, keepLines);
 document.addEventListener("submit", (event) => {
   const asked = event.submitter && event.submitter.dataset.confirm;
   if (asked && !confirm(asked)) event.preventDefault();
@@ -315,6 +334,7 @@ document.addEventListener("change", choose);
 document.addEventListener("input", chooseDay);
 document.addEventListener("keydown", moveInMarks);
 document.querySelectorAll("textarea[data-line]").forEach(selectLine);
+document.querySelectorAll("input[data-days]").forEach(useLocalDate);
 
 for (const button of document.querySelectorAll("[data-copy]")) {
   button.hidden = false;

@@ -44,7 +44,7 @@ for sentinel in $SENTINELS; do
 done
 if [ "$master" = "$own" ] && [ -n "$replicas" ] && ! [ -e "$DATA/appendonlydir" ]; then
     echo "The Sentinels name this server as the master, but $DATA has no data, and the replicas would copy that." \
-        "Waiting for the failover. If no replica has the data, restore a backup: dts docs deployment"
+        "Waiting for the failover. If no replica has the data, restore a backup: dts docs backup"
     sleep 2
     exec sh "$0" "$@"
 fi

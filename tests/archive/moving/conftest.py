@@ -2,7 +2,7 @@ import pytest
 from redis import Redis
 
 from common.store.keys import Keys
-from stage5_ops.archive.opening import Archive
+from stage5_ops.history.archive.opening import Archive
 from tests.archive.moving.world import World
 
 

@@ -10,11 +10,11 @@ from common.domain.status import Answer, Status
 from common.domain.versions import STAGE_5_FEATURES
 from common.service.store_service import StoreService
 from dts_tools.lab.until import until
-from stage5_ops.archive.moving import mover, restorer, writer
-from stage5_ops.archive.moving.mover import Timing
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.starting import JobStarter, Start
-from stage5_ops.jobs.store import JobStore, Writer
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.starting import JobStarter, Start
+from stage5_ops.automation.jobs.store import JobStore, Writer
+from stage5_ops.history.archive.moving import mover, restorer, writer
+from stage5_ops.history.archive.moving.mover import Timing
 from tests.archive.moving.world import HASH_LEAVES, LONG, OUTPUT_LEAVES, STUB_LEAVES, World
 from tests.store.invariants import assert_consistent
 
@@ -137,7 +137,7 @@ def test_a_workflow_does_not_hide_a_newer_task_that_is_archived_too(world: World
     world.ended("w.b", content="newer")
     world.settle(STUB_LEAVES)
     assert world.store.retry(["w.a"], "ann") == [Answer.STALE_STATE]
-    assert (world.store.task_hash("w.b") or {})["content"] == "newer"
+    assert [task and task.spec.content for task in world.store.get_many(["w.b"])] == ["newer"]
 
 
 def test_the_run_of_a_job_is_among_its_runs_again(world: World) -> None:
@@ -145,7 +145,7 @@ def test_the_run_of_a_job_is_among_its_runs_again(world: World) -> None:
     world.plain.announce("manager m1", STAGE_5_FEATURES, [], 600)
     jobs = JobStore(world.store)
     jobs.put("backup", Job.model_validate({"task": {"content": "true", "onAgentLost": "fail"}}), Writer("ann"))
-    start = partial(JobStarter(world.store, jobs).start, Start("backup", {}, "ann", request_id="tonight"))
+    start = partial(JobStarter(world.store).start, Start("backup", {}, "ann", request_id="tonight"))
     run_id = start()["taskId"]
     world.plain.cancel([run_id], "ann")
     before = world.redis.zrange(runs, 0, -1, withscores=True)

@@ -14,12 +14,12 @@ from common.domain.workflows.workflow import Workflow
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from stage5_ops.archive.keys import ArchiveKeys
-from stage5_ops.archive.moving.mover import Mover, Timing
-from stage5_ops.archive.objects import StoredOutput, read_output
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.reading.store import ArchivedStore
-from stage5_ops.archive.sql.records import ArchivedTask
+from stage5_ops.history.archive.keys import ArchiveKeys
+from stage5_ops.history.archive.moving.mover import Mover, Timing
+from stage5_ops.history.archive.objects import StoredOutput, read_output
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.store import ArchivedStore
+from stage5_ops.history.archive.sql.records import ArchivedTask
 from tests.store.task_driver import AGENT, BOOT, TaskDriver
 
 KEEP_ALL = Timing(output=1000)

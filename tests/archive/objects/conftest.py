@@ -6,7 +6,7 @@ import pytest
 
 from common.process.settings import Settings
 from dts_tools.lab.cluster.cluster import Cluster
-from stage5_ops.archive.objects import ObjectStore, open_objects
+from stage5_ops.history.archive.objects import ObjectStore, open_objects
 from tests.archives import archive_variables, local_variables
 
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import Unavailable, Unready
-from stage5_ops.archive.objects.folder import INCOMING, FolderStore
+from stage5_ops.history.archive.objects.folder import INCOMING, FolderStore
 from tests.stage1.small_disk import small_disk
 
 

@@ -4,8 +4,8 @@ import os
 from collections.abc import Mapping
 from contextlib import closing
 
-from stage5_ops.archive.objects import StoredOutput, pack_output, read_output, task_prefix
-from stage5_ops.archive.sql.records import ArchivedOutput, ArchivedTask
+from stage5_ops.history.archive.objects import StoredOutput, pack_output, read_output, task_prefix
+from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask
 from tests.archives import opened
 
 

@@ -7,9 +7,16 @@ from pathlib import Path
 
 import pytest
 
-from stage5_ops.archive.objects import DamagedObject, MissingObject, ObjectStore, StoredOutput, pack_output, read_output
-from stage5_ops.archive.objects.blocks import BLOCK, pack, unpack
-from stage5_ops.archive.objects.folder import FolderStore
+from stage5_ops.history.archive.objects import (
+    DamagedObject,
+    MissingObject,
+    ObjectStore,
+    StoredOutput,
+    pack_output,
+    read_output,
+)
+from stage5_ops.history.archive.objects.blocks import BLOCK, pack, unpack
+from stage5_ops.history.archive.objects.folder import FolderStore
 
 
 def stored(objects: ObjectStore, data: bytes) -> StoredOutput:

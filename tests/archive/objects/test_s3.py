@@ -14,9 +14,9 @@ import pytest
 from common.domain.errors import Unready
 from common.process.settings import Settings
 from dts_tools.lab.ports import LOOPBACK, free_ports
-from stage5_ops.archive.objects import MissingObject, open_objects
-from stage5_ops.archive.objects.bucket import Bucket
-from stage5_ops.archive.objects.s3 import PART, S3Store
+from stage5_ops.history.archive.objects import MissingObject, open_objects
+from stage5_ops.history.archive.objects.bucket import Bucket
+from stage5_ops.history.archive.objects.s3 import PART, S3Store
 from tests.certificates import create_certificate
 
 SECRET = "a-secret-that-no-message-has"
@@ -66,6 +66,7 @@ def server() -> Iterator[FixedAnswer]:
         (403, "RequestTimeTooSkewed", "set the clocks", 1),
         (301, "PermanentRedirect", "expects another region", 1),
         (404, "NoSuchBucket", "has no bucket dts; create it", 1),
+        (403, "SecondLevelDomainForbidden", "set DTS_ARCHIVE_S3_ADDRESSING=virtual", 1),
         (405, "", "the address of an S3 API", 1),
     ],
 )

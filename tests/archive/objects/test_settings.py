@@ -9,8 +9,8 @@ import pytest
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
 from common.store.limits import check_retention, limits_of
-from stage5_ops.archive.objects import open_objects
-from stage5_ops.archive.opening import open_archive
+from stage5_ops.history.archive.objects import open_objects
+from stage5_ops.history.archive.opening import open_archive
 from tests.conftest import OwnRedis
 
 S3 = {
@@ -46,7 +46,7 @@ def test_an_archive_opens_while_its_servers_are_away() -> None:
         ("FILES", "s3:/bucket", "is not s3://bucket/prefix"),
         ("FILES", "gs://bucket", "must be a folder like"),
         ("FILES", "~/archive", "write the whole path"),
-        ("RETENTION", "400", "greater than or equal to 86400"),
+        ("RETENTION", "400", "must be at least 86400"),
         ("S3_ENDPOINT", "", "needs DTS_ARCHIVE_S3_ENDPOINT"),
         ("S3_ENDPOINT", "127.0.0.1:1", "is not a URL"),
         ("S3_ENDPOINT", "http://127.0.0.1:99999", "is not a URL"),

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from stage5_ops.archive.objects import MissingObject, ObjectStore, task_prefix
-from stage5_ops.archive.objects.store import CHUNK
+from stage5_ops.history.archive.objects import MissingObject, ObjectStore, task_prefix
+from stage5_ops.history.archive.objects.store import CHUNK
 
 LARGE = os.urandom(11 * CHUNK + 7)
 """Three parts of an upload to S3."""

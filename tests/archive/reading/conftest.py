@@ -10,11 +10,7 @@ from tests.archive.reading.history import History
 
 
 @pytest.fixture(autouse=True)
-def _patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    """On a busy machine, reads would otherwise give up."""
-    for limit in ("WITHIN", "IN_TROUBLE"):
-        monkeypatch.setattr(f"stage5_ops.console.caching_service.{limit}", 60.0)
-    monkeypatch.setattr("stage5_ops.archive.reading.guard.WITHIN", 60.0)
+def _no_cache_and_no_pause(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage5_ops.console.caching_service.FRESH", {})
     monkeypatch.setattr("stage4_api.api.output.KEEPALIVE_EVERY", 0.0)
     monkeypatch.setattr("stage4_api.api.output.LATE", 0.0)

@@ -22,12 +22,12 @@ from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from stage4_api.api.app import create_app
-from stage5_ops.archive.moving.mover import Mover, Timing
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.reading.store import ArchivedStore
-from stage5_ops.console.blueprint import add_to
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.late_runs.services import LateScan
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.late_runs.services import LateScan
+from stage5_ops.history.archive.moving.mover import Mover, Timing
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.store import ArchivedStore
+from stage5_ops.system.pages.blueprint import add_to
 from tests.runners.world import World
 
 BROKE = failure(Reason.EXIT_CODE, "exit code 3", exit_code=3)

@@ -7,9 +7,9 @@ import pytest
 from common.domain.status import Answer
 from common.executors.needs import NeedsWriter
 from common.store.needed import NeededResults
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.reading.needs import NeedsRestorer
-from stage5_ops.archive.reading.store import ArchivedStore
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.needs import NeedsRestorer
+from stage5_ops.history.archive.reading.store import ArchivedStore
 from tests.archive.reading.history import NOISE, History
 
 NEEDS = ["large", "cut", "value", "twice", "binary", "cancelled"]

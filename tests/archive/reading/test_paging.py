@@ -19,12 +19,12 @@ from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.domain.workflows.workflow import Workflow
 from common.service.store_service import StoreService
 from common.store.keys import Keys
-from stage5_ops.archive.keys import ArchiveKeys
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.reading.store import ArchivedStore
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.runners.operations import StoreRuns
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.history.archive.keys import ArchiveKeys
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.store import ArchivedStore
+from stage5_ops.history.runs.operations import StoreRuns
 from tests.archive.moving.world import HASH_LEAVES, World
 from tests.archive.reading.history import BROKE, Moves, drain
 from tests.stage5.console.conftest import ConsoleBackend

@@ -13,9 +13,10 @@ from flask.testing import FlaskClient
 from common.domain.query import Query
 from common.domain.status import Answer, Status
 from dts_tools.cli.root import root
-from stage5_ops.archive.opening import Archive
-from stage5_ops.late_runs.keys import LateKeys
+from stage5_ops.automation.late_runs.keys import LateKeys
+from stage5_ops.history.archive.opening import Archive
 from tests.archive.reading.history import BROKE, History
+from tests.archives import SQLITE_ONLY
 from tests.servers import RedisServer
 
 STEPS = ("archive", "drop_output", "evict", "drop_stubs")
@@ -34,7 +35,7 @@ WITH_OUTPUT = ("large", "cut", "binary", "gbk", "twice", "again", "cancelled", "
 FOR_RUNNERS = re.compile(r"tasks\?(&|status|job|since|until).*|(tasks|workflows)/[^/?]+|jobs.*")
 NOT_ABOUT_RUNS = re.compile(
     r"/(agents|apply|join-tokens|joined-agents|notifications|openapi\.json|secrets|tokens)\b"
-    r"|/(approvals|calendars|deliveries|late-runs|login|me|sessions)\b"
+    r"|/(approvals|calendars|deliveries|late-runs|problems|login|me|sessions)\b"
     r"|/(revisions|schema|year|artifacts)\b|:search"
 )
 """The last three exist only with an archive, and have their own tests."""
@@ -149,7 +150,8 @@ def test_all_reads_are_the_same_after_each_step(history: History, archive: Archi
     reader = Reader(history, thorough=True)
     wanted = reader.read()
     history.use(archive)
-    for step in STEPS:
+    # The steps differ only in what Redis still has. The last one reads all there is from the archive.
+    for step in STEPS if archive.tables.connections.path else STEPS[-1:]:
         getattr(history.moves, step)()
         _differences(reader.read(("admin", "runner") if step in STEPS[2:] else ["admin"]), wanted)
     assert _only_live_tasks_are_in_redis(history)
@@ -198,6 +200,7 @@ def _dts(command: str, redis_at: RedisServer, variables: Mapping[str, str]) -> t
 
 
 @pytest.mark.long
+@SQLITE_ONLY
 def test_commands_on_redis_read_the_archive_with_its_settings(
     history: History, archive: Archive, archive_settings: Mapping[str, str], redis_at: RedisServer
 ) -> None:

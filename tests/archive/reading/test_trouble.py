@@ -15,12 +15,12 @@ from common.domain.errors import Unavailable, Unready
 from common.domain.query import Query
 from common.domain.status import Answer, Status
 from dts_tools.cli.connection import Connection
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
 from dts_tools.lab.until import until
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.reading import guard
-from stage5_ops.archive.reading.tasks import UNREAD
+from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading import guard
+from stage5_ops.history.archive.reading.tasks import UNREAD
 from tests.archive.reading.history import NOISE, History
 from tests.runners.world import Visitor
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from stage5_ops.archive.sql.records import ArchivedTask, ArchivedWorkflow
+from stage5_ops.history.archive.sql.records import ArchivedTask, ArchivedWorkflow
 
 DAY = 86_400_000
 NOW = 20_000 * DAY

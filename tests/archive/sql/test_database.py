@@ -15,17 +15,23 @@ from alembic.script import ScriptDirectory
 
 from common.domain.errors import BadSetting, Unavailable
 from dts_tools.lab.cluster.cluster import Cluster
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql import migrations
-from stage5_ops.archive.sql.database import ArchiveDatabase
-from stage5_ops.archive.sql.records import ArchivedOutput
-from stage5_ops.archive.sql.schema import metadata
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql import migrations
+from stage5_ops.history.archive.sql.database import ArchiveDatabase
+from stage5_ops.history.archive.sql.records import ArchivedOutput
+from stage5_ops.history.archive.sql.schema import metadata
 from tests.archive.sql.made import task
 from tests.archives import archive_variables
 
 DERIVED = ("task_names", "output_texts_index", "run_totals")
 """What only the migration creates: the database fills these itself."""
 ENDLESS = sa.text("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT 1 FROM n) SELECT count(*) FROM n")
+
+
+def test_the_check_of_doctor_leaves_no_task(archive: Archive) -> None:
+    archive.tables.prepare()
+    archive.tables.check_storing()
+    assert archive.tables.totals() == {}
 
 
 def test_the_migrations_create_the_declared_schema(archive: Archive) -> None:
@@ -117,7 +123,7 @@ def test_a_bad_url_is_refused_without_showing_it(url: str) -> None:
 def test_the_first_migration_logs_nothing_of_alembic(tmp_path: Path) -> None:
     program = (
         "import logging, sys; logging.basicConfig(level='INFO');"
-        "from stage5_ops.archive.sql.database import ArchiveDatabase as A; A(sys.argv[1]).prepare();"
+        "from stage5_ops.history.archive.sql.database import ArchiveDatabase as A; A(sys.argv[1]).prepare();"
         "assert 'alembic' in sys.modules"
     )
     command = [sys.executable, "-c", program, f"sqlite:///{tmp_path}/archive.db"]
@@ -128,7 +134,7 @@ def test_the_first_migration_logs_nothing_of_alembic(tmp_path: Path) -> None:
 def test_opening_a_current_archive_imports_neither_alembic_nor_psycopg(local_archive: Archive) -> None:
     local_archive.tables.prepare()
     program = (
-        "import sys; from stage5_ops.archive.sql.database import ArchiveDatabase as A; A(sys.argv[1]).totals();"
+        "import sys; from stage5_ops.history.archive.sql.database import ArchiveDatabase as A; A(sys.argv[1]).totals();"
         "assert not {'alembic', 'psycopg'} & sys.modules.keys()"
     )
     subprocess.run([sys.executable, "-c", program, f"sqlite:///{local_archive.tables.connections.path}"], check=True)

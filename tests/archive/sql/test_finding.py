@@ -14,11 +14,11 @@ from common.domain.query import Query
 from common.domain.status import Status
 from common.store.search import TaskFinder
 from common.store.tasks import TaskStore
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql import audit
-from stage5_ops.archive.sql.lists import filters, finding
-from stage5_ops.archive.sql.records import ArchivedTask, AuditRecord
-from stage5_ops.archive.sql.schema import tasks
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql import audit
+from stage5_ops.history.archive.sql.lists import filters, finding
+from stage5_ops.history.archive.sql.records import ArchivedTask, AuditRecord
+from stage5_ops.history.archive.sql.schema import tasks
 from tests.archive.sql.made import DAY, NOW, task
 
 NAMES = ("Report", "report-eu", "Straße", "同步订单", "100%", "a_b", 'say "hi"', "nul\0byte", "")

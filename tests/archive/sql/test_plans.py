@@ -10,8 +10,8 @@ import sqlalchemy as sa
 from benchmarks.archive_year import reads
 from benchmarks.year_of_runs import Year
 from common.store.codec import decode_task
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql.retention import Retention
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql.retention import Retention
 
 LARGE = "tasks|task_bodies|task_tags|outputs|runs|workflows|audit|audit_subjects"
 

@@ -10,15 +10,15 @@ from common.domain.audit import AuditQuery
 from common.domain.errors import InvalidJob, Unavailable
 from common.domain.query import Query
 from common.store.tasks import TaskStore
-from stage5_ops.archive.objects.names import task_prefix
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql.records import ArchivedOutput, AuditRecord
-from stage5_ops.archive.sql.retention import Retention
-from stage5_ops.archive.sql.schema import metadata
-from stage5_ops.jobs.keep import DeletedJob, Keeps, job_keeps
-from stage5_ops.jobs.keys import JobKeys
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.store import JobStore, Writer
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.store import JobStore, Writer
+from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.history.archive.moving.keep import DeletedJob, Keeps, job_keeps
+from stage5_ops.history.archive.objects.names import task_prefix
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql.records import ArchivedOutput, AuditRecord
+from stage5_ops.history.archive.sql.retention import Retention
+from stage5_ops.history.archive.sql.schema import metadata
 from tests.archive.sql.made import DAY, NOW, task, workflow
 
 SECONDS = 30 * 86_400
@@ -46,7 +46,7 @@ def test_a_job_keeps_its_runs_for_its_own_time_and_always_the_last_ten(archive: 
         *(f"long-{n}" for n in range(14)),
         *("new", "ended-late"),
     }
-    assert len(archive.tables.job_runs("brief", 50)) == 10
+    assert len(archive.tables.runs_of_jobs(["brief"], 50)["brief"]) == 10
 
 
 def test_a_deleted_job_keeps_its_runs_for_its_own_time_and_the_last_ten_for_the_retention(

@@ -11,12 +11,19 @@ import sqlalchemy as sa
 from common.domain.errors import CorruptTask
 from common.domain.output import as_text
 from common.domain.query import Query
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql import rows, schema
-from stage5_ops.archive.sql.database import ArchiveDatabase
-from stage5_ops.archive.sql.lookups import JOBS_AT_ONCE
-from stage5_ops.archive.sql.records import ArchivedOutput, TaskKey
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql import rows, schema
+from stage5_ops.history.archive.sql.database import ArchiveDatabase
+from stage5_ops.history.archive.sql.lookups import JOBS_AT_ONCE
+from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedRun, TaskKey
 from tests.archive.sql.made import NOW, task, workflow
+
+
+def stored_runs(database: ArchiveDatabase, **owner: str) -> list[ArchivedRun]:
+    """Return the rows of `runs` of a job or a schedule, newest first."""
+    select = sa.select(*(schema.runs.c[name] for name in ArchivedRun._fields)).filter_by(**owner)
+    with database.reading() as connection:
+        return sorted((ArchivedRun(*row) for row in connection.execute(select)), reverse=True)
 
 
 def test_any_bytes_come_back_and_a_damaged_row_is_reported(archive: Archive) -> None:
@@ -43,7 +50,7 @@ def test_only_a_higher_revision_replaces_a_task_and_it_keeps_earlier_output(arch
     assert database.tasks([new.key]) == {new.key: replace(new, outputs=(first, second))}
     assert database.totals() == {"SUCCESS": 1}
     assert [database.count(Query(tags={"try": number}))[0] for number in "12"] == [0, 1]
-    assert [run.status for run in database.job_runs("j", 5)] == ["SUCCESS"]
+    assert [run.status for run in stored_runs(database, job="j")] == ["SUCCESS"]
 
     again = task("a", NOW + 1000)
     database.store([again])
@@ -56,7 +63,8 @@ def test_the_newest_runs_of_many_jobs_are_those_of_each(archive: Archive) -> Non
     database.store([task(f"{job}.{run}", NOW + run // 2, job=job) for job in jobs[1:] for run in range(5)])
     for before in (None, (NOW + 1, "task:job-2.3")):
         found = database.runs_of_jobs(jobs, 3, before)
-        assert found == {job: database.job_runs(job, 3, before) for job in jobs}
+        for job in jobs:
+            assert found[job] == [run for run in stored_runs(database, job=job) if not before or run[:2] < before][:3]
         assert (len(found["job-0"]), len(found["job-2"])) == (0, 3)
 
 
@@ -66,12 +74,11 @@ def test_a_workflow_is_one_run_with_the_status_of_all_its_tasks(archive: Archive
     a = task(f"{name}.a", workflow=name, job="etl", status="FAILED", startedAt="2024-10-04T00:00:00.001Z")
     b = task(f"{name}.b", ended=NOW + 70, workflow=name, job="mail")
     database.store([a], [whole])
-    assert database.job_runs("etl", 5) == [(NOW, f"workflow:{name}", "", NOW + 1, None)]
+    assert stored_runs(database, job="etl") == [(NOW, f"workflow:{name}", "", NOW + 1, None)]
     database.store([b, task("nightly.20261227T020000Z", NOW + 9)])
-    assert database.job_runs("etl", 5) == [(NOW, f"workflow:{name}", "FAILED", NOW + 1, NOW + 70)]
-    assert [run.run for run in database.job_runs("mail", 5)] == [f"task:{name}.b"]
-    newer, older = database.schedule_runs("nightly", 5)
-    assert database.schedule_runs("nightly", 5, (newer.created_ms, newer.run)) == [older]
+    assert stored_runs(database, job="etl") == [(NOW, f"workflow:{name}", "FAILED", NOW + 1, NOW + 70)]
+    assert [run.run for run in stored_runs(database, job="mail")] == [f"task:{name}.b"]
+    assert len(stored_runs(database, schedule="nightly")) == 2
 
     database.store(
         [task(f"{name}.a", 7, workflow=name)], [workflow(name, "a", 7), replace(whole, revision=-1, fields={})]

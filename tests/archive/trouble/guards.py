@@ -5,7 +5,7 @@ python -m tests.archive.trouble.guards          or with words from their names, 
 
 from tests.stage1.guards import Guard, guards_command
 
-SCRIPTS, STORE = "stage5_ops/archive/scripts", "common/store/scripts"
+SCRIPTS, STORE = "stage5_ops/history/archive/scripts", "common/store/scripts"
 MANAGERS, SAFETY = "tests/archive/trouble/test_managers.py", "tests/archive/trouble/test_safety.py"
 
 
@@ -17,7 +17,7 @@ def _guard(name: str, file: str, code: str, without: str, test: str) -> Guard:
 GUARDS = (
     _guard(
         "an older revision never replaces a newer one",
-        "stage5_ops/archive/sql/writing.py",
+        "stage5_ops/history/archive/sql/writing.py",
         " if key not in known or known[key].revision < one.task.revision}",
         "}",
         f"{MANAGERS}::test_a_manager_that_wakes_up_does_not_overwrite_what_another_one_has_archived",
@@ -46,9 +46,9 @@ GUARDS = (
         "return in_database[id]",
         SAFETY,
     ),
-    _guard("the purge deletes nothing", f"{STORE}/purge.lua", "if has_archive() then", "if false then", SAFETY),
+    _guard("the purge deletes nothing", f"{STORE}/purge.lua", "stage5.has_archive()", "false", SAFETY),
     _guard("late output queues its task", f"{STORE}/log.lua", "if final[found[1]] then", "if false then", SAFETY),
-    _guard("late output joins its archived log", f"{STORE}/log.lua", "if archived then", "if false then", SAFETY),
+    _guard("late output joins its archived log", f"{STORE}/log.lua", "if moved then", "if false then", SAFETY),
     _guard(
         "a stub with late output stays",
         f"{SCRIPTS}/drop_stubs.lua",

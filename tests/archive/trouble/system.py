@@ -27,13 +27,12 @@ from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from dts_tools.lab.until import until
 from stage4_api.manager.service import ManagerClient, RemoteService
-from stage5_ops.archive.handle import archive_of
-from stage5_ops.archive.keys import ArchiveKeys
-from stage5_ops.archive.moving.mover import Mover, Timing
-from stage5_ops.archive.reading.store import open_store
-from tests.forks import Fork, Program
+from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.history.archive.keys import ArchiveKeys
+from stage5_ops.history.archive.moving.mover import Mover, Timing
+from stage5_ops.history.archive.reading.store import open_store
+from tests.stage5.processes import start
 
-MANAGER = Program("stage5_ops", "stage5_ops.__main__:main", "tests.archive.trouble.manager")
 AGENT, BOOT, WITHIN = "agent-1", "boot-1", 90.0
 
 
@@ -50,9 +49,8 @@ class Manager:
         self._folder = folder
         if failpoint:
             (folder / "failpoint").write_text(f"{failpoint}:{folder / 'reached'}")
-        with (folder / "log").open("wb") as log:
-            own = {"DTS_MANAGER": folder.name, "DTS_HOME": str(folder), "DTS_LOG_FORMAT": "text"}
-            self.process: Fork = MANAGER.start(["manager"], {**env, **own}, folder, log.fileno(), log.fileno())
+        own = {"DTS_MANAGER": folder.name, "DTS_HOME": str(folder), "DTS_LOG_FORMAT": "text"}
+        self.process = start(["stage5_ops", "manager"], {**env, **own}, folder, folder / "log")
         cleanup.callback(self.kill)
 
     @property

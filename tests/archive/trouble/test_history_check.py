@@ -8,11 +8,12 @@ import pytest
 import sqlalchemy as sa
 
 from common.domain.status import Status
-from stage5_ops.archive.objects import task_prefix
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql import schema
+from stage5_ops.history.archive.objects import task_prefix
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql import schema
 from tests.archive.trouble.system import System, noise
-from tests.forks import DTS
+from tests.archives import SQLITE_ONLY
+from tests.stage5.processes import run_dts
 
 
 @pytest.fixture
@@ -63,6 +64,7 @@ def test_missing_and_damaged_output_and_an_unreadable_row_are_found(moved: Syste
     assert [head.partition(":")[0] for head in heads(moved)] == ["I24 long", "I24 short"]
 
 
+@SQLITE_ONLY
 def test_a_missing_piece_or_list_of_files_is_found(moved: System, archive: Archive) -> None:
     row = archive.tables.newest(["short"])["short"]
     upload = {"artifacts:1": json.dumps({"at": row.ended_ms, "size": 5, "stored": 5})}
@@ -77,6 +79,7 @@ def test_a_missing_piece_or_list_of_files_is_found(moved: System, archive: Archi
     ]
 
 
+@SQLITE_ONLY
 def test_an_archived_task_is_checked_like_others_and_must_be_there_once(moved: System, archive: Archive) -> None:
     rows = archive.tables.newest(["long", "short"])
     torn = replace(rows["long"], revision=rows["long"].revision + 1, history=rows["long"].history[:-1])
@@ -89,6 +92,7 @@ def test_an_archived_task_is_checked_like_others_and_must_be_there_once(moved: S
 
 
 @pytest.mark.long
+@SQLITE_ONLY
 def test_the_command_needs_the_archive_and_misses_a_confirmed_task(
     moved: System, archive: Archive, tmp_path: Path
 ) -> None:
@@ -99,10 +103,10 @@ def test_the_command_needs_the_archive_and_misses_a_confirmed_task(
     )
     words = ["doctor", "--history", "--json", "--client-log", str(calls)]
     home = {"DTS_HOME": str(tmp_path)}
-    without = DTS.run(words, home | {"DTS_REDIS_URL": moved.settings.redis_url}, 60)
+    without = run_dts(words, home | {"DTS_REDIS_URL": moved.settings.redis_url}, tmp_path)
     assert (without.returncode, "DTS_ARCHIVE_URL" in without.stderr) == (2, True), without.stderr
-    good = DTS.run(words, home | moved.environ, 60)
+    good = run_dts(words, home | moved.environ, tmp_path)
     assert (good.returncode, json.loads(good.stdout)["tasks"]) == (0, 2), good.stdout
     delete_row(archive, "short")
-    found = json.loads(DTS.run(words, home | moved.environ, 60).stdout)["violations"]
+    found = json.loads(run_dts(words, home | moved.environ, tmp_path).stdout)["violations"]
     assert {(one["invariant"], one["taskId"]) for one in found} >= {("I1", "short"), ("I24", "short")}

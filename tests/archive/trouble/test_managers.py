@@ -11,8 +11,9 @@ from common.domain.audit import AuditQuery
 from common.domain.errors import Unavailable
 from common.domain.status import Status
 from dts_tools.lab.until import until
-from stage5_ops.archive.opening import Archive
+from stage5_ops.history.archive.opening import Archive
 from tests.archive.trouble.system import AGENT, BOOT, WITHIN, System, noise
+from tests.archives import SQLITE_ONLY
 
 pytestmark = pytest.mark.long
 
@@ -72,6 +73,7 @@ def test_a_manager_that_is_killed_while_it_deletes_leaves_exact_counts_and_no_ob
     assert len(archive.tables.audit_page(AuditQuery(about="archive-audit-written"))[0]) == 1
 
 
+@SQLITE_ONLY
 def test_a_task_that_is_back_in_redis_but_not_retried_leaves_again(system: System) -> None:
     system.run("task", noise("task"))
     system.move_all()
@@ -95,6 +97,7 @@ def test_a_task_that_is_back_in_redis_but_not_retried_leaves_again(system: Syste
 
 
 @pytest.mark.parametrize("point", ["archive-read", "archive-rows-written"])
+@SQLITE_ONLY
 def test_changes_while_a_task_is_archived_reach_the_archive_too(system: System, point: str) -> None:
     for task_id in ("retried", "waiting", "late"):
         system.run(task_id, noise(task_id))

@@ -85,11 +85,12 @@ def known_to(old: Any, new: Any) -> Any:
     return new
 
 
+@pytest.mark.parametrize("archive_settings", ["postgres"], indirect=True)
 def test_data_of_release_0_2_0_leaves_redis_and_reads_the_same(
     own_redis: OwnRedis, archive_settings: Mapping[str, str], tmp_path: Path
 ) -> None:
     url, old = own_redis().url, ("manager-1", "scheduler-1", "api-1", "agent-1")
-    with roles(tmp_path, SETTINGS | {"DTS_REDIS_URL": url}) as system, connect(url) as redis:
+    with roles(tmp_path, SETTINGS | {"DTS_REDIS_URL": url, "DTS_RPC_TIMEOUT": "60"}) as system, connect(url) as redis:
         system.start(*old, source=unpack("0.2.0", tmp_path))
         fill(system)
         wanted = list(paths(system))

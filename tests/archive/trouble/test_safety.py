@@ -7,11 +7,14 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission
-from stage5_ops.archive.moving import writer
-from stage5_ops.archive.moving.mover import Mover, Timing
-from stage5_ops.archive.opening import Archive
-from stage5_ops.archive.sql import schema
+from stage5_ops.history.archive.moving import writer
+from stage5_ops.history.archive.moving.mover import Mover, Timing
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.sql import schema
 from tests.archive.trouble.system import System
+from tests.archives import SQLITE_ONLY
+
+pytestmark = SQLITE_ONLY
 
 
 @pytest.fixture

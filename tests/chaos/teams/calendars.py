@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
+from common.domain.timestamps import to_seconds_or_zero
 from dts_client import Client, Query
-from dts_tools.doctor.history.records import moment
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
@@ -65,12 +65,12 @@ class CalendarLoad(BackgroundLoad):
 
     def _created(self) -> dict[str, float]:
         tasks = answered(lambda: list(self._client.tasks(query=Query(tags={"schedule": SCHEDULE}))))
-        return {task.task_id: moment(task.created_at) for task in tasks}
+        return {task.task_id: to_seconds_or_zero(task.created_at) for task in tasks}
 
 
 def runs_on_holidays(created: Mapping[str, float], holidays: Sequence[Period]) -> Iterator[str]:
     """Yield each run that was both due and created during a holiday. One that was due before keeps its turn."""
     for run_id, at in created.items():
-        due = moment(run_id.rpartition(".")[2])
+        due = to_seconds_or_zero(run_id.rpartition(".")[2])
         if any(since < due and at < end for since, end in holidays):
             yield f"the run {run_id} was created on a holiday"

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 
+from common.domain.timestamps import to_seconds_or_zero
 from common.store.tasks import TaskStore
 from dts_client import Client, Query
-from dts_tools.doctor.history.records import moment
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import Load, answered
@@ -57,12 +57,18 @@ class LateLoad(BackgroundLoad):
         yield from self.wrong
         overdue = {run_id: self._overdue(*run) for run_id, run in self._runs.items()}
         scheduled = {
-            task.task_id: moment(task.finished_at) - moment(task.task_id.rpartition(".")[2]) - SOON
+            task.task_id: to_seconds_or_zero(task.finished_at)
+            - to_seconds_or_zero(task.task_id.rpartition(".")[2])
+            - SOON
             for task in self._client.tasks(query=Query(tags={"schedule": SCHEDULE}))
         }
         self._wait_for({run_id for run_id, seconds in overdue.items() if seconds > 0})
         self._wait_for({run_id for run_id, seconds in scheduled.items() if seconds > 0}, unless=SCHEDULE)
         reported = self._reported()
+        # A run is also rightly reported if its command ended in time, and its result was stored too late.
+        overdue |= {run_id: self._overdue(*run, "updated_at") for run_id, run in self._runs.items() if reported[run_id]}
+        for task in filter(None, self._store.get_many([run_id for run_id in scheduled if reported[run_id]])):
+            scheduled[task.task_id] += to_seconds_or_zero(task.updated_at) - to_seconds_or_zero(task.finished_at)
         if reported[SCHEDULE]:
             # Runs that no scheduler had created in time are reported together, as the schedule.
             scheduled = {run_id: seconds for run_id, seconds in scheduled.items() if reported[run_id]}
@@ -89,10 +95,13 @@ class LateLoad(BackgroundLoad):
         while self._unplaceable:
             answered(partial(self._client.cancel, [self._unplaceable.pop()]))
 
-    def _overdue(self, late_after: float, task_ids: list[str]) -> float:
+    def _overdue(self, late_after: float, task_ids: list[str], end: str = "finished_at") -> float:
         """Return how many seconds too late a run has ended; negative if it was in time."""
         tasks = [task for task in self._store.get_many(task_ids) if task]
-        ended, due = max(moment(task.finished_at) for task in tasks), min(moment(task.created_at) for task in tasks)
+        ended, due = (
+            max(to_seconds_or_zero(getattr(task, end)) for task in tasks),
+            min(to_seconds_or_zero(task.created_at) for task in tasks),
+        )
         return round(ended - due - late_after, 3)
 
     def _reported(self) -> Counter[str]:

@@ -1,4 +1,4 @@
-"""The load for the features for teams, in stage 5: approvals, late runs, a webhook and a calendar."""
+"""The load for the features for teams, in stage 5: approvals, late runs, a webhook, a calendar and trust."""
 
 import itertools
 from collections.abc import Callable
@@ -11,6 +11,7 @@ from tests.chaos.teams.approvals import ApprovalLoad
 from tests.chaos.teams.calendars import CalendarLoad
 from tests.chaos.teams.hooks import HookLoad
 from tests.chaos.teams.late_runs import LateLoad
+from tests.chaos.teams.trust import TrustLoad
 from tests.chaos.verdict import FeatureVerdict
 from tests.notifications.receiver import receiving
 from tests.stage1.journal import Journal
@@ -20,7 +21,7 @@ SETTINGS = {"DTS_NOTIFY_NETWORKS": "127.0.0.1"}
 
 
 class TeamLoad:
-    """`connect` returns a client with a token; the admin's for ''. `secret` is the value for the webhook."""
+    """`connect` returns a client with a token; the admin's for ''. `secret` is the value of all secrets."""
 
     def __init__(
         self, connect: Callable[[str], Client], store: TaskStore, load: Load, journal: Journal, secret: str
@@ -33,6 +34,7 @@ class TeamLoad:
             LateLoad(admin, store, load, journal, cleanup.enter_context(receiving())),
             HookLoad(admin, journal, secret),
             CalendarLoad(admin, journal),
+            TrustLoad(admin, ann, store, journal, secret),
         )
 
     def start(self) -> None:

@@ -191,10 +191,10 @@ def test_there_is_a_bad_history_for_each_invariant() -> None:
     shown = {expected.split()[0].rstrip(":") for expected in (*BAD, *LEFT)}
     # Those for I16 are in tests/schedules/test_history_check.py, for I19 in test_holds.py,
     # for I20 and I21 in tests/unreachable/test_history.py, for I22 and I23 in tests/jobs/references/,
-    # for I24 in tests/archive/trouble/test_history_check.py, and for I25 to I28 in test_team_features.py.
-    assert shown | {"I16", "I17", "I19", "I20", "I21", "I22", "I23", "I24", "I25", "I26", "I27", "I28"} == {
-        invariant.name for invariant in INVARIANTS
-    }
+    # for I24 in tests/archive/trouble/test_history_check.py, for I25 to I28 in test_team_features.py,
+    # and for I29 and I30 in test_trust.py.
+    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 31))}
+    assert shown | elsewhere == {invariant.name for invariant in INVARIANTS}
 
 
 def test_a_violation_shows_the_lines_that_prove_it() -> None:

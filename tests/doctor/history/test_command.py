@@ -13,10 +13,10 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.cli.connection import Backend
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
-from dts_tools.cli.views import console
 from dts_tools.cli.views import histories as histories_view
+from dts_tools.output import console
+from dts_tools.output.exit_codes import ExitCode
 from tests.doctor.conftest import NoWaitClock
 from tests.store.task_driver import TaskDriver
 

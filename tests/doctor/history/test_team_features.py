@@ -14,15 +14,19 @@ from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.liveness import AvailableAgents
 from dts_tools.doctor.history.records import LateMark, StoredApproval, TaskRecords
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
-from stage5_ops.calendars.operations import StoreCalendars
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.automation.calendars.operations import StoreCalendars
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.doctor.history.notation import AGAIN, DAWN, DONE, DONE_AGAIN, FAILED, RUN, SUBMIT, stamp, task, violations_of
 from tests.stage5.console.conftest import ConsoleBackend
 
 ASK, BY_BOB = f"0 ask PENDING PENDING 0 until={stamp(60)}", "0.5 approve PENDING PENDING 0 by=api-1/bob"
 RETRIED = ("5 report RUNNING FAILED 1", "6 retry FAILED PENDING 1 by=api-1/cat")
 ASK_AGAIN = f"6 ask PENDING PENDING 1 until={stamp(66)}"
+BY_OPERATOR, BOBS_RULE = f"{BY_BOB} byOperator=1", StoredApproval(60, written_by=("api-2/bob",))
+TAKEN_BACK = ("0 assign PENDING SCHEDULED 1", "0 requeue SCHEDULED PENDING 1 reason=STUCK")
+ADMIN_ASKED = (f"50 ask PENDING PENDING 0 role=admin until={stamp(110)}", "90 approve PENDING PENDING 0 by=api-1/root")
+CANCELLED, LATER = "99 cancel PENDING CANCELLED 0", StoredApproval(60, after=1)
 MONTH = 30 * 86_400
 
 
@@ -47,6 +51,14 @@ GOOD = {
         gated(ASK, BY_BOB, *RUN, *RETRIED, ASK_AGAIN, "7 approve PENDING PENDING 1 by=api-1/bob", *AGAIN, DONE_AGAIN)
     ],
     "approved with its workflow": [gated(BY_BOB, "0.7 judge PENDING PENDING 0", *RUN, DONE, needs=("a",))],
+    "approved by an admin who wrote it": [gated(ASK, BY_BOB, *RUN, DONE, approval=BOBS_RULE)],
+    "approved by an operator who did not write it": [gated(ASK, BY_OPERATOR, *RUN, DONE)],
+    "given an approval after an assignment": [
+        gated(*TAKEN_BACK, "0 ask PENDING PENDING 1", "9 reject PENDING CANCELLED 1", approval=LATER)
+    ],
+    "asked again for a stricter approval": [gated(ASK, BY_OPERATOR, *ADMIN_ASKED, CANCELLED)],
+    "asked for a stricter approval meanwhile": [gated(ASK, *ADMIN_ASKED, CANCELLED)],
+    "given an approval with another step": [gated(BY_BOB, CANCELLED, workflow="w", approval=LATER)],
     "rejected": [gated(ASK, "9 reject PENDING CANCELLED 0")],
     "waiting for an approval": [gated(f"0 ask PENDING PENDING 0 until={stamp(5000)}", approval=StoredApproval(5000))],
     "late while it ran": [timed(*RUN, DONE, marks=(3.5,))],
@@ -75,6 +87,11 @@ BAD = {
     "I25 t: it was approved 0.3 s after the request had expired": [
         gated(ASK, BY_BOB, *RUN, DONE, approval=StoredApproval(0.2))
     ],
+    "I25 t: it was approved by api-1/bob, who wrote a part of it": [
+        gated(ASK, BY_OPERATOR, *RUN, DONE, approval=BOBS_RULE)
+    ],
+    "I25 t: it needed an admin, and was approved by an operator": [gated(f"{ASK} role=admin", BY_OPERATOR, *RUN, DONE)],
+    "I25 t: attempt 2 was assigned without an approval": [gated(*TAKEN_BACK, *AGAIN, DONE_AGAIN, approval=LATER)],
     "I25 t: it was approved before anybody was asked": [gated(BY_BOB, *RUN, DONE)],
     "I2 t: PENDING for 940 s: its request for an approval has not expired": [gated(ASK)],
     "I26 t: it was marked as late 2 times": [timed(*RUN, DONE, marks=(3.5, 4))],
@@ -168,3 +185,15 @@ def test_a_run_on_a_day_off_is_found(backend: ConsoleBackend, time: str, workday
     backend.redis.rpush(backend.keys.schedule_history("s"), *map(json.dumps, entries))
     expected = [f"I27 schedule s ran on {day_off}, which the calendar cn skips"] if day_off else []
     assert in_store(backend, "I27") == expected
+
+
+@pytest.mark.parametrize(("rule", "right"), [("next", "10-08"), ("previous", "09-30")])
+def test_a_run_that_moved_to_the_wrong_day_is_found(backend: ConsoleBackend, rule: str, right: str) -> None:
+    StoreCalendars.on(backend.service).put_calendar("cn", {"holidays": ["2100-10-01/2100-10-07"]}, "ann")
+    fields = {"cron": "0 0 5 * *", "calendar": "cn", "onDayOff": rule, "task": {"content": "x"}}
+    backend.service.put_schedule("s", Schedule.of(fields), "ann")
+    days = ["09-29", "09-30", "10-05", "10-08", "10-11"]
+    entries = [{"outcome": "fired", "time": f"2100-{day}T00:00:00Z"} for day in [*days, "11-05"]]
+    backend.redis.rpush(backend.keys.schedule_history("s"), *map(json.dumps, entries))
+    found = [text.partition(",")[0] for text in in_store(backend, "I27")]
+    assert found == [f"I27 schedule s ran on 2100-{day}" for day in days if day != right]

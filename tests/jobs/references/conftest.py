@@ -4,15 +4,15 @@ from typing import Any
 
 import pytest
 
-from common.domain.job_run import JobRun
 from common.domain.schedules.schedule import Schedule
+from common.domain.stage5.job_run import JobRun
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.domain.workflows.workflow import Workflow
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.jobs.store import JobStore, Writer
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.store import JobStore, Writer
 from tests.jobs.conftest import REPORT
 from tests.schedules.conftest import ScheduleHarness, harness
 

@@ -6,10 +6,10 @@ from common.domain.errors import InvalidSchedule
 from common.domain.schedules.files import schedule_from_document
 from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
-from stage5_ops.jobs.errors import InvalidJob
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.references.checks import problems_after
-from stage5_ops.jobs.store import JobStore, Writer
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.references.checks import problems_after
+from stage5_ops.automation.jobs.store import JobStore, Writer
 from tests.jobs.conftest import REPORT
 from tests.jobs.references.conftest import HOURLY, YESTERDAY, System
 
@@ -83,6 +83,6 @@ def test_changes_that_are_planned_together_are_checked_together(system: System) 
     scheduled, plain = Job.of(REPORT | {"schedule": OWN}), Schedule.of(HOURLY | {"task": {"content": "x"}})
     assert problems_after(system.store, {"report": scheduled}, {"report": None}) == []
     (problem,) = problems_after(system.store, {"report": scheduled}, {"report": plain})
-    assert problem.startswith("schedule 'report': the `schedule` of the job")
+    assert problem.message.startswith("schedule 'report': the `schedule` of the job")
     system.put_schedule()
     assert problems_after(system.store, {"report": None}, {"sales": None}) == []

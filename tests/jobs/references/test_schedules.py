@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.domain.job_run import JobRun
 from common.domain.schedules.files import schedule_from_document
 from common.domain.schedules.schedule import Schedule
+from common.domain.stage5.job_run import JobRun
 from common.domain.status import Answer
 from common.service.schedule_documents import command_of
-from stage5_ops.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.errors import InvalidJob
 from tests.jobs.conftest import RELEASE, REPORT
 from tests.jobs.references.conftest import HOURLY, YESTERDAY, System
 from tests.schedules.conftest import ScheduleHarness

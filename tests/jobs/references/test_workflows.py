@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.job_run import JobRun
+from common.domain.stage5.job_run import JobRun
 from common.domain.status import Answer
 from common.domain.workflows.workflow import Workflow
-from stage5_ops.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.errors import InvalidJob
 from tests.jobs.conftest import DAY, RELEASE, REPORT
 from tests.jobs.references.conftest import YESTERDAY, System
 

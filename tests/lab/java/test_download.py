@@ -121,7 +121,7 @@ def test_a_silent_server_causes_a_timeout(
 ) -> None:
     monkeypatch.setattr(module, "ANSWER_WITHIN", 0.1)
     end = Event()
-    remote.at_request = lambda: end.wait(10)
+    remote.at_request = lambda: end.wait(60)
     with pytest.raises(DownloadFailed, match="timed out"):
         fetch(remote, tmp_path)
     end.set()

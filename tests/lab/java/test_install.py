@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.lab.errors import DownloadFailed, MissingServer, WrongChecksum
 from dts_tools.lab.servers.java import download as module
 from dts_tools.lab.servers.java.install import Installed, install
 from dts_tools.lab.servers.java.jars import all_jars, class_path, default_folder, pinned
 from dts_tools.lab.servers.java.maven import Maven, Repository
 from dts_tools.lab.until import until
+from dts_tools.output.exit_codes import ExitCode
 from tests.lab.java.repository import RemoteRepository, jar_of
 from tests.lab.test_commands import COMMAND, run_dts
 

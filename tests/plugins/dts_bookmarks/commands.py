@@ -24,13 +24,13 @@ def bookmark(ctx: click.Context, name: str, url: str, as_json: bool, redis_url: 
     from dts_bookmarks.operations import PATH, Bookmarks
     from dts_client.resources import item_path
     from dts_tools.cli.connection import open_connection
-    from dts_tools.cli.views.console import print_json
+    from dts_tools.output.console import print_json
 
     with open_connection(ctx, redis_url) as place:
         if place.api:
             answer = place.api.ask("PUT", item_path(PATH, name), {"url": url})["answer"]
         else:
-            answer = Bookmarks.on(place.tasks).put_bookmark(name, url, "cli")
+            answer = Bookmarks.on(place.service).put_bookmark(name, url, "cli")
     if as_json:
         print_json({"answer": answer})
     else:

@@ -16,10 +16,10 @@ from pathlib import Path
 import click
 
 from common.transports.redis.client import connect
-from dts_tools.cli.views.console import print_table
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import stage
 from dts_tools.lab.until import WaitTimeout
+from dts_tools.output.console import print_table
 from tests.stage1.chaos.faults import AGENT, BLOWS, ChaosTarget, FaultResult, inject_fault
 from tests.stage1.chaos.load import Load
 from tests.stage1.chaos.verdict import Verdict, check_run, late

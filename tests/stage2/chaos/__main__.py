@@ -18,10 +18,10 @@ from pathlib import Path
 import click
 
 from common.transports.redis.client import connect
-from dts_tools.cli.views.console import print_table
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts, StageSpec, stage
 from dts_tools.lab.until import WaitTimeout
+from dts_tools.output.console import print_table
 from tests.stage1.chaos.load import Load
 from tests.stage1.chaos.verdict import Verdict, check_run
 from tests.stage1.journal import Journal

@@ -201,7 +201,7 @@ def _written(scene: ChaosTarget, kind: str, at: tuple[int, int]) -> FaultResult:
     """Push some tasks, and return when the first and the last of them are known to have ended."""
     ids = scene.queue_client.push_many([scene.journal.task()] * PROBES)
     ends = [
-        datetime.fromisoformat(task.finished_at).timestamp()
+        datetime.fromisoformat(task.updated_at).timestamp()
         for task in scene.queue_client.succeeded(*ids, within=WITHIN)
     ]
     since = at[0] + at[1] / 1e6

@@ -85,7 +85,7 @@ class ApiClient:
             self._host.start()
         return self._server
 
-    def connect(self, timeout: float = 10.0) -> http.client.HTTPConnection:
+    def connect(self, timeout: float = 30.0) -> http.client.HTTPConnection:
         """Return a connection to it."""
         return self.opened.enter_context(
             closing(http.client.HTTPConnection("127.0.0.1", self.server.port, timeout=timeout))

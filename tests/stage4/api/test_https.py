@@ -17,7 +17,7 @@ from common.process.settings import Settings
 from dts_tools.lab.until import until
 from stage4_api.api import server
 from stage4_api.api.certificate import ServerCertificate
-from stage5_ops.server.certificates import CertificateAuthority
+from stage5_ops.hosting.server.certificates import CertificateAuthority
 from tests.certificates import CertificateFiles, create_certificate
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 from tests.stage4.api.test_server import ASK, SUBMIT, answered, raw
@@ -42,7 +42,7 @@ def trusting(files: CertificateFiles) -> ssl.SSLContext:
 
 
 def connect(api: ApiClient, files: CertificateFiles) -> http.client.HTTPSConnection:
-    connection = http.client.HTTPSConnection("localhost", api.server.port, timeout=4, context=trusting(files))
+    connection = http.client.HTTPSConnection("localhost", api.server.port, timeout=30, context=trusting(files))
     return api.opened.enter_context(closing(connection))
 
 
@@ -124,7 +124,10 @@ def test_failed_handshakes_log_no_error(
     assert not [one for one in caplog.records if one.module != "certificate"]
 
 
-def test_clients_that_stall_in_the_handshake_hold_up_nobody(api: ApiClient, files: CertificateFiles) -> None:
+def test_clients_that_stall_in_the_handshake_hold_up_nobody(
+    api: ApiClient, files: CertificateFiles, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(server, "RECEIVE_WITHIN", 3600.0)
     for _ in range(20):  # twice as many of each kind as the API has threads
         raw(api)
         raw(api, HALF_A_HELLO)

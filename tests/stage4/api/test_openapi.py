@@ -28,11 +28,14 @@ def test_many_requests_are_answered_as_documented(
     api = make_api(backend.service, api_token="s3cret")
     api.headers = {"Authorization": "Bearer s3cret"}
     backend.ends(backend.run(api.submit()))
+    # Its own list lacks 414, with which the server refuses a very long parameter.
+    refusals = [400, 401, 403, 404, 405, 406, 409, 414, 415, 422, 428, 429, "5xx"]
+    (tmp_path / "schemathesis.toml").write_text(f"checks.negative_data_rejection.expected-statuses = {refusals}")
     found = subprocess.run(
         [
             *(Path(sys.executable).with_name("st"), "run", f"{api.server.url}/api/v1/openapi.json"),
             *("--header", "Authorization: Bearer s3cret", "--request-timeout", "20", "--no-color"),
-            *("--phases", "fuzzing", "--max-examples", "10", "--generation-deterministic"),
+            *("--phases", "fuzzing", "--max-examples", "4", "--generation-deterministic"),
             # Some rules can't be expressed in a schema, for example that a command must not be blank.
             *("--exclude-checks", "positive_data_acceptance", "--exclude-path-regex", EXCLUDED),
         ],

@@ -29,7 +29,7 @@ ASK = b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
 def raw(api: ApiClient, data: bytes = b"") -> socket.socket:
     """Open a connection, and send this data."""
-    connection = api.opened.enter_context(socket.create_connection(("127.0.0.1", api.server.port), timeout=10))
+    connection = api.opened.enter_context(socket.create_connection(("127.0.0.1", api.server.port), timeout=30))
     connection.sendall(data)
     return connection
 
@@ -123,6 +123,7 @@ def test_a_client_that_disconnects_affects_no_others(api: ApiClient, caplog: pyt
     assert not [record for record in caplog.records if record.levelno >= logging.WARNING]
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize(
     "part", [b"GET /heal", SUBMIT + b"X-Slow: ", SUBMIT + b"Content-Length: 9999\r\n\r\n{", b""], ids=repr
 )
@@ -155,6 +156,7 @@ def test_slow_clients_block_no_others_and_are_disconnected(
     assert served(api)
 
 
+@pytest.mark.timed
 def test_a_client_that_does_not_read_is_disconnected(
     make_api: MakeApi, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -185,6 +187,7 @@ def test_clients_that_keep_a_closed_connection_open_block_no_others(
         assert served(api)
 
 
+@pytest.mark.timed
 @pytest.mark.long
 def test_it_stops_within_seconds_whatever_clients_do(api: ApiClient) -> None:
     task_id, earlier = api.submit(), set(threading.enumerate())
@@ -245,7 +248,7 @@ def test_an_idle_connection_is_kept_open_as_long_as_configured(make_api: MakeApi
 
 def test_a_client_that_connects_early_is_served_after_the_start(api: ApiClient) -> None:
     early = ApiServer(api.app, api.settings)
-    connection = api.opened.enter_context(socket.create_connection((early.host, early.port), timeout=10))
+    connection = api.opened.enter_context(socket.create_connection((early.host, early.port), timeout=30))
     connection.sendall(ASK)
     host = ServiceHost([early], SystemClock())
     host.start()

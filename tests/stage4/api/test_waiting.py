@@ -64,7 +64,7 @@ def test_an_answer_waits_until_the_task_has_changed(api: ApiClient, backend: Api
         )
         until(lambda: api.app.context.follower._waiting)
         backend.run(task_id)
-        answer = asked.result(timeout=5)
+        answer = asked.result(timeout=20)
     # An intermediate status may be returned.
     assert (answer.status, answer.json["status"]) in ((200, "SCHEDULED"), (200, "RUNNING"))
     assert answer.headers["Preference-Applied"] == "wait=30"
@@ -77,7 +77,7 @@ def test_without_an_etag_the_answer_waits_for_the_end_of_the_task(api: ApiClient
         until(lambda: api.app.context.follower._waiting)
         held = backend.run(task_id)
         backend.ends(held, None, "done")
-        assert asked.result(timeout=5).json["status"] == "SUCCESS"
+        assert asked.result(timeout=20).json["status"] == "SUCCESS"
 
 
 def test_the_answer_about_an_ended_task_does_not_wait(api: ApiClient, backend: ApiBackend, waits: list[float]) -> None:
@@ -121,7 +121,7 @@ def test_a_hundred_waiting_requests_cause_one_read(
         until(lambda: len(service.sizes) > looks + 3)
         assert set(service.sizes[looks:]) == {100}
         backend.store.cancel(tasks, "tester")
-        assert {one.result(timeout=10).json["status"] for one in asked} == {"CANCELLED"}
+        assert {one.result(timeout=20).json["status"] for one in asked} == {"CANCELLED"}
     assert not api.app.context.follower._waiting
 
 
@@ -132,7 +132,7 @@ def test_when_the_process_stops_waiting_requests_are_answered_at_once(api: ApiCl
         asked = pool.submit(api, "GET", f"{TASKS}/{task_id}", headers={"Prefer": "wait=60"})
         until(lambda: api.app.context.follower._waiting)
         api.app.stop()
-        assert asked.result(timeout=3).json["status"] == "PENDING"
+        assert asked.result(timeout=20).json["status"] == "PENDING"
     until(lambda: threading.active_count() <= threads)
     assert api("GET", f"{TASKS}/{task_id}", headers={"Prefer": "wait=60"}).status == 200
     assert api("GET", "/readyz").code == "NOT_READY"
@@ -149,6 +149,6 @@ def test_waiting_requests_leave_threads_for_others(make_api: MakeApi) -> None:
         assert api("GET", f"{TASKS}/{task_id}", headers={"Prefer": "wait=30"}).json["status"] == "PENDING"
         assert not any(one.done() for one in asked)
         assert api("DELETE", f"{TASKS}/{task_id}").status == 200
-        assert {one.result(timeout=10).json["status"] for one in asked} == {"CANCELLED"}
+        assert {one.result(timeout=20).json["status"] for one in asked} == {"CANCELLED"}
     assert api.app.context.working._value == 1
     assert api.app.context.streams._value == STREAMS_FOR_THREAD

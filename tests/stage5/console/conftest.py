@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, cast
 
 import pytest
 from flask.testing import FlaskClient
@@ -17,6 +17,7 @@ from common.domain.ids import IdGenerator
 from common.domain.result import Result, success
 from common.domain.status import Answer
 from common.domain.task import Submission
+from common.messaging.dead_letters import DeadLetters, RedisDeadLetters
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.process.tokens import Role, append_token, new_token
@@ -26,13 +27,16 @@ from common.store.attempts import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.transports.dead_letters import DeadLetters, RedisDeadLetters
 from stage4_api.api.app import Api, create_app
 from stage4_api.api.server import ApiServer
-from stage5_ops.console.blueprint import add_to
+from stage5_ops.base.overview import FullCluster
+from stage5_ops.system.pages.blueprint import add_to
+from stage5_ops.system.problems.finding.finder import ProblemFinder
+from stage5_ops.system.problems.scan import ProblemScan
 from tests.servers import FakeRedisServer
 
 BOOT = "b"
+CALM = {"leader": {"scheduler": "s", "epoch": 1}, "schedulers": [], "health": []}
 ORIGIN = "http://localhost"
 
 
@@ -112,11 +116,20 @@ class StubOverviewService(StoreService):
     ) -> None:
         super().__init__(store, ids, letters=letters)
         self.away, self.around = "", dict[str, Any]()
+        self.scan: ProblemScan | None = None
+
+    def find_problems(self, store: TaskStore, **settings: Any) -> ProblemScan:
+        """From now on, find problems as a task-manager does. The cluster has a leader, unless `around` has none."""
+        known = Settings.load({}, **settings)
+        finder = ProblemFinder(store, known, lambda: cast(FullCluster, CALM | self.around))
+        self.scan = ProblemScan(store, finder.find, known, SystemClock(), "manager-1")
+        return self.scan
 
     def overview(self) -> dict[str, Any]:
         if self.away:
             raise Unavailable(self.away)
-        return {**super().overview(), **self.around}
+        problems = {"problems": self.scan.current().document()} if self.scan else {}
+        return {**super().overview(), **problems, **self.around}
 
 
 class ConsoleBackend:
@@ -172,13 +185,6 @@ def make_api(backend: ConsoleBackend) -> Iterator[MakeApi]:
             return api
 
         yield open_
-
-
-@pytest.fixture(autouse=True)
-def _slow_answers_are_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    """On a busy machine, pages would otherwise show an error, or old data in grey."""
-    for limit in ("WITHIN", "IN_TROUBLE"):
-        monkeypatch.setattr(f"stage5_ops.console.caching_service.{limit}", 60.0)
 
 
 @pytest.fixture

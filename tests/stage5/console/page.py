@@ -37,8 +37,11 @@ class Page:
         self.chrome, self.url = chrome, api.serve()
         # Requests of the previous page belong to the previous test.
         chrome.get("about:blank")
-        chrome.delete_all_cookies()
         chrome.get_log("browser")  # type: ignore[no-untyped-call]
+
+    def resize(self, width: int, height: int = 900) -> None:
+        screen = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
+        self.chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
 
     def open(self, path: str) -> None:
         self.chrome.get(self.url + path)

@@ -57,6 +57,7 @@ class SampleService(StubOverviewService):
             "apis": [{"name": "api-1", **host, "url": "http://10.0.0.1:8080"}],
             "traffic": [{"name": "task-status-update-topic", "waiting": 3, "sent": 48210}],
             "letters": [],
+            "problems": {"problems": [], "checkedAt": None, "hasReceiver": True},
             "health": [
                 {"name": "store", "kind": "Redis", "ok": True, "took": 0.001, "why": "", "version": "7.0.15"},
                 {"name": "registry", "kind": "ZooKeeper", "ok": True, "took": 0.004, "why": ""},

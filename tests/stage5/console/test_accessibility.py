@@ -1,6 +1,5 @@
 """All pages can be read and used by everybody: axe-core finds no violation, and a keyboard is sufficient."""
 
-from collections.abc import Iterator
 from importlib.resources import files
 
 import pytest
@@ -10,11 +9,8 @@ from selenium.webdriver.common.keys import Keys
 from common.domain.result import Reason, failure
 from common.domain.schedules.schedule import Schedule
 from common.domain.workflows.workflow import Workflow
-from dts_tools.lab.errors import MissingServer
-from stage5_ops.calendars.model import Calendar
-from stage5_ops.calendars.store import CalendarStore
-from tests.conftest import skip_or_fail
-from tests.stage5.console.chromium import chromium
+from stage5_ops.automation.calendars.model import Calendar
+from stage5_ops.automation.calendars.store import CalendarStore
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import failed
@@ -29,6 +25,7 @@ PAGES = (
     *("/tokens", "/calendars", "/calendars/office?year=2150"),
     *("/overview", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit"),
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
+    *("/problems", "/troubleshooting/store-down"),
 )
 IN_CHINESE = ("/", "/jobs/report", "/tasks/fails", "/tasks/new", "/system")
 """Both languages have the same templates. So only some pages are checked again."""
@@ -50,6 +47,17 @@ const [options, done] = arguments;
 axe.run(document, { resultTypes: ["violations"], ...options }).then(({ violations }) =>
   done(violations.flatMap(({ id, nodes }) => nodes.map(({ html, any }) => [id, html, any.map((one) => one.message)]))));
 """
+PREPARE = """
+for (const id of ["main", "alarms"]) document.getElementById(id).dataset.keep = "";
+for (const body of document.querySelectorAll("tbody")) {
+  const seen = {};
+  for (const row of [...body.rows]) {
+    const kind = [row, ...row.querySelectorAll("*")].map((one) => [one.tagName, one.getAttribute("class")]).join();
+    if ((seen[kind] = (seen[kind] || 0) + 1) > 2) row.remove();
+  }
+}
+"""
+"""Stops the page's updates. Of a table's rows with the same elements and classes, it keeps two."""
 CONTRAST = "color-contrast"
 
 WATCH = """
@@ -68,16 +76,6 @@ document.addEventListener("focusin", ({ target }) => {
 return left.size;
 """
 """Notes which actions have not had the focus yet, and which don't show it."""
-
-
-@pytest.fixture(scope="module", params=["en", "zh-CN"])
-def chrome(request: pytest.FixtureRequest) -> Iterator[Chrome]:
-    try:
-        with chromium(language=request.param) as browser:
-            browser.set_script_timeout(120)
-            yield browser
-    except MissingServer as error:
-        skip_or_fail(error)
 
 
 @pytest.fixture
@@ -114,16 +112,17 @@ def busy(backend: ConsoleBackend) -> ConsoleBackend:
 
 
 @pytest.mark.usefixtures("busy")
-def test_the_pages_have_no_barriers(chrome: Chrome, make_api: MakeApi) -> None:
+@pytest.mark.parametrize("language", ["en", "zh-CN"])
+def test_the_pages_have_no_barriers(chrome: Chrome, make_api: MakeApi, language: str) -> None:
     page, found = Page(chrome, make_api()), list[str]()
     # Colours, and the order and the marks of actions, are the same in Chinese.
-    everything = page.run("return navigator.language") != "zh-CN"
+    everything = language == "en"
+    page.open(f"/language?to={language}")
     script = (files("axe_core_python") / "axe.min.js").read_text()
     for path in PAGES if everything else IN_CHINESE:
         page.open(path)
         assert page.run("return document.querySelector('main .code')") is None, f"{path} shows an error"
-        # The page stays as it is while it is checked.
-        page.run("for (const id of ['main', 'alarms']) document.getElementById(id).dataset.keep = ''")
+        page.run(PREPARE)
         page.run(script)
         found += _violations(chrome, path, {"rules": {CONTRAST: {"enabled": everything}}})
         if everything:

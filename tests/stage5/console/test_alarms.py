@@ -9,11 +9,14 @@ from typing import Any
 import pytest
 
 from common.service.tasks import TaskService
+from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.console.caching_service import IN_TROUBLE, WITHIN
-from stage5_ops.gateway.protocol import STOPPING
-from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
+from tests.stage5.console.conftest import CALM, Browser, ConsoleBackend, MakeApi
 
-CALM = {"leader": {"scheduler": "s", "epoch": 1}, "schedulers": [], "health": []}
+
+@pytest.fixture(autouse=True)
+def scan(backend: ConsoleBackend) -> None:
+    backend.service.find_problems(backend.store)
 
 
 def banner(text: str) -> str:
@@ -22,34 +25,27 @@ def banner(text: str) -> str:
     return " ".join(re.sub("<[^>]*>", " ", found).split())
 
 
-def agent(name: str, state: str, **more: Any) -> dict[str, Any]:
-    return {"agent": name, "state": state, "holds": 0, "slots": 4, "load": None} | more
-
-
 @pytest.mark.parametrize(
-    ("around", "message", "runbook"),
+    ("around", "message", "kind"),
     [
-        ({"leader": None}, "No scheduler is leading. Tasks are accepted but not started.", "noleader"),
-        ({"unplaceable": {"count": 3, "seconds": 60}}, "Tasks that no agent can run: 3.", "tasksunplaceable"),
-        ({"agents": [agent("a", "gone")]}, "No agent is running.", "noagents"),
-        ({"agents": [agent("a", "unready"), agent("b", "live")]}, "Can&#39;t start tasks: a.", "agentsmissing"),
+        ({"leader": None}, "No scheduler is leading, so tasks are accepted but not started.", "no-leader"),
         (
             {"health": [{"name": "registry", "kind": "ZooKeeper", "ok": False, "why": "it is away", "took": None}]},
-            "ZooKeeper does not answer.",
-            "noleader",
+            "ZooKeeper does not answer: it is away.",
+            "server-down",
         ),
     ],
 )
-def test_every_page_says_what_is_wrong_and_links_to_its_runbook(
-    browser: Browser, backend: ConsoleBackend, around: dict[str, Any], message: str, runbook: str
+def test_every_page_says_what_is_wrong_and_links_to_the_manual(
+    browser: Browser, backend: ConsoleBackend, around: dict[str, Any], message: str, kind: str
 ) -> None:
     backend.submit("t")
     backend.service.around = CALM | around
     for path in ("/", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system", "/schedules"):
         text = browser.get(path).text
         assert message in banner(text), path
-    assert f'href="/runbooks/{runbook}"' in text
-    assert "What it means" in browser.get(f"/runbooks/{runbook}").text
+    assert f'href="/troubleshooting/{kind}"' in text
+    assert f"<h1>{kind}</h1>" in browser.get(f"/troubleshooting/{kind}").text
 
 
 def test_without_trouble_there_is_no_banner(browser: Browser, backend: ConsoleBackend) -> None:
@@ -64,7 +60,7 @@ def test_a_lost_agent_is_reported_but_not_a_stopped_one(browser: Browser, backen
     backend.leases.release("agent-2", "b")
     backend.redis.delete(backend.keys.agent("agent-3"))
     backend.service.around = CALM
-    assert "Lost: agent-3." in banner(browser.get("/").text)
+    assert re.findall(r"Agent (\S+) is lost", banner(browser.get("/").text)) == ["agent-3"]
 
 
 def test_a_stopping_agent_raises_no_banner(browser: Browser, backend: ConsoleBackend) -> None:
@@ -95,6 +91,7 @@ class Frozen:
 def test_while_nothing_answers_pages_show_old_data_in_time_and_say_so(
     make_api: MakeApi, backend: ConsoleBackend
 ) -> None:
+    backend.agent()
     backend.submit("t", name="known")
     frozen: Any = Frozen(backend.service)
     browser = make_api(frozen).browser()
@@ -145,10 +142,14 @@ def archive(*, up: bool = True, **backlog: Any) -> dict[str, Any]:
     ("around", "message", "row"),
     [
         (archive(waiting=9, seconds=2), "", "Waiting tasks: 9,"),
-        (archive(up=False, waiting=9), "Ended tasks that wait in Redis: 9.", "it is &lt;away&gt;"),
-        (archive(waiting=9, why="the disk is full"), "The archive is unavailable.", "the disk is full"),
-        (archive(waiting=9, seconds=600), "Ended tasks that wait for the archive: 9.", "Waiting tasks: 9,"),
-        (archive(failed=1, failure="t is corrupt"), "be archived: 1.", "t is corrupt"),
+        (archive(up=False, waiting=9), "The archive is unavailable: it is &lt;away&gt;", "it is &lt;away&gt;"),
+        (
+            archive(waiting=9, why="the disk is full"),
+            "The archive is unavailable: the disk is full",
+            "the disk is full",
+        ),
+        (archive(waiting=9, seconds=600), "ended tasks that wait for it: 9.", "Waiting tasks: 9,"),
+        (archive(failed=1, failure="t is corrupt"), "be archived: 1", "t is corrupt"),
     ],
 )
 def test_the_banner_and_the_system_page_say_how_much_waits_for_the_archive(
@@ -157,5 +158,5 @@ def test_the_banner_and_the_system_page_say_how_much_waits_for_the_archive(
     backend.service.around = around
     text = browser.get("/system").text
     assert message in banner(text)
-    assert ("/runbooks/archive" in text) == bool(message)
+    assert ("/troubleshooting/archive" in text) == bool(message)
     assert row in text

@@ -8,23 +8,11 @@ from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
 from common.domain.result import Reason, failure
-from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
-from tests.conftest import skip_or_fail
-from tests.stage5.console.chromium import chromium
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.page import EVERY, PATIENCE, Page
 
 pytestmark = pytest.mark.long
-
-
-@pytest.fixture(scope="module")
-def chrome() -> Iterator[Chrome]:
-    try:
-        with chromium() as browser:
-            yield browser
-    except MissingServer as error:
-        skip_or_fail(error)
 
 
 @pytest.fixture

@@ -38,6 +38,7 @@ MADE = (
     "field.",
     "group.",
     "choice.",
+    "agents.policy.",
     "schedule.",
     "overlap.",
     "catchup.",
@@ -50,7 +51,7 @@ MADE = (
     "join.",
     "severity.",
     *("approvals.by.", "approvals.state.", "approvals.done."),
-    *("daykind.", "daymark.", "weekday.", "late-cause.", "sessions.ended", "sessions.gone"),
+    *("daykind.", "daymark.", "dayoff.", "weekday.", "late-cause.", "sessions.ended", "sessions.gone"),
 )
 """The beginnings of ids that are completed by statuses, roles, errors or answers."""
 
@@ -73,8 +74,8 @@ def test_a_plug_in_without_chinese_texts_adds_its_english_ones(tmp_path: Path, m
 
 
 def test_all_texts_are_used_and_all_used_texts_exist() -> None:
-    sources = [*PACKAGE.glob("*.py"), *PACKAGE.parent.glob("*/pages.py"), *PACKAGE.parent.glob("*/templates/*.html")]
-    sources += PACKAGE.parent.glob("job_pages/*.py")
+    patterns = ("console/*.py", "system/pages/*.py", "*/job_pages/*.py", "*/*/pages.py", "**/templates/*.html")
+    sources = [source for pattern in patterns for source in PACKAGE.parent.glob(pattern)]
     used_ids = {text_id for source in sources for text_id in LITERAL.findall(source.read_text())}
     used_ids = {text_id for text_id in used_ids if not text_id.endswith((".html", ".css", ".js", ".svg"))}
     known = set(load_catalogue("en").texts)
@@ -86,7 +87,7 @@ def test_all_texts_are_used_and_all_used_texts_exist() -> None:
 def test_templates_contain_no_text_of_their_own() -> None:
     """Except names that are the same in all languages."""
     same = {"dts", "task-api", "uv", "Grafana", "args", "again", "–", "→", "·"}
-    for page in PACKAGE.parent.glob("*/templates/*.html"):
+    for page in PACKAGE.parent.glob("**/templates/*.html"):
         text = re.sub(
             r"{[{%#].*?[}%#]}|<(?:code|pre|svg).*?</(?:code|pre|svg)>|<[^>]*>", " ", page.read_text(), flags=re.DOTALL
         )

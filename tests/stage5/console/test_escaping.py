@@ -56,31 +56,31 @@ def hostile(browser: Browser, backend: ConsoleBackend) -> Browser:
     return browser
 
 
-@pytest.mark.parametrize("path", PAGES)
-def test_no_page_has_inline_scripts_styles_or_handlers(hostile: Browser, path: str) -> None:
-    response = hostile.get(path, Accept="text/html")
-    found = Elements(response.text).found
-    assert {attrs.get("src", "") for tag, attrs in found if tag == "script"} <= {
-        attrs["src"] for _, attrs in found if (attrs.get("src") or "").startswith("/assets/console.js?v=")
-    }
-    assert not [tag for tag, _ in found if tag in ("style", "img", "iframe", "object", "base")]
-    assert not [name for _, attrs in found for name in attrs if name.startswith("on") or name == "style"]
-    addresses = [
-        attrs[name] or "" for _, attrs in found for name in ("href", "src", "action", "formaction") if name in attrs
-    ]
-    assert not [address for address in addresses if not re.match(r"/(?!/)|[?#]|$", address)]
+def test_no_page_has_inline_scripts_styles_or_handlers(hostile: Browser) -> None:
+    for path in PAGES:
+        response = hostile.get(path, Accept="text/html")
+        found = Elements(response.text).found
+        assert {attrs.get("src", "") for tag, attrs in found if tag == "script"} <= {
+            attrs["src"] for _, attrs in found if (attrs.get("src") or "").startswith("/assets/console.js?v=")
+        }
+        assert not [tag for tag, _ in found if tag in ("style", "img", "iframe", "object", "base")], path
+        assert not [name for _, attrs in found for name in attrs if name.startswith("on") or name == "style"], path
+        addresses = [
+            attrs[name] or "" for _, attrs in found for name in ("href", "src", "action", "formaction") if name in attrs
+        ]
+        assert not [address for address in addresses if not re.match(r"/(?!/)|[?#]|$", address)], path
 
 
-@pytest.mark.parametrize("path", PAGES)
-def test_every_page_has_a_content_security_policy(hostile: Browser, path: str) -> None:
-    headers = hostile.get(path, Accept="text/html").headers
-    policy = dict(part.strip().partition(" ")[::2] for part in headers["Content-Security-Policy"].split(";"))
-    assert policy["default-src"] == policy["frame-ancestors"] == policy["base-uri"] == "'none'"
-    assert policy["script-src"] == policy["style-src"] == policy["form-action"] == "'self'"
-    assert "unsafe" not in headers["Content-Security-Policy"]
-    assert headers["X-Content-Type-Options"] == "nosniff"
-    assert headers["Referrer-Policy"] == "same-origin"
-    assert headers["Cache-Control"] == "no-store"
+def test_every_page_has_a_content_security_policy(hostile: Browser) -> None:
+    for path in PAGES:
+        headers = hostile.get(path, Accept="text/html").headers
+        policy = dict(part.strip().partition(" ")[::2] for part in headers["Content-Security-Policy"].split(";"))
+        assert policy["default-src"] == policy["frame-ancestors"] == policy["base-uri"] == "'none'", path
+        assert policy["script-src"] == policy["style-src"] == policy["form-action"] == "'self'", path
+        assert "unsafe" not in headers["Content-Security-Policy"], path
+        assert headers["X-Content-Type-Options"] == "nosniff", path
+        assert headers["Referrer-Policy"] == "same-origin", path
+        assert headers["Cache-Control"] == "no-store", path
 
 
 def test_text_of_a_task_is_shown_exactly(hostile: Browser) -> None:

@@ -4,9 +4,9 @@ import pytest
 
 from common.domain.schedules.schedule import Schedule
 from common.domain.versions import STAGE_5_FEATURES
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.jobs.store import JobStore, Writer
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.store import JobStore, Writer
 from tests.jobs.conftest import REPORT
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 

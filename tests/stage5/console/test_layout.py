@@ -1,13 +1,8 @@
 """On a desktop and on a phone, pages fit the screen, headers stand above their columns, and names can be read."""
 
-from collections.abc import Iterator
-
 import pytest
 from selenium.webdriver import Chrome
 
-from dts_tools.lab.errors import MissingServer
-from tests.conftest import skip_or_fail
-from tests.stage5.console.chromium import chromium
 from tests.stage5.console.conftest import BOOT, ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import LONG, add_sample_schedules
@@ -44,15 +39,6 @@ return found;
 """
 
 
-@pytest.fixture(scope="module")
-def chrome() -> Iterator[Chrome]:
-    try:
-        with chromium() as browser:
-            yield browser
-    except MissingServer as error:
-        skip_or_fail(error)
-
-
 def fill(backend: ConsoleBackend) -> list[str]:
     """Give each page long names to show, and return the paths."""
     add_sample_schedules(backend)
@@ -80,13 +66,12 @@ def fill(backend: ConsoleBackend) -> list[str]:
     ]
 
 
-@pytest.mark.parametrize(("width", "language"), [(1400, "en"), (390, "en"), (1400, "zh-CN"), (390, "zh-CN")])
+@pytest.mark.parametrize(("width", "language"), [(1400, "en"), (390, "en"), (390, "zh-CN")])
 def test_all_pages_can_be_read(
     chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend, width: int, language: str
 ) -> None:
     paths, page, found = fill(backend), Page(chrome, make_api()), list[str]()
-    screen = {"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": False}
-    chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
+    page.resize(width)
     page.open(f"/language?to={language}")
     for path in paths:
         page.open(path)

@@ -8,9 +8,6 @@ from stage5_ops.console.menu import Menu
 from stage5_ops.console.page_request import PageRoute, redirect_to
 from tests.stage5.console.conftest import MakeApi
 from tests.stage5.console.page import Page
-from tests.stage5.console.test_layout import chrome
-
-__all__ = ["chrome"]
 
 VISIBLE = """
 const inside = (box) => box.left >= 0 && box.right <= innerWidth && box.bottom <= innerHeight;
@@ -48,8 +45,7 @@ def test_one_key_shows_all_pages_on_a_laptop_and_on_a_phone(chrome: Chrome, make
     page = Page(chrome, make_api())
     page.open(f"/language?to={language}")
     for width, button in ((1100, "button.more"), (360, "button.menu")):
-        screen = {"width": width, "height": 640, "deviceScaleFactor": 1, "mobile": False}
-        chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
+        page.resize(width, 640)
         page.open("/system")
         assert page.run('return document.querySelector(".top").offsetHeight') < 60
         assert "/system" not in page.run(VISIBLE)

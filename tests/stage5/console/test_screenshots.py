@@ -9,11 +9,8 @@ from pathlib import Path
 import pytest
 from selenium.webdriver import Chrome
 
-from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
-from stage5_ops.console.blueprint import PAGES
-from tests.conftest import skip_or_fail
-from tests.stage5.console.chromium import chromium
+from stage5_ops.system.pages.blueprint import PAGES
 from tests.stage5.console.page import EVERY, PATIENCE
 from tests.stage5.console.sample_system import sample_console
 
@@ -48,28 +45,20 @@ def console() -> Iterator[str]:
         yield url
 
 
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Chrome]:
-    try:
-        with chromium(size="1180,1010") as browser:
-            yield browser
-    except MissingServer as error:
-        skip_or_fail(error)
-
-
 @pytest.mark.long
 @pytest.mark.parametrize("name", PICTURES if os.environ.get("DTS_PICTURES") else ["tasks-dark"])
-def test_a_picture_can_be_made(console: str, browser: Chrome, name: str) -> None:
+def test_a_picture_can_be_made(console: str, chrome: Chrome, name: str) -> None:
     path, language, dark = PICTURES[name]
     scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
-    browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
-    agent = {"userAgent": browser.execute_script("return navigator.userAgent"), "acceptLanguage": language}
-    browser.execute_cdp_cmd("Emulation.setUserAgentOverride", agent)
-    browser.get(console + path)
-    assert browser.execute_script("return document.documentElement.lang") == language
+    chrome.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
+    screen = {"width": 1180, "height": 1010, "deviceScaleFactor": 1, "mobile": False}
+    chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
+    chrome.get(f"{console}/language?to={language}")
+    chrome.get(console + path)
+    assert chrome.execute_script("return document.documentElement.lang") == language
     live = "return document.querySelector('#pulse').dataset.how === 'live'"
-    until(lambda: browser.execute_script(live), PATIENCE, EVERY)
-    taken = browser.execute_cdp_cmd("Page.captureScreenshot", {"format": "webp", "quality": 80})
+    until(lambda: chrome.execute_script(live), PATIENCE, EVERY)
+    taken = chrome.execute_cdp_cmd("Page.captureScreenshot", {"format": "webp", "quality": 80})
     picture = base64.b64decode(taken["data"])
     assert 5000 < len(picture) <= LARGEST
     if folder := os.environ.get("DTS_PICTURES"):

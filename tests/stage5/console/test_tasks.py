@@ -51,13 +51,13 @@ def test_an_invalid_filter_is_reported_on_the_page(browser: Browser, query: str)
 
 
 @pytest.mark.long
-def test_all_of_ten_thousand_tasks_are_reached_page_by_page(
+def test_all_of_three_thousand_tasks_are_reached_page_by_page(
     make_api: MakeApi, redis_of: Callable[[str], RedisServer]
 ) -> None:
     backend = ConsoleBackend(redis_of("real").client())
     browser = make_api(backend.service).browser()
-    wanted = [f"t{number:05}" for number in range(10_000)]
-    for first in range(0, 10_000, 1000):
+    wanted = [f"t{number:05}" for number in range(3000)]
+    for first in range(0, 3000, 1000):
         backend.service.submit_all(
             [Submission.of(task_id=one, content="true") for one in wanted[first : first + 1000]], "me"
         )

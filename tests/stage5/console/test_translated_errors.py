@@ -10,8 +10,8 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
 from common.domain.versions import STAGE_5_FEATURES
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
 
 CHINESE = {"Accept-Language": "zh"}

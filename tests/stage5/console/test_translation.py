@@ -25,11 +25,10 @@ from common.store.attempts import Deferral
 from common.strategies.lookup import load_strategies
 from common.transports.redis.errors import redis_errors
 from stage2_zk.scheduler.placement import explain_choice, explain_no_agent
-from stage5_ops.console.alarms import alarms
-from stage5_ops.console.caching_service import Stale
+from stage5_ops.console.alarms import outage
 from stage5_ops.console.catalogue import load_catalogue
-from stage5_ops.console.fields import submission_of
 from stage5_ops.console.translation import load_messages, translated
+from stage5_ops.system.pages.fields import submission_of
 from tests.stage5.console.conftest import BOOT, Browser, ConsoleBackend
 
 ROOT = Path(__file__).parents[3]
@@ -40,7 +39,8 @@ MADE = {
     **{f"pydantic.{kind}": 1 for kind in ("string_too_long", "less_than_equal", "greater_than_equal", "greater_than")},
     **dict.fromkeys(("skipped.ok", "pydantic.finite_number", "list"), 0),
     **{f"pydantic.{kind}": 0 for kind in ("missing", "string_type", "bool_type")},
-    **{f"pydantic.{kind}": 1 for kind in ("string_too_short", "literal_error", "enum")},
+    **{f"pydantic.{kind}": 1 for kind in ("string_too_short", "literal_error", "enum", "less_than")},
+    **{f"pydantic.{kind}": 1 for kind in ("too_long", "too_short")},
     "store-error": 1,
     "noted": 2,
 }
@@ -193,8 +193,8 @@ def test_the_banner_names_redis_if_a_task_manager_cannot_reach_it() -> None:
         raise ConnectionRefusedError("connecting to the store failed")
     with pytest.raises(Unavailable) as at_api:
         decode_response(encode_error(at_manager.value), "manager")
-    assert [one.name for one in alarms({}, Stale(0, str(at_api.value)), 0)] == ["no-store"]
-    assert [one.name for one in alarms({}, Stale(0, "can't reach Redistributor:7000"), 0)] == ["no-answer"]
+    assert outage(str(at_api.value)).name == "no-store"
+    assert outage("can't reach Redistributor:7000").name == "no-answer"
 
 
 @pytest.mark.parametrize("text", ["drained", Phrase("from a newer version", "unknown"), Phrase("no values", "needs")])

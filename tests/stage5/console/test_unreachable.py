@@ -19,7 +19,7 @@ def cut_off(backend: ConsoleBackend) -> None:
 @pytest.mark.parametrize(
     ("language", "words"),
     [
-        ("en", ["agent-1 is unreachable. Tasks that wait for it: 1.", "Agent last seen", "The wait ends", "No other"]),
+        ("en", ["Agent agent-1 is lost", "Agent last seen", "The wait ends", "No other"]),
         ("zh-CN", ["agent-1 已失联", "失联时间", "最迟等到", "不会启动新的尝试"]),
     ],
 )
@@ -27,6 +27,7 @@ def test_the_task_and_a_banner_say_since_and_until_when(
     backend: ConsoleBackend, browser: Browser, language: str, words: list[str]
 ) -> None:
     cut_off(backend)
+    backend.service.find_problems(backend.store)
     text = browser.get("/tasks/backup", **{"Accept-Language": language}).text
     assert [one for one in words if one not in text] == []
     assert text.count('href="/agents/agent-1/lost"') == 2

@@ -3,7 +3,7 @@
 import pytest
 
 from common.domain.workflows.workflow import Workflow
-from stage5_ops.console.graph import MOST, layout_graph
+from stage5_ops.system.pages.graph import MOST, layout_graph
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 TASKS = {

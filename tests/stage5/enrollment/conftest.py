@@ -4,9 +4,9 @@ from typing import Any
 
 from common.process.tokens import hash_secret
 from tests.stage5.console.conftest import ConsoleApp, backend, make_api, tokens
-from tests.stage5.tokens.conftest import _slow_answers_are_waited_for, admin, api, ask, managers
+from tests.stage5.tokens.conftest import admin, api, ask, managers
 
-__all__ = ["_slow_answers_are_waited_for", "admin", "api", "backend", "make_api", "managers", "tokens"]
+__all__ = ["admin", "api", "backend", "make_api", "managers", "tokens"]
 
 TOKENS = "/api/v1/join-tokens"
 

@@ -2,7 +2,6 @@
 
 import json
 import shlex
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -10,17 +9,11 @@ from click.testing import CliRunner
 
 from common.process.tokens import hash_secret
 from dts_tools.cli.commands.agents import agent
-from stage5_ops.enrollment.join_command import choose_url
-from stage5_ops.enrollment.token_format import JoinToken
+from stage5_ops.agents.enrollment.join_command import choose_url
+from stage5_ops.agents.enrollment.token_format import JoinToken
 from tests.joined.servers import Site
 
 PUBLIC = "https://dts.example.com"
-
-
-@pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("site")) as started:
-        yield started.start()
 
 
 def join(site: Site, token: str, name: str) -> int:

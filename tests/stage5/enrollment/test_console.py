@@ -5,14 +5,12 @@ import re
 import pytest
 from selenium.webdriver import Chrome, Keys
 
-from stage5_ops.enrollment.join_tokens import JoinTokens
+from stage5_ops.agents.enrollment.join_tokens import JoinTokens
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
-from tests.stage5.console.test_layout import FAULTS, chrome
+from tests.stage5.console.test_layout import FAULTS
 from tests.stage5.enrollment.conftest import join
 from tests.stage5.tokens.test_browser import log_in
 from tests.stage5.tokens.test_console import logged_in
-
-__all__ = ["chrome"]
 
 FORM = {"labels": "role=db, zone=a", "lifetime": "hour", "uses": "1", "reuse": ""}
 
@@ -53,9 +51,8 @@ def test_an_admin_copies_the_command_and_revokes_the_agent(
     chrome: Chrome, api: ConsoleApp, admin: str, backend: ConsoleBackend, width: int, height: int, language: str
 ) -> None:
     JoinTokens(backend.redis, backend.keys).announce("https://dts.example.com:8443", f"sha256:{'ab' * 32}")
-    screen = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
-    chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
     page = log_in(chrome, api, admin)
+    page.resize(width, height)
     page.open(f"/language?to={language}&back=/agents")
     page.click('a[href="/join"]')
     page.type("input[name=labels]", "role=db", Keys.ENTER)

@@ -4,6 +4,7 @@ import logging
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from pathlib import Path
 from threading import Barrier
 from typing import Any
 
@@ -15,11 +16,12 @@ from common.domain.errors import BadSetting, DuplicateAgent, Rejected
 from common.process.tokens import hash_secret
 from dts_client import Client
 from dts_tools.lab.until import until
-from stage5_ops.enrollment.identities import Identities
-from stage5_ops.enrollment.join_tokens import JoinTokens
-from stage5_ops.enrollment.models import NewJoinToken
-from stage5_ops.enrollment.operations import issue
-from stage5_ops.enrollment.token_format import JoinToken
+from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.join_tokens import JoinTokens
+from stage5_ops.agents.enrollment.models import NewJoinToken
+from stage5_ops.agents.enrollment.operations import issue
+from stage5_ops.agents.enrollment.token_format import JoinToken
+from tests.secrets.conftest import add_keyring, key_file
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.enrollment.conftest import TOKENS, join, new_token
 from tests.stage5.tokens.conftest import Managers, ask
@@ -157,7 +159,7 @@ def test_invalid_terms_create_no_token(api: ConsoleApp, admin: str, body: dict[s
 
 
 def test_spent_tokens_make_room_at_the_limit(api: ConsoleApp, admin: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.enrollment.join_tokens.MAX_TOKENS", 1)
+    monkeypatch.setattr("stage5_ops.agents.enrollment.join_tokens.MAX_TOKENS", 1)
     token = new_token(api, admin)
     assert "which is the limit" in refusal(ask(api, admin, "POST", TOKENS))
     join(api, token)
@@ -208,3 +210,53 @@ def test_the_client_manages_tokens_and_agents_and_only_as_an_admin(make_api: Mak
         assert [(one["agent"], one["revokedAt"]) for one in client.joined_agents()] == [("db1", None)]
         assert (client.revoke_agent("db1"), client.revoke_agent("db2")) == (True, False)
         assert client.joined_agents()[0]["revokedAt"]
+
+
+def test_a_secret_is_only_limited_to_a_name_that_no_other_machine_can_pick(
+    api: ConsoleApp, admin: str, backend: ConsoleBackend, tmp_path: Path
+) -> None:
+    def limit(agent: str) -> Any:
+        return ask(api, admin, "PUT", "/api/v1/secrets/db", value="correct-horse", labels={"dts.agent": agent})
+
+    add_keyring(backend.store, key_file(tmp_path / "keys"))
+    assert "409 SECRET_REFUSED no agent is named db1" in refusal(limit("db1"))
+    join(api, new_token(api, admin))
+    assert limit("db1").status_code == 201
+    identities(backend).revoke("db1", "admin")
+    assert "revoked agent" in refusal(join(api, new_token(api, admin), credential="other"))
+
+    # The agent of a server frees its name when it gets another one.
+    identities(backend).enroll_local("old", {}, "local")
+    assert limit("old").status_code == 200
+    identities(backend).enroll_local("new", {}, "local")
+    assert "409 NAME_TAKEN a secret is limited to the name old" in refusal(join(api, new_token(api, admin), "old"))
+    assert join(api, new_token(api, admin), "ol").status_code == 200
+    assert join(api, new_token(api, admin, reuse="old"), "old").status_code == 200
+
+
+def test_joining_again_takes_the_labels_of_a_valid_new_token_once_the_agent_has_stopped(
+    api: ConsoleApp, admin: str, backend: ConsoleBackend
+) -> None:
+    old, new = {"role": "db", "zone": "a"}, {"role": "db"}
+    first, second = new_token(api, admin, labels=old), new_token(api, admin, labels=new)
+    join(api, first)
+    assert backend.leases.take("db1", "b", 600, {"joined": 1, "slots": 4})
+    for labels in ({}, {"zone": "a", "role": "db"}):
+        assert join(api, new_token(api, admin, labels=labels)).json["labels"] == old
+    assert "stop the agent" in refusal(join(api, second))
+    backend.leases.release("db1", "b")
+    assert "for another name" in refusal(join(api, new_token(api, admin, labels=new, reuse="db2")))
+    assert join(api, second).json["labels"] == join(api, second).json["labels"] == new
+    assert "used already" in refusal(join(api, first))
+    assert "used already" in refusal(join(api, second, "db2"))
+    assert [agent.labels for agent in identities(backend).all()] == [new]
+
+
+@pytest.mark.parametrize("given", [{}, {"labels": {}}, {"labels": {"zone": "b"}}])
+def test_a_reused_name_keeps_its_labels_unless_others_are_given(
+    api: ConsoleApp, admin: str, given: dict[str, Any]
+) -> None:
+    join(api, new_token(api, admin, labels={"role": "db"}))
+    ask(api, admin, "POST", "/api/v1/agents/db1/revoke")
+    joined = join(api, new_token(api, admin, reuse="db1", **given), "db1", "new")
+    assert joined.json["labels"] == given.get("labels", {"role": "db"})

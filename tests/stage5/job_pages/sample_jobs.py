@@ -5,8 +5,8 @@ from typing import Any
 
 from common.domain.result import Reason, failure
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
-from stage5_ops.jobs.model import Job
-from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import ConsoleBackend
 
 REPORT: dict[str, Any] = {

@@ -1,16 +1,11 @@
 """The pages of jobs in a real browser."""
 
-from collections.abc import Iterator
-
 import pytest
 from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
-from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
-from stage5_ops.jobs.operations import StoreJobs
-from tests.conftest import skip_or_fail
-from tests.stage5.console.chromium import chromium
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import EVERY, PATIENCE, Page
 from tests.stage5.job_pages.sample_jobs import REPORT, play, put
@@ -18,19 +13,12 @@ from tests.stage5.job_pages.sample_jobs import REPORT, play, put
 pytestmark = pytest.mark.long
 
 
-@pytest.fixture(scope="module")
-def chrome() -> Iterator[Chrome]:
-    try:
-        with chromium(size="390,844") as browser:
-            yield browser
-    except MissingServer as error:
-        skip_or_fail(error)
-
-
 @pytest.fixture
 def page(chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend) -> Page:
     put(backend, "report", REPORT)
-    return Page(chrome, make_api())
+    page = Page(chrome, make_api())
+    page.resize(390, 844)
+    return page
 
 
 def test_a_report_is_started_from_a_phone_while_the_page_changes(page: Page, backend: ConsoleBackend) -> None:
@@ -74,3 +62,15 @@ def test_the_editor_selects_the_wrong_line(page: Page) -> None:
         "const one = document.activeElement; return one.value.slice(one.selectionStart, one.selectionEnd)"
     )
     assert selected == "  day: {type: day, default: today}"
+
+
+def test_a_job_without_a_schedule_takes_the_day_of_the_browser(page: Page, backend: ConsoleBackend) -> None:
+    put(backend, "daily", {"params": {"day": {"type": "date", "default": "yesterday"}}, "task": {"content": "true"}})
+    page.open("/jobs/daily")
+    page.run(
+        "const Real = Date; Date = class extends Real { constructor(time) { super(time ?? '2020-03-01T00:30') } };"
+        "document.querySelectorAll('input[data-days]').forEach(useLocalDate); Date = Real"
+    )
+    page.shows(".days", "2020-02-29")
+    page.click("#start")
+    page.shows(".run-of", "2020-02-29")

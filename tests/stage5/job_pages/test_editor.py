@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from common.domain.schedules.schedule import Schedule
-from stage5_ops.job_pages.editor import EXAMPLE
-from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.automation.job_pages.editor import EXAMPLE
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 from tests.stage5.job_pages.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put
 
@@ -154,3 +154,8 @@ def test_the_form_of_a_schedule_keeps_its_job(browser: Browser, backend: Console
     assert "This schedule runs a job." in browser.get("/schedules/nightly/edit").text
     browser.post("/schedules/new", scheduleId="nightly", revision=(saved.document or {})["revision"], cron="@hourly")
     assert (backend.service.schedule("nightly") or {}).items() >= (named | {"cron": "@hourly"}).items()
+
+
+def test_a_misspelt_variable_is_saved_with_a_warning(browser: Browser) -> None:
+    page = browser.followed(browser.post("/new-job", text=EXAMPLE.replace("PARAM_DAY", "PARAM_day"))).text
+    assert "Check line 8: task.content: the job does not set PARAM_day; did you mean PARAM_DAY?" in page

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import Unanswered
-from stage5_ops.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, PageResponse, Tokens
 from tests.stage5.job_pages.sample_jobs import RELEASE, REPORT, play, put, start
 
@@ -127,3 +127,11 @@ def test_the_page_lists_runs_with_their_figures_also_after_the_job_is_deleted(
     page = browser.get("/jobs/report").text
     assert [one for one in (*shown, "This job was deleted") if one not in page] == []
     assert (send(browser).status, browser.get("/jobs/unknown").status) == (404, 404)
+
+
+def test_today_is_the_date_that_the_form_showed(browser: Browser, backend: ConsoleBackend) -> None:
+    page = browser.get("/jobs/report").text
+    (shown,) = re.findall(r'data-date="today">([0-9-]{10})<', page)
+    assert f'name="date-today" value="{shown}"' in page
+    send(browser, {"param-day": "", "day-day": "today", "date-today": "2020-02-29"})
+    assert params_of_runs(backend)[0]["day"] == "2020-02-29"

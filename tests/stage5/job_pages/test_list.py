@@ -6,8 +6,8 @@ import re
 import pytest
 
 from common.domain.errors import Rejected
-from stage5_ops.jobs.operations import StoreJobs
-from stage5_ops.tokens.operations import issue
+from stage5_ops.access.tokens.operations import issue
+from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 from tests.stage5.job_pages.sample_jobs import PLAIN, REPORT, play, put
 
@@ -36,7 +36,7 @@ def test_jobs_are_found_by_search_failure_and_page(
     assert listed(browser.get("/jobs?search=sales").text) == ["report"]
     assert listed(browser.get("/jobs?failing=1").text) == ["broken"]
     assert "No job matches." in browser.get("/jobs?search=nothing").text
-    monkeypatch.setattr("stage5_ops.job_pages.job_list.LISTED", 2)
+    monkeypatch.setattr("stage5_ops.automation.job_pages.job_list.LISTED", 2)
     first = browser.get("/").text
     (following,) = re.findall(r'rel="next" href="([^"]+)"', first)
     assert (listed(first), listed(browser.get(following).text)) == (["broken", "mended"], ["report"])

@@ -15,9 +15,9 @@ from common.rpc.providers import register_provider
 from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
 from stage4_api.api.app import create_app
-from stage5_ops.metrics.api import RequestMetrics, routes
-from stage5_ops.metrics.base import create_registry
-from stage5_ops.metrics.endpoint import SERVICE
+from stage5_ops.system.metrics.api import RequestMetrics, routes
+from stage5_ops.system.metrics.base import create_registry
+from stage5_ops.system.metrics.endpoint import SERVICE
 from tests.servers import FakeRedisServer
 
 

@@ -10,9 +10,9 @@ from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
-from stage5_ops.archive.parts import Part
-from stage5_ops.metrics import archive
-from stage5_ops.metrics.archive import ArchiveMonitor
+from stage5_ops.history.archive.parts import Part
+from stage5_ops.system.metrics import archive
+from stage5_ops.system.metrics.archive import ArchiveMonitor
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ from common.process.settings import Settings
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.rpc.providers import provider_addresses, provider_group
 from dts_tools.lab.until import until
-from stage5_ops.metrics.endpoint import MOST, SERVICE, MetricsEndpoint
+from stage5_ops.system.metrics.endpoint import MOST, SERVICE, MetricsEndpoint
 
 Serve = Callable[..., MetricsEndpoint]
 
@@ -107,6 +107,7 @@ def test_a_port_in_use_is_reported(serve: Serve) -> None:
         serve(metrics_listen=f"127.0.0.1:{taken.getsockname()[1]}")
 
 
+@pytest.mark.timed
 def test_many_requests_cost_no_more_than_a_few_answers(serve: Serve) -> None:
     own = CollectorRegistry()
     looks = []

@@ -18,20 +18,20 @@ from common.domain.result import Reason, failure, success
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.domain.term import Term
+from common.messaging.redis.bus import RedisBus
 from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.transports.redis.bus import RedisBus
 from dts_tools.lab.until import until
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
-from stage5_ops.metrics.agent import AgentMetrics, MeteredReport
-from stage5_ops.metrics.base import LogMetrics, create_registry
-from stage5_ops.metrics.manager import RpcMetrics, SystemCollector
-from stage5_ops.metrics.scheduler import LeaderMetrics
-from stage5_ops.metrics.store import StoreMetrics, TaskLatencyMetrics
+from stage5_ops.system.metrics.agent import AgentMetrics, MeteredReport
+from stage5_ops.system.metrics.base import LogMetrics, create_registry
+from stage5_ops.system.metrics.manager import RpcMetrics, SystemCollector
+from stage5_ops.system.metrics.scheduler import LeaderMetrics
+from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
 from tests.store.task_driver import AGENT, BOOT, TaskDriver
 
 SETTINGS = Settings.load({}, slots=7, lease=5)
@@ -96,8 +96,8 @@ def test_the_survey_exports_the_tasks_and_the_wait_of_the_next_one(redis: Redis,
 def test_the_survey_rests_until_metrics_are_requested(
     redis: Redis, own: CollectorRegistry, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stage5_ops.metrics.manager.LOOK_EVERY", 0.001)
-    monkeypatch.setattr("stage5_ops.metrics.manager.FIRST_WITHIN", 60.0)
+    monkeypatch.setattr("stage5_ops.system.metrics.manager.LOOK_EVERY", 0.001)
+    monkeypatch.setattr("stage5_ops.system.metrics.manager.FIRST_WITHIN", 60.0)
     store, clock = TaskStore(redis, Keys()), SystemClock()
     survey = SystemCollector(own, store, RedisBus(lambda **_: redis, store.keys, IdGenerator(clock), 10.0), clock)
     assert survey.step() >= 60

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import Unanswered, Unavailable
-from stage5_ops.tokens.store import create_admin_token
+from stage5_ops.access.tokens.store import create_admin_token
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, backend, make_api, tokens
 
 __all__ = ["backend", "make_api", "tokens"]
@@ -51,12 +51,6 @@ def ask(api: ConsoleApp, secret: str, method: str = "GET", path: str = PATH, **b
     """Send a request with a token."""
     headers = {"Authorization": f"Bearer {secret}"} if secret else {}
     return api.app.test_client().open(path, method=method, json=body or None, headers=headers)
-
-
-@pytest.fixture(autouse=True)
-def _slow_answers_are_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.console.caching_service.WITHIN", 60.0)
-    monkeypatch.setattr("stage5_ops.console.caching_service.IN_TROUBLE", 60.0)
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from common.process.settings import Settings
 from common.process.tokens import Role, hash_secret
 from dts_tools.lab.until import until
 from stage4_api.api.access import listen_address
-from stage5_ops.tokens.store import TokenStore, create_admin_token, new_secret
+from stage5_ops.access.tokens.store import TokenStore, create_admin_token, new_secret
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.tokens.conftest import PATH, Managers, ask
 
@@ -88,7 +88,7 @@ def test_a_taken_name_or_a_full_store_changes_nothing(
 ) -> None:
     taken = ask(api, admin, "POST", name="admin", role="viewer")
     assert (taken.status_code, "dts token revoke admin" in taken.json["detail"]) == (409, True)
-    monkeypatch.setattr("stage5_ops.tokens.store.MAX_TOKENS", 1)
+    monkeypatch.setattr("stage5_ops.access.tokens.store.MAX_TOKENS", 1)
     assert "limit" in ask(api, admin, "POST", name="ci", role="viewer").json["detail"]
     assert [(name, one["role"]) for name, one in listed(api, admin).items()] == [("admin", "admin")]
 

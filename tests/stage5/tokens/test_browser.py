@@ -3,14 +3,11 @@
 import pytest
 from selenium.webdriver import Chrome, Keys
 
-from common.transports.redis.errors import ERROR_TABLE
 from dts_tools.lab.until import until
 from tests.stage5.console.conftest import ConsoleApp
 from tests.stage5.console.page import Page
-from tests.stage5.console.test_layout import FAULTS, chrome
+from tests.stage5.console.test_layout import FAULTS
 from tests.stage5.tokens.conftest import Managers, ask
-
-__all__ = ["chrome"]
 
 pytestmark = pytest.mark.long
 
@@ -29,9 +26,8 @@ def log_in(chrome: Chrome, api: ConsoleApp, secret: str) -> Page:
 def test_an_admin_creates_copies_and_revokes_a_token(
     chrome: Chrome, api: ConsoleApp, admin: str, width: int, height: int, language: str
 ) -> None:
-    screen = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
-    chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
     page = log_in(chrome, api, admin)
+    page.resize(width, height)
     for path in (f"/language?to={language}", "/tasks", "/schedules", "/tokens"):
         page.open(path)
         assert page.run(FAULTS) == [], path
@@ -53,7 +49,7 @@ def test_an_open_page_shows_a_full_disk_and_continues_afterwards(
     chrome: Chrome, api: ConsoleApp, admin: str, managers: Managers
 ) -> None:
     page = log_in(chrome, api, admin)
-    managers.away = f"Redis: {ERROR_TABLE['MISCONF'].meaning}"
+    managers.away = "Redis refuses it now: MISCONF"
     page.shows("#away", "No answer")
     page.shows("#alarms", "The disk of the store is full")
     managers.away = ""

@@ -10,9 +10,17 @@ import pytest
 from common.clock import Clock
 from common.domain.errors import Unavailable
 from dts_tools.lab.until import until
-from stage5_ops.tokens.access import MAX_AGE, MAX_CALLS, MAX_WAITING, MIN_INTERVAL, REFRESH_AFTER, TIMEOUT, TokenCache
-from stage5_ops.tokens.operations import issue, revoke
-from stage5_ops.tokens.store import new_secret
+from stage5_ops.access.tokens.access import (
+    MAX_AGE,
+    MAX_CALLS,
+    MAX_WAITING,
+    MIN_INTERVAL,
+    REFRESH_AFTER,
+    TokenCache,
+)
+from stage5_ops.access.tokens.operations import issue, revoke
+from stage5_ops.access.tokens.store import new_secret
+from tests.patience import PATIENCE
 from tests.stage5.console.conftest import ConsoleBackend
 from tests.stage5.tokens.conftest import Managers
 
@@ -130,7 +138,7 @@ def test_a_frozen_task_manager_is_replaced_by_another_one(
         found = pool.submit(cache.whose, admin)
         until(lambda: not managers.freeze)
         time.now += REFRESH_AFTER
-        assert found.result(10)
+        assert found.result(PATIENCE)
 
 
 @pytest.mark.usefixtures("frozen")
@@ -139,6 +147,6 @@ def test_a_request_gives_up_if_nobody_answers(cache: TokenCache, managers: Manag
     managers.freeze *= MAX_CALLS
     with ThreadPoolExecutor(1) as pool:
         found = pool.submit(cache.whose, admin)
-        until(lambda: time.advance(TIMEOUT) and found.done())
+        until(lambda: time.advance(PATIENCE) and found.done())
         with pytest.raises(Unavailable, match="no task-manager has answered"):
-            found.result(10)
+            found.result(PATIENCE)

@@ -8,9 +8,9 @@ from click.testing import CliRunner, Result
 
 from common.clock import SystemClock
 from dts_tools.cli.connection import Backend
-from dts_tools.cli.exit_codes import ExitCode
 from dts_tools.cli.root import root
-from stage5_ops.server.data_directory import DataDirectory
+from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.base.data_directory import DataDirectory
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi
 from tests.stage5.tokens.conftest import Managers, ask
 

@@ -5,9 +5,9 @@ from html import unescape
 
 import pytest
 
-from common.transports.redis.errors import ERROR_TABLE
+from common.domain.errors import UnknownMethod
 from dts_tools.lab.until import until
-from stage5_ops.tokens.operations import issue, revoke
+from stage5_ops.access.tokens.operations import issue, revoke
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.test_alarms import banner
 from tests.stage5.tokens.conftest import Managers, ask
@@ -81,7 +81,7 @@ def test_sessions_of_a_stored_token_and_a_file_token_with_one_name_keep_their_ow
 
 @pytest.mark.parametrize(
     ("why", "message"),
-    [("no task-manager is registered", "do not answer"), (f"Redis: {ERROR_TABLE['MISCONF'].meaning}", "is full")],
+    [("no task-manager is registered", "do not answer"), ("Redis refuses it now: MISCONF", "is full")],
 )
 def test_a_session_outlasts_an_outage_and_sees_only_its_banner_meanwhile(
     api: ConsoleApp, admin: str, managers: Managers, backend: ConsoleBackend, why: str, message: str
@@ -127,7 +127,62 @@ def test_an_empty_console_shows_the_first_steps_with_its_own_address(
 def test_a_restored_system_says_what_it_waits_for(
     make_api: MakeApi, backend: ConsoleBackend, complete: bool, command: str
 ) -> None:
-    backend.service.around = {"hold": {"since": "2026-01-01T00:00:00.000Z", "complete": complete}}
+    backend.redis.hset(backend.keys.hold, "since", "2026-01-01T00:00:00.000Z")
+    if not complete:
+        backend.redis.hset(backend.keys.hold, "restoring", 1)
+    backend.service.find_problems(backend.store)
     browser = make_api().browser()
     for language in ("en", "zh"):
         assert command in banner(browser.get("/tasks", **{"Accept-Language": language}).text)
+
+
+def copy_of(browser: Browser, api: ConsoleApp) -> Browser:
+    """Return another browser with the same cookie."""
+    name, other = f"dts_session_{api.console.seal.mark}", api.browser()
+    cookie = browser.client.get_cookie(name)
+    assert cookie
+    other.client.set_cookie(name, cookie.value)
+    return other
+
+
+@pytest.mark.parametrize("stored", [True, False])
+def test_logging_out_makes_copies_of_the_cookie_useless(
+    make_api: MakeApi, admin: str, tokens: Tokens, stored: bool
+) -> None:
+    first, second = (make_api(api_tokens=tokens.path, rpc_secret="shared") for _ in range(2))
+    browser, same_token = first.browser(), first.browser()
+    for one in (browser, same_token):
+        one.log_in(admin if stored else tokens.admin)
+    here, there = copy_of(browser, first), copy_of(browser, second)
+    assert (here.get("/tasks").status, there.get("/tasks").status) == (200, 200)
+    browser.post("/logout")
+    assert "Your session has ended" in here.followed(here.get("/tasks")).text
+    until(lambda: there.get("/tasks").status == 303, within=60)
+    assert same_token.get("/tasks").status == 200
+
+
+def test_a_logout_that_the_store_has_missed_says_so(make_api: MakeApi, managers: Managers, tokens: Tokens) -> None:
+    browser = make_api(managers, api_tokens=tokens.path).browser()  # type: ignore[arg-type]
+    browser.log_in(tokens.admin)
+    key, managers.away = browser.form_key(), "no task-manager answers"
+    assert "could not end the session" in browser.followed(browser.post("/logout", key)).text
+
+
+def test_a_session_that_can_not_be_checked_changes_nothing(
+    make_api: MakeApi, managers: Managers, tokens: Tokens
+) -> None:
+    api, other = (make_api(managers, api_tokens=tokens.path, rpc_secret="shared") for _ in range(2))
+    browser = logged_in(api, tokens.admin)
+    key, managers.away = browser.form_key(), "no task-manager answers"
+    assert copy_of(browser, other).get("/tasks/new").status == 503
+    until(lambda: "be checked now" in browser.post("/tasks/t/cancel", key).text, within=60)
+
+
+def test_sessions_work_with_a_task_manager_that_records_no_logouts(
+    api: ConsoleApp, admin: str, managers: Managers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def unknown(_: str) -> None:
+        raise UnknownMethod("unknown method")
+
+    monkeypatch.setattr(managers, "has_logged_out", unknown)
+    assert logged_in(api, admin).get("/tasks").status == 200

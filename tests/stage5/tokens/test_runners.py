@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from common.domain.errors import BadSetting
-from common.domain.job_patterns import matches
+from common.domain.errors import UnknownMethod
+from common.domain.stage5.job_patterns import matches
 from common.process.tokens import Role, parse_token
 from dts_client import Client
-from dts_tools.cli.exit_codes import ExitCode
-from stage5_ops.tokens.store import token_of
+from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.access.tokens.store import token_of
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi
 from tests.stage5.tokens.conftest import Managers, ask
 from tests.stage5.tokens.test_command import dts
@@ -85,7 +85,7 @@ def test_an_old_task_manager_neither_creates_a_runner_nor_widens_one(
 ) -> None:
     class Old(Managers):
         def create_runner_token(self, *_: object) -> None:
-            raise BadSetting("unknown method 'createRunnerToken'; the caller has another version of dts")
+            raise UnknownMethod("unknown method 'createRunnerToken'; the caller has another version of dts")
 
     api = make_api(Old(backend.service), api_require_token=True)
     refused = ask(api, admin, "POST", name="a", role="runner", jobs=["a"])

@@ -9,8 +9,8 @@ import pytest
 
 from common.domain.result import TerminationProof
 from stage1_mvp.agent.safety.fence import KillResult
-from stage5_ops.unreachable.agent.boots import KEPT, BootRecords
-from stage5_ops.unreachable.agent.machine import MachineIdentity, machine_identity
+from stage5_ops.agents.unreachable.agent.boots import KEPT, BootRecords
+from stage5_ops.agents.unreachable.agent.machine import MachineIdentity, machine_identity
 
 HERE = MachineIdentity("machine-1", "kernel-1", "pid:[1]")
 RESTARTED = replace(HERE, kernel="kernel-2")

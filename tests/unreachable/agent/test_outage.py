@@ -11,12 +11,11 @@ import pytest
 from common.domain.attempt import Attempt
 from common.domain.errors import Unavailable
 from common.domain.result import Reason, stopped_result, success
-from common.domain.run_limit import run_limit
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
 from stage1_mvp.agent.running_tasks import RunningTask, RunningTasks
-from stage5_ops.unreachable.agent.outage import OutageGuard
-from stage5_ops.unreachable.agent.reconnect import Reconnection
+from stage5_ops.agents.unreachable.agent.outage import OutageGuard, run_limit
+from stage5_ops.agents.unreachable.agent.reconnect import Reconnection
 
 LEASE, GRACE, TIMEOUT = 30.0, 5.0, 600.0
 

@@ -12,7 +12,7 @@ from common.domain.status import Answer
 from common.store.attempts import Assignment
 from stage1_mvp.agent.reporter import StoreReport
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
-from stage5_ops.unreachable.agent.unused_grants import PATIENCE, UnusedGrants
+from stage5_ops.agents.unreachable.agent.unused_grants import PATIENCE, UnusedGrants
 from tests.stage2.conftest import EPOCH
 from tests.unreachable.waiting import Outage
 

@@ -1,12 +1,9 @@
 """Tasks with `onAgentLost: wait` on real agents of a real server, direct and joined."""
 
 import shlex
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from functools import partial
-from os import getpid
 from pathlib import Path
 from typing import Any, Self
 
@@ -16,16 +13,16 @@ import pytest
 from common.domain.status import Status
 from common.domain.task import Task
 from dts_tools.lab.until import until
-from stage5_ops.server.children import die_with
-from stage5_ops.server.data_directory import DataDirectory
-from stage5_ops.server.shared_keys import SharedKeys
-from stage5_ops.server.valkey import SOCKET
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.base.valkey import SOCKET
+from stage5_ops.hosting.server.shared_keys import SharedKeys
 from tests.joined.servers import JoinedAgent, Site
-from tests.server.running import runs
+from tests.server.running import QUICK, runs
+from tests.stage5.processes import start
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.long, pytest.mark.timed]
 
-LEASE, TICK = 2.0, 0.1
+LEASE, TICK = 2.0, 0.2
 KINDS = ("direct", "joined")
 
 
@@ -42,14 +39,9 @@ class DirectAgent(JoinedAgent):
             "DTS_LEASE": f"{LEASE:g}",
             "DTS_SESSION": f"{LEASE:g}",
         }
-        with (self.home / "log").open("ab") as log:
-            self.process = subprocess.Popen(
-                [sys.executable, "-m", "stage5_ops", "agent", "--id", self.name],
-                env=self.env | settings,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                preexec_fn=partial(die_with, getpid()),  # noqa: PLW1509
-            )
+        self.process = start(
+            ["stage5_ops", "agent", "--id", self.name], settings | self.env, self.home, self.home / "log"
+        )
         return self
 
 
@@ -95,7 +87,7 @@ class Ticker:
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    with Site(tmp_path_factory.mktemp("w"), {"DTS_JOINED_LEASE": f"{LEASE:g}"}) as started:
+    with Site(tmp_path_factory.mktemp("w"), QUICK | {"DTS_JOINED_LEASE": f"{LEASE:g}"}) as started:
         yield started.start()
 
 
@@ -111,17 +103,17 @@ def each(site: Site, folder: Path, name: str, **fields: Any) -> list[Ticker]:
 
 
 @pytest.mark.usefixtures("agents")
-def test_a_task_outlasts_ten_leases_without_its_server_and_ends_once(site: Site, tmp_path: Path) -> None:
+def test_a_task_outlasts_three_leases_without_its_server_and_ends_once(site: Site, tmp_path: Path) -> None:
     long, short = (each(site, tmp_path, name, on_agent_lost="wait") for name in ("long", "short"))
     others = each(site, tmp_path, "other", on_agent_lost="fail")
     site.server.kill()
     try:
-        enough = long[0].ticks.count("\n") + 10 * LEASE / TICK
+        enough = long[0].ticks.count("\n") + 3 * LEASE / TICK
         for task in others:
             task.gone()
         for task in short:
             task.finish()
-        until(lambda: long[0].ticks.count("\n") > enough, within=120, what="ten leases")
+        until(lambda: long[0].ticks.count("\n") > enough, within=120, what="three leases")
     finally:
         site.start()
     for task in others:

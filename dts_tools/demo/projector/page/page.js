@@ -1,14 +1,19 @@
 // The page: shows each document that the demo sends, repeats a step, and passes on keys and faults.
+// If it contains a recording, it plays that and needs no server.
 import { Picture } from "./picture.js";
+import { Playback } from "./playback.js";
 
-const about = await (await fetch("texts")).json();
 const at = (id) => document.getElementById(id);
+const recording = at("recording") && JSON.parse(at("recording").textContent);
+const about = recording?.about ?? await (await fetch("texts")).json();
+const playback = recording && new Playback(recording.changes, at("time"), showRecorded, showTime);
 const LONGEST = 1200, SLOWER = 2;
 /** The number of the last step that this profile can play. Steps have the same numbers in all profiles. */
 const LAST = about.steps.findLastIndex((id) => !about.skipped.includes(id)) + 1;
 const FAULTS = { running: ["kill", "freeze", "stop"], frozen: ["thaw", "kill"], dead: ["start"], stopped: ["start"] };
 
-let language = about.language, frames = [], latest = null, shown = null, repeating = 0, explains = false;
+let language = Object.keys(about.texts).find((name) => name === new URLSearchParams(location.search).get("lang")) ?? about.language;
+let frames = [], latest = null, shown = null, repeating = 0, explains = false;
 
 /** A text in the chosen language, with its values. */
 function say(id, values = {}) {
@@ -24,10 +29,12 @@ function make(tag, text = "", kind = "") {
   return element;
 }
 
-const picture = new Picture(at("picture"), about.stage, say, menu);
+const picture = new Picture(at("picture"), about.stage, say, playback ? null : menu);
 
 function command(text, kind = "") {
   const element = make("code", text, kind);
+  // Browsers have no clipboard for a site without HTTPS.
+  if (!navigator.clipboard) return element;
   element.title = say("page.copy");
   element.addEventListener("click", async () => {
     await navigator.clipboard.writeText(text);
@@ -40,6 +47,8 @@ function show(next, instant = false) {
   const words = (one) => JSON.stringify([one.step, one.waits, one.told, one.lines]);
   const same = !instant && shown && words(shown) === words(next);
   shown = next;
+  // First, because a hidden picture can't measure its texts.
+  document.querySelector("main").classList.toggle("over", summarised(next));
   picture.show(next, instant);
   // Several pictures come each second. They must not replace a command that somebody is about to click.
   if (same) return;
@@ -56,7 +65,7 @@ function headline(now, title) {
   if (now.waits === "over") return say(failed(now) ? "page.failed" : "page.over");
   if (now.waits === "guess") return say("page.guess", { title });
   // A claim often continues the one before it: "The task was assigned. It has not started."
-  if (now.waits === "pause") return now.lines.slice(-2).filter((one) => one.text).map((one) => say(one.text, one.about)).join(" ");
+  if (now.waits === "pause") return now.lines.slice(-2).filter((one) => one.text).map((one) => say(one.text, one.about)).join(language === "en" ? " " : "");
   return !now.step ? capital(say("title")) : now.told ? say(`key.${now.beat}`) : title;
 }
 
@@ -78,7 +87,6 @@ function head(now) {
 
 function lines(now) {
   const over = summarised(now), found = over ? ledger() : grouped(now.lines).map(line);
-  document.querySelector("main").classList.toggle("over", over);
   const list = at("lines"), before = list.textContent;
   list.replaceChildren(...found);
   if (over) list.scrollTop = 0;
@@ -122,24 +130,27 @@ function ledger() {
 
 function controls() {
   const waits = latest?.waits;
-  at("next").disabled = !waits || waits === "over";
+  at("next").disabled = waits === "over" || !(waits || playback);
   const after = !latest?.step ? "page.begin" : latest.step === LAST ? "page.summary" : "page.next";
-  at("next").textContent = say({ guess: "page.show", pause: "page.continue" }[waits] ?? after);
-  at("next").hidden = at("again").hidden = waits === "over";
-  at("again").disabled = !latest?.step || waits !== "next";
-  at("again").textContent = say("page.again");
+  at("next").textContent = say({ guess: "page.show", pause: "page.continue", "": playback && "page.continue" }[waits] ?? after);
+  at("next").hidden = at("again").hidden = waits === "over" && !playback;
+  at("again").disabled = !latest?.step || (waits !== "next" && !playback);
+  at("again").textContent = say(playback ? "page.back" : "page.again");
   at("notes").textContent = say("page.notes");
   at("language").textContent = say("page.language");
   at("theme").title = say("page.theme");
-  at("hint").textContent = repeating ? say("page.repeating") : waits === "pause" ? say("page.paused")
-    : waits && waits !== "over" ? say("page.hint") : "";
+  at("hint").textContent = playback ? say("page.recorded") : repeating ? say("page.repeating")
+    : waits === "pause" ? say("page.paused") : waits && waits !== "over" ? say("page.hint") : "";
   at("terminal").replaceChildren(say("page.terminal"), command(`export DTS_HOME=${about.home}; eval "$(dts env)"`));
   at("terminal").hidden = !about.home || waits === "over";
+  at("magnify").textContent = say("page.magnify");
   document.documentElement.lang = language;
+  document.title = `dts demo ${about.stage}`;
 }
 
 /** Shows all of the current step once more, slower than it was, and then what has happened since. */
 async function repeat() {
+  if (playback) return playback.back();
   const mine = ++repeating, own = frames;
   picture.clear();
   controls();
@@ -160,6 +171,7 @@ async function send(path, body) {
 
 async function next() {
   if (at("next").disabled) return;
+  if (playback) return playback.next();
   at("next").disabled = true;
   repeating = 0;
   await send("press", { key: "next" });
@@ -187,18 +199,22 @@ function menu(member, element) {
 
 function redraw() {
   if (shown) show(shown, true);
+  playback?.report();
 }
 
 const tools = {
   notes: () => { explains = !explains; redraw(); },
   language: () => { language = language === "en" ? "zh-CN" : "en"; redraw(); },
   theme: () => { const { dataset } = document.documentElement; dataset.theme = dataset.theme === "dark" ? "light" : "dark"; },
+  figure: () => at("figure").classList.toggle("magnified"),
+  play: () => playback.toggle(),
   next, again: repeat,
 };
 for (const [id, action] of Object.entries(tools)) at(id).addEventListener("click", action);
 document.documentElement.dataset.theme = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
 document.addEventListener("keydown", (event) => {
-  if (event.target.closest("button, .node") || event.ctrlKey || event.metaKey || event.altKey) return;
+  const own = event.key === " " ? "button, .node" : event.key.startsWith("Arrow") && "input";
+  if ((own && event.target.closest(own)) || event.ctrlKey || event.metaKey || event.altKey) return;
   // Presenters' remote controls send PageDown and PageUp.
   const action = { " ": next, ArrowRight: next, PageDown: next, ArrowLeft: repeat, PageUp: repeat }[event.key];
   if (!action || (action === repeat && at("again").disabled)) return;
@@ -206,17 +222,38 @@ document.addEventListener("keydown", (event) => {
   action();
 });
 
-const events = new EventSource("events");
-events.addEventListener("message", (event) => {
-  const document = JSON.parse(event.data), first = !latest;
-  if (document.step !== latest?.step) { frames = []; repeating = 0; }
-  // Heartbeats go on while the demo waits. A repeat leaves that time out.
-  if (!document.waits || document.waits !== latest?.waits) frames.push(document);
-  latest = document;
-  if (document.waits === "over") events.close();
-  if (repeating) controls();
-  else show(document, first);
-});
-events.addEventListener("error", () => {
-  if (latest?.waits !== "over") at("hint").textContent = say("page.lost");
-});
+function followDemo() {
+  const events = new EventSource("events");
+  events.addEventListener("message", (event) => {
+    const document = JSON.parse(event.data), first = !latest;
+    if (document.step !== latest?.step) { frames = []; repeating = 0; }
+    // Heartbeats go on while the demo waits. A repeat leaves that time out.
+    if (!document.waits || document.waits !== latest?.waits) frames.push(document);
+    latest = document;
+    if (document.waits === "over") events.close();
+    if (repeating) controls();
+    else show(document, first);
+  });
+  events.addEventListener("error", () => {
+    if (latest?.waits !== "over") at("hint").textContent = say("page.lost");
+  });
+}
+
+function showRecorded(frame, jumped) {
+  latest = frame;
+  at("picture").classList.toggle("jumped", jumped);
+  show(frame, jumped);
+}
+
+function showTime(seconds) {
+  const clock = say("page.clock", { seconds: seconds.toFixed(1), total: playback.end.at.toFixed(1) });
+  const action = say(playback.timer ? "page.pause" : "page.play");
+  at("clock").textContent = at("time").ariaValueText = clock;
+  at("time").ariaLabel = say("page.time");
+  if (at("play").textContent !== action) at("play").textContent = action;
+  picture.holdLeases(seconds, latest.renewed);
+}
+
+at("timeline").hidden = !playback;
+if (playback) playback.seek(0);
+else followDemo();

@@ -101,7 +101,7 @@ export class Picture {
     if (role === "agent") {
       group.lease = draw(group, "rect", { class: "lease", x: 10, y: box.height - 12, width: box.width - 20, height: 6, rx: 3 });
     }
-    if (member) {
+    if (member && this.clicked) {
       for (const [name, value] of Object.entries({ tabindex: 0, role: "button", "aria-label": member })) group.setAttribute(name, value);
       group.addEventListener("click", () => this.clicked(this.member(member), group));
       group.addEventListener("keydown", (event) => event.key === "Enter" && this.clicked(this.member(member), group));
@@ -135,6 +135,16 @@ export class Picture {
     this.state(group, part, server, this.say(server.role === "redis" ? "bus.in_redis" : `${part}.${server.role}`));
     group.content.replaceChildren();
     drawContent(this, group.content, observed);
+  }
+
+  /** Stops the bars of the leases at a time of a recorded run. `renewed` has the time of each agent's last renewal. */
+  holdLeases(seconds, renewed) {
+    for (const { name } of this.withRole("agent")) {
+      for (const animation of this.nodes[name].lease.getAnimations()) {
+        animation.pause();
+        animation.currentTime = (seconds - renewed[name]) * 1000;
+      }
+    }
   }
 
   /** An agent's bar shrinks until its lease is renewed. Each heartbeat is a dot on its way to the leader. */

@@ -15,8 +15,11 @@ export class Tasks {
   }
 
   show(tasks, instant) {
-    const ids = new Set(tasks.map((one) => one.id));
-    for (const [id, task] of this.all) if (!ids.has(id)) this.remove(id, task);
+    const lengths = new Map(tasks.map((one) => [one.id, one.trail.length]));
+    for (const [id, task] of this.all) {
+      // After a jump in time, a task is drawn again if it is on its way, or further than it was then.
+      if (!lengths.has(id) || (instant && (task.busy || task.known > lengths.get(id)))) this.remove(id, task);
+    }
     for (const one of tasks) {
       const task = this.all.get(one.id) ?? this.add(one);
       const steps = one.trail.slice(task.known);

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from threading import Event
 
+from dts_client.tls import trusting
 from dts_tools.lab.errors import DownloadFailed, UnusableHome, WrongChecksum
 from dts_tools.lab.servers.java.jars import Jar
 from dts_tools.lab.servers.java.maven import Repository
@@ -136,10 +137,9 @@ def _size(file: Path) -> int:
 
 
 def _opener(repository: Repository) -> urllib.request.OpenerDirector:
-    if not repository.proxy:
-        return urllib.request.build_opener()
-    proxies = {"http": repository.proxy, "https": repository.proxy}
-    return urllib.request.build_opener(urllib.request.ProxyHandler(proxies))
+    proxies = {"http": repository.proxy, "https": repository.proxy} if repository.proxy else None
+    secure = urllib.request.HTTPSHandler(context=trusting())
+    return urllib.request.build_opener(urllib.request.ProxyHandler(proxies), secure)
 
 
 def _refused(url: str, error: urllib.error.HTTPError) -> DownloadFailed:

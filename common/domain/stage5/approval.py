@@ -1,0 +1,47 @@
+"""How the approval of a job's task stands, and the texts for it. Internal."""
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from common.domain.phrases import Phrase, phrase
+
+LATER, WAITING, APPROVED, REJECTED, EXPIRED, WITHDRAWN = "later waiting approved rejected expired withdrawn".split()  # noqa: SIM905
+ONLY_JOBS = phrase(
+    "approval.only-jobs", "; write it at the top of a job, or in a task of a job's workflow. Jobs need stage 5"
+)
+"""The end of the error for the field `approval` in another place."""
+_EMPTY = dict.fromkeys(("askedAt", "until", "decidedBy", "decidedAt", "comment", "retriedBy"))
+
+
+def decode_approval(text: str, status: str) -> dict[str, Any]:
+    """Read the field `approval` of a task with this status (approvals.lua). Raises ValueError and TypeError."""
+    found: dict[str, Any] = {"state": LATER, **_EMPTY, "scheduledBy": [], "writtenBy": [], **json.loads(text)}
+    if status != "PENDING" and found["state"] in (LATER, WAITING):
+        found["state"] = WITHDRAWN
+    return found
+
+
+def waiting_text(role: str) -> str:
+    """Return why a task waits that is not approved."""
+    if role == "operator":
+        return phrase("approval.operator", "waits for approval by another operator")
+    return phrase("approval.admin", "waits for approval by another admin")
+
+
+def expired_text(error: str, deadline: str, approval: Mapping[str, Any] | None) -> str:
+    """Return the error of a task with the reason EXPIRED, with its id."""
+    if approval and approval["state"] == EXPIRED:
+        return Phrase(error, "approval.expired", deadline)
+    return Phrase(error, "expired", deadline)
+
+
+def approval_decision(task_id: str, approval: Mapping[str, Any], status: str) -> dict[str, Any] | None:
+    """Return what `dts get --explain` shows, if the approval is the reason why the task waits or has ended."""
+    if approval["state"] == WAITING:
+        command = f"dts approve {task_id}"
+        return {"because": waiting_text(approval["role"]), "approver": command, "until": approval["until"]}
+    if approval["state"] == REJECTED and status != "PENDING":
+        because = phrase("approval.rejected", "rejected by {}", approval["decidedBy"])
+        return {"because": because, "at": approval["decidedAt"], "comment": approval["comment"]}
+    return None

@@ -1,0 +1,24 @@
+"""AttemptPaths: the files that an agent has prepared for an attempt. Internal."""
+
+from dataclasses import dataclass, replace
+
+
+@dataclass(frozen=True, slots=True)
+class AttemptPaths:
+    """A sandbox shows them. They are never taken from the task's variables, which its author can set."""
+
+    readable: tuple[str, ...] = ()
+    writable: tuple[str, ...] = ()
+    modules: tuple[str, ...] = ()
+    """Directories of which only the Python modules are needed."""
+
+    def reading(self, *paths: str) -> "AttemptPaths":
+        """Return it with more paths to read."""
+        return replace(self, readable=(*self.readable, *paths))
+
+    def writing(self, *paths: str) -> "AttemptPaths":
+        """Return it with more directories to write to."""
+        return replace(self, writable=(*self.writable, *paths))
+
+
+NO_PATHS = AttemptPaths()

@@ -1,0 +1,72 @@
+"""What a task or workflow records if it is a run of a job. Internal."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Self
+
+from pydantic import BaseModel
+
+from common.domain.stage5.trust import Trust
+
+
+@dataclass(frozen=True, slots=True)
+class JobRun:
+    """The job of a run, and how it was started. Only the server sets it."""
+
+    job_id: str
+    revision: int
+    params: Mapping[str, Any]
+    """The value of each parameter, with defaults filled in and `today` converted to a date."""
+    started_by: str
+    request: str = field(default="", compare=False)
+    """A digest of the request if it may be repeated. Stored, but not shown."""
+    approval: Mapping[str, Any] | None = None
+    """If a task needs an approval: its rule and, once stored, how it stands (common.domain.stage5.approval)."""
+
+    def document(self) -> dict[str, Any]:
+        return {
+            "jobId": self.job_id,
+            "revision": self.revision,
+            "params": dict(self.params),
+            "startedBy": self.started_by,
+            **({"approval": dict(self.approval)} if self.approval else {}),
+        }
+
+    @classmethod
+    def of(cls, document: Mapping[str, Any]) -> Self:
+        """Read what `document` returned."""
+        job_id, revision, params = document["jobId"], document["revision"], document["params"]
+        return cls(job_id, revision, params, document["startedBy"], approval=document.get("approval"))
+
+
+class MayBeRun(BaseModel):
+    """A task or workflow that the server can mark as the run of a job, and as trusted. Copies keep the marks.
+
+    A mark is not a field, so no request can set it, and it is never serialized. As a private attribute of pydantic,
+    it would make the validation of every task a third slower.
+    """
+
+    @property
+    def job_run(self) -> JobRun | None:
+        """The run as which the store records it."""
+        return vars(self).get("_job_run")
+
+    def as_run(self, run: JobRun | None) -> Self:
+        """Return a copy with this mark. With None, return it as it is."""
+        return self._marked("_job_run", run)
+
+    @property
+    def trust(self) -> Trust | None:
+        """What the store records of it. Without this mark, it is trusted if its caller is."""
+        return vars(self).get("_trust")
+
+    def with_trust(self, trust: Trust | None) -> Self:
+        """Return a copy with this mark. With None, return it as it is."""
+        return self._marked("_trust", trust)
+
+    def _marked(self, name: str, mark: object) -> Self:
+        if mark is None:
+            return self
+        marked = self.model_copy()
+        vars(marked)[name] = mark
+        return marked

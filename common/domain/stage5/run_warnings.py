@@ -1,0 +1,80 @@
+"""The warnings of a run: what it lost although it succeeded. Internal.
+
+They are in the field `warnings` of a task's or workflow's hash, one JSON object on each line. An executor adds one with
+`result.warn(kind, message)`; a new kind needs no other change.
+"""
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from common.domain.phrases import phrase
+from dts_client.status import RunWarning
+
+LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
+SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
+MOST = 10
+"""The most warnings that an attempt reports, and that a workflow shows of one kind."""
+LONGEST = 1000
+"""The most characters in the message of an attempt."""
+Warnings = tuple[RunWarning, ...]
+
+
+def encode_warnings(records: Iterable[Mapping[str, Any]]) -> str:
+    """Return the text of the field. A record has a `kind`, and a `message` or the values for one."""
+    return "".join(f"{json.dumps(record)}\n" for record in records)
+
+
+def decode_warnings(text: str | None) -> Warnings:
+    """Read the field. A damaged line is left out, so that the run can still be read."""
+    found = []
+    for line in text.splitlines() if text else ():
+        with suppress(ValueError, KeyError, TypeError):
+            record = json.loads(line)
+            found.append(RunWarning(str(record["kind"]), _message(record)))
+    return tuple(found)
+
+
+def task_warnings(fields: Mapping[str, str]) -> Warnings:
+    """Return the warnings in a task's hash. They count once it has succeeded."""
+    return decode_warnings(fields.get("warnings")) if fields.get("status") == "SUCCESS" else ()
+
+
+def workflow_warnings(own: str | None, tasks: Iterable[tuple[str, Sequence[RunWarning]]]) -> Warnings:
+    """Return the warnings of a workflow: those in its `own` field, and those of its tasks after their names."""
+    named = (replace(one, message=phrase("in-field", "{}: {}", name, one.message)) for name, of in tasks for one in of)
+    by_kind: dict[str, list[RunWarning]] = {}
+    for warning in (*decode_warnings(own), *named):
+        by_kind.setdefault(warning.kind, []).append(warning)
+    for kind, found in by_kind.items():
+        if len(found) > MOST:
+            found[MOST:] = [RunWarning(kind, phrase("run-warning.more", "and {} more of this kind", len(found) - MOST))]
+    return tuple(warning for found in by_kind.values() for warning in found)
+
+
+def upload_lost(agent: str) -> str:
+    """Return the message about files that have not arrived."""
+    english = "agent {} stopped sending its artifacts; start that agent if it is off, or else run the task again"
+    return phrase("run-warning.upload-lost", english, agent)
+
+
+def _message(record: Mapping[str, Any]) -> str:
+    if "message" in record:
+        message = str(record["message"])
+        if record["kind"] == SECRET_IN_ARTIFACT:
+            return phrase("run-warning.secret", "{}", message)
+        return phrase("run-warning.artifact", "{}", message) if record["kind"] == ARTIFACT_DROPPED else message
+    agent = record["agent"]
+    if record["kind"] == ARTIFACT_DROPPED:
+        return upload_lost(agent)
+    if record["kind"] == RESTARTED:
+        english = "it was started again after its agent {} was lost or stopped, so some work may have been done twice"
+        return phrase("run-warning.restarted", english, agent)
+    steps = ", ".join(record["steps"])
+    if record["why"] == "quarantined":
+        return phrase(
+            "run-warning.quarantined", "{} did not run on {}, because that agent was in quarantine", steps, agent
+        )
+    return phrase("run-warning.left-out", "{} did not run on {}, because that agent was not connected", steps, agent)

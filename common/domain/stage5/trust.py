@@ -1,0 +1,82 @@
+"""Whether an admin stands behind a task, and which results of other tasks it gets (docs/security.md). Internal."""
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from common.domain.tracing import caller
+
+ANY, FROM_TRUSTED, NOTHING = "", "trusted", "none"
+"""From which needed tasks a task gets output, values and artifacts. It always sees their status."""
+RUN, REFUSE, SANDBOX = "run", "refuse", "sandbox"
+"""What an agent does with untrusted tasks: the values of DTS_UNTRUSTED, and of `untrusted` in its lease."""
+NOT_TRUSTED, WITHHELD = "untrusted", "withheld"
+"""The kinds of tasks that some agents can't take. The scheduler treats them like fields that an agent lacks."""
+KINDS = frozenset({NOT_TRUSTED, WITHHELD})
+
+
+@dataclass(frozen=True, slots=True)
+class Trust:
+    """What the server has decided about a task or workflow. No request can set it."""
+
+    trusted: bool = False
+    input: str = ANY
+    withheld: str = ""
+    """The names of the needed tasks whose results it does not get, as its error shows them."""
+    written_by: Sequence[str] = ()
+    """Who wrote the definitions that it comes from. Only workflows store that."""
+
+    def also_by(self, authors: Iterable[str]) -> "Trust":
+        """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
+        return replace(self, written_by=sorted({*self.written_by, *(one for one in authors if "/" in one)}))
+
+    def task_fields(self, *, needs: bool) -> list[str]:
+        """Return the names and values for the hash of a task. `needs`: whether it needs other tasks."""
+        flat = ["trusted", "1"] if self.trusted else []
+        if needs and self.input:
+            flat += ["input", self.input, *(("withheld", self.withheld) if self.withheld else ())]
+        return flat
+
+    def workflow_fields(self) -> list[str]:
+        """The same for the hash of a workflow."""
+        return self.task_fields(needs=False) + (["writtenBy", json.dumps(self.written_by)] if self.written_by else [])
+
+    @classmethod
+    def of(cls, fields: Mapping[str, str]) -> "Trust":
+        """Read the hash of a task. One of an earlier release is not trusted."""
+        trusted = fields.get("trusted") == "1"
+        if fields.get("input") or fields.get("withheld"):
+            return cls(trusted, fields.get("input", ANY), fields.get("withheld", ""))
+        return TRUSTED if trusted else UNTRUSTED
+
+    @property
+    def kinds(self) -> frozenset[str]:
+        """Those of the KINDS that the task is of."""
+        kinds = frozenset() if self.trusted else _NOT_TRUSTED
+        return kinds | {WITHHELD} if self.withheld else kinds
+
+
+TRUSTED, UNTRUSTED = Trust(trusted=True), Trust()
+_BY_ADMIN, _NOT_TRUSTED = Trust(trusted=True, input=FROM_TRUSTED), frozenset({NOT_TRUSTED})
+
+
+def trust_of(*, by_admin: bool) -> Trust:
+    """Return the trust of work that names no job."""
+    return _BY_ADMIN if by_admin else UNTRUSTED
+
+
+def callers_trust() -> Trust:
+    """Return the trust of work that the current caller has written."""
+    return trust_of(by_admin=caller.get().trusted)
+
+
+def gives(wanted: str | None, trusted: str | None) -> bool:
+    """Return whether a task with this `input` gets the results of a task with this field `trusted`."""
+    return not wanted or (wanted == FROM_TRUSTED and trusted == "1")
+
+
+def kinds_refused(lease: Mapping[str, str]) -> frozenset[str]:
+    """Return the KINDS that the agent with this lease must not get."""
+    refused = _NOT_TRUSTED if lease.get("untrusted") == REFUSE else frozenset()
+    # A direct agent reads the results of needed tasks itself, and those of 0.5.0 would withhold none.
+    return refused if "joined" in lease or WITHHELD in lease.get("fields", "").split(",") else refused | {WITHHELD}

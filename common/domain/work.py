@@ -1,0 +1,61 @@
+"""Work: what common.service.admission decides on. Internal."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Protocol
+
+from common.domain.errors import Rejected
+from common.domain.notify import NotifyValue
+from common.domain.task import TaskSpec
+
+
+class Way(Enum):
+    """How work comes in."""
+
+    SUBMIT = auto()
+    """Somebody submits tasks or a workflow."""
+    DEFINE = auto()
+    """Somebody stores a schedule, or applies a job."""
+    DRAFT = auto()
+    """Somebody stores one job. Its secrets need not exist yet."""
+    DELETE = auto()
+    """Somebody deletes a job."""
+    RUN = auto()
+    """Somebody starts a job, a copy of a workflow, or runs of a schedule."""
+    TIME = auto()
+    """The leader starts a run of a schedule."""
+    RETRY = auto()
+    """Somebody runs tasks again."""
+
+    @property
+    def is_new(self) -> bool:
+        """Whether it brings tasks that were not admitted before, as a definition or an earlier run."""
+        return self in (Way.SUBMIT, Way.DEFINE, Way.DRAFT)
+
+
+class Notifying(Protocol):
+    """A task, a workflow or a schedule."""
+
+    @property
+    def notify(self) -> NotifyValue | None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """Tasks that somebody wants to have run: now, again, or by a definition."""
+
+    way: Way
+    refusal: type[Rejected]
+    tasks: Sequence[TaskSpec]
+    around: Sequence[Notifying] = ()
+    """Their workflow and their schedule."""
+    job: str = ""
+    """The job that it defines or runs. A task can be the run of another one."""
+    features: Sequence[str] = ()
+    """The features that it needs beyond those of its fields."""
+
+    @property
+    def notify(self) -> list[NotifyValue]:
+        """All its `notify` fields."""
+        return [notify for parts in (self.around, self.tasks) for part in parts if (notify := part.notify)]

@@ -1,0 +1,29 @@
+"""Chooses the bus of a process from its settings."""
+
+from collections.abc import Callable
+
+from redis import Redis
+
+from common.contracts import Bus
+from common.domain.ids import IdGenerator
+from common.process.settings import Settings
+from common.store.keys import Keys
+
+
+def create_bus(settings: Settings, client: Callable[..., Redis], ids: IdGenerator, name: str) -> Bus:
+    """Return the bus on Kafka if DTS_KAFKA is set, or otherwise the one with Redis lists.
+
+    `client` creates a Redis client and takes the options of `connect`; `name` identifies this process. Does not
+    block. Raises BadSetting if an address is invalid.
+    """
+    if settings.kafka:
+        # Imported here, because loading the Kafka client takes time.
+        from common.messaging.kafka.access import kafka_access
+        from common.messaging.kafka.bus import KafkaBus
+        from common.transports.kafka.client import KafkaConnections
+
+        link = KafkaConnections(settings.kafka, name, kafka_access(settings))
+        return KafkaBus(link, settings.namespace, settings.session)
+    from common.messaging.redis.bus import RedisBus
+
+    return RedisBus(client, Keys(settings.namespace), ids, settings.session)

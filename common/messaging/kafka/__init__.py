@@ -1,0 +1,1 @@
+"""The queue on a Kafka topic, the bus on such topics, and its traffic seen from outside."""

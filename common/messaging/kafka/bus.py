@@ -1,0 +1,224 @@
+"""The bus on Kafka: a topic for each agent's orders, and one each for reports, output and heartbeats (F-BUS-01)."""
+
+import re
+import threading
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, TypeVar
+from zlib import crc32
+
+from common.contracts import Beats, Inlet, Orders, Queue, Traffic
+from common.domain.errors import BadMessage
+from common.domain.messages import SCHEMA, Heartbeat, LogUpdate, Order, StatusUpdate, decode_order, join_heartbeat
+from common.messaging.kafka.dead_letters import DeadLetterReader
+from common.messaging.kafka.queue import DEAD, Codec, Headers, KafkaQueue
+from common.messaging.kafka.traffic import traffic
+from common.transports.kafka.client import KafkaConnections, Topic
+
+T = TypeVar("T")
+
+DISPATCH, STATUS, LOGS, HEARTBEATS = (
+    *("task-dispatch-topic", "task-status-update-topic", "task-log-topic"),
+    "agent-heartbeat-topic",
+)
+MANAGERS = "task-manager"
+"""The consumer group of the task-managers, which share the agents' reports."""
+PARTITIONS = 4
+"""The number of partitions, and so of task-managers that can share the work. Each agent's reports stay in order."""
+HOUR, DAY = 3600.0, 86_400.0
+BATCH_SIZE = 2000
+
+
+class KafkaBus:
+    """The bus on a Kafka cluster. `namespace` is a prefix of all topics. `session` is the group's session timeout."""
+
+    def __init__(self, link: KafkaConnections, namespace: str, session: float) -> None:
+        self._link, self._session = link, session
+        self._given: list[KafkaQueue[Any]] = []
+        self._prefix = _prefix(namespace)
+        self._status = status_topic(namespace)
+        self._logs = Topic(f"{self._prefix}{LOGS}", PARTITIONS, DAY)
+        self._beats = Topic(f"{self._prefix}{HEARTBEATS}", 1, HOUR)
+        self._letters, self._looking = DeadLetterReader(link, bodies=False), threading.Lock()
+
+    def orders(self) -> Orders:
+        return KafkaOrders(self._link, self._inbox)
+
+    def inbox(self, agent: str) -> Inlet[Order]:
+        return self._kept(KafkaQueue(self._link, self._inbox(agent), "", Codec(Order.encode, decode_order)))
+
+    def status(self, manager: str = "") -> Queue[StatusUpdate]:
+        def headers(update: StatusUpdate) -> Headers:
+            return headers_of(update.agent, [(one.task.task_id, one.task.attempt) for one in update.updates])
+
+        return self._shared(
+            self._status, Codec(StatusUpdate.encode, StatusUpdate.decode, lambda one: one.agent, headers), MANAGERS
+        )
+
+    def logs(self, manager: str = "") -> Queue[LogUpdate]:
+        def headers(update: LogUpdate) -> Headers:
+            task = update.chunk.task
+            return headers_of(task.agent, [(task.task_id, task.attempt)])
+
+        # A separate group, because each new member causes a rebalance of the whole group.
+        form = Codec(LogUpdate.encode, LogUpdate.decode, lambda one: one.chunk.task.agent, headers)
+        return self._shared(self._logs, form, f"{MANAGERS}-logs")
+
+    def beat(self, beat: Heartbeat) -> None:
+        self._link.make([self._beats])
+        own, headers = beat.agent.encode(), headers_of(beat.agent, ())
+        self._link.send([(self._beats.name, own, part.encode(), headers) for part in beat.split()])
+
+    def beats(self) -> Beats:
+        return KafkaHeartbeats(self._kept(KafkaQueue(self._link, self._beats, "", Codec(_beat, _beat_or_none))))
+
+    def destinations(self) -> Sequence[str]:
+        prefix = f"{self._prefix}{DISPATCH}."
+        return [
+            agent_of(name.removeprefix(prefix))
+            for name in self._link.topics()
+            if name.startswith(prefix) and not name.endswith(DEAD)
+        ]
+
+    def forget(self, agents: Sequence[str]) -> None:
+        there = set(self._link.topics())
+        inboxes = [self._inbox(agent) for agent in agents]
+        self._link.remove([topic.otherwise if topic.otherwise in there else topic.name for topic in inboxes])
+
+    def traffic(self) -> Sequence[Traffic]:
+        topics = [f"{self._prefix}{name}" for name in (DISPATCH, STATUS, LOGS, HEARTBEATS)]
+        group = f"{self._prefix}{MANAGERS}"
+        seen = traffic(self._link, topics, {self._status.name: group, self._logs.name: f"{group}-logs"})
+        with self._looking:
+            left = self._letters.unsettled([one.name for one in seen if one.name.endswith(DEAD) and one.waiting])
+        return [replace(one, waiting=left.get(one.name, one.waiting)) for one in seen]
+
+    def close(self) -> None:
+        with self._looking:
+            self._letters.close()
+        for queue in self._given:
+            queue.close()
+        self._link.close()
+
+    def _inbox(self, agent: str) -> Topic:
+        # Messages are only hints, and useless after an hour.
+        return inbox_topic(f"{self._prefix}{DISPATCH}.", agent, HOUR)
+
+    def _shared(self, topic: Topic, form: Codec[T], group: str) -> Queue[T]:
+        queue = KafkaQueue(self._link, topic, f"{self._prefix}{group}", form, shared=True, session=self._session)
+        return self._kept(queue)
+
+    def _kept(self, queue: KafkaQueue[T]) -> KafkaQueue[T]:
+        self._given.append(queue)
+        return queue
+
+
+class KafkaOrders:
+    """Sends orders to the agents' topics, all at once."""
+
+    def __init__(self, link: KafkaConnections, topic: Callable[[str], Topic]) -> None:
+        self._link, self._topic = link, topic
+
+    def publish(self, orders: Sequence[Order]) -> None:
+        # Agents create their topic before they register. A deleted topic is created again for the agent's next boot.
+        self._link.make([self._topic(order.agent) for order in orders])
+        self._link.send(
+            [
+                (
+                    self._link.called(self._topic(part.agent)),
+                    None,
+                    part.encode().encode(),
+                    headers_of(part.agent, part.tasks),
+                )
+                for order in orders
+                for part in order.parts()
+            ]
+        )
+
+    def warm(self, agents: Sequence[str]) -> None:
+        self._link.make([self._topic(agent) for agent in agents])
+        self._link.warm([self._link.called(self._topic(agent)) for agent in agents])
+
+
+class KafkaHeartbeats:
+    """Keeps the newest heartbeat of each agent. Its age counts from its arrival."""
+
+    def __init__(self, queue: Inlet[Heartbeat | None]) -> None:
+        self._queue = queue
+        self._seen: dict[str, tuple[Heartbeat, float]] = {}
+        self._parts: dict[str, list[Heartbeat]] = {}
+        """The parts of each agent's newest heartbeat, if it was sent in several messages."""
+
+    def look(self, timeout: float) -> Mapping[str, tuple[Heartbeat, float]]:
+        for message in self._queue.take(BATCH_SIZE, timeout):
+            if message.body and (beat := self._whole(message.body)):
+                self._seen[beat.agent] = (beat, time.monotonic())
+        now = time.monotonic()
+        return {agent: (beat, now - at) for agent, (beat, at) in self._seen.items()}
+
+    def _whole(self, beat: Heartbeat) -> Heartbeat | None:
+        if beat.parts == 1:
+            return beat
+        before = self._parts.get(beat.agent, [])
+        same = [one for one in before if (one.boot, one.number, one.parts) == (beat.boot, beat.number, beat.parts)]
+        self._parts[beat.agent] = [*same, beat]
+        return join_heartbeat(self._parts[beat.agent])
+
+    def close(self) -> None:
+        self._queue.close()
+
+
+def dead_letter_topics(namespace: str | None) -> re.Pattern[str]:
+    """Return the pattern for names of dead-letter topics in this namespace, or in all if it is None."""
+    prefix = ".*" if namespace is None else re.escape(_prefix(namespace))
+    return re.compile(rf"{prefix}(?:{STATUS}|{LOGS}|{HEARTBEATS}|{DISPATCH}\..+){re.escape(DEAD)}")
+
+
+def inbox_topic(prefix: str, agent: str, keep: float) -> Topic:
+    """Return an agent's topic: `prefix`, its id and, if another topic has a similar name, a checksum."""
+    plain, marked = f"{prefix}{agent}", f"{prefix}{agent}-{_checksum(agent)}"
+    if agent.endswith((DEAD, DEAD.replace(".", "_"))):
+        # This name would be the dead-letter topic of another agent.
+        return Topic(marked, 1, keep)
+    return Topic(plain, 1, keep, marked if "." in agent or "_" in agent else "")
+
+
+def agent_of(name: str) -> str:
+    """Return the agent of a topic, from its name without the prefix."""
+    agent, _, checksum = name.rpartition("-")
+    return agent if agent and checksum == _checksum(agent) else name
+
+
+def _checksum(agent: str) -> str:
+    return f"{crc32(agent.encode()):08x}"
+
+
+def status_topic(namespace: str) -> Topic:
+    """Return the topic for agents' reports."""
+    return Topic(f"{_prefix(namespace)}{STATUS}", PARTITIONS, 7 * DAY)
+
+
+def _prefix(namespace: str) -> str:
+    return re.sub(r"[^A-Za-z0-9._-]", "_", namespace)
+
+
+def headers_of(agent: str, attempts: Sequence[tuple[str, int]]) -> Headers:
+    """Return headers that describe a message: its agent and its task, or the number of tasks."""
+    headers = [("schema", str(SCHEMA).encode()), ("agent", agent.encode())]
+    if len(attempts) == 1:
+        task_id, attempt = attempts[0]
+        return [*headers, ("taskId", task_id.encode()), ("attempt", str(attempt).encode())]
+    return [*headers, ("tasks", str(len(attempts)).encode())]
+
+
+def _beat(beat: Heartbeat | None) -> bytes:
+    return beat.encode() if beat else b""
+
+
+def _beat_or_none(raw: bytes) -> Heartbeat | None:
+    """Decode a heartbeat. An invalid one is ignored instead of kept as a dead letter, because the next comes soon."""
+    try:
+        return Heartbeat.decode(raw)
+    except BadMessage:
+        return None

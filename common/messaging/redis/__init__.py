@@ -1,0 +1,1 @@
+"""The queue on a Redis list, and the bus on such lists."""

@@ -1,0 +1,82 @@
+"""The one admission: all work passes `admit` before it is stored, whichever way it came. Internal.
+
+What must be atomic is checked by the scripts that store the work: the limit of waiting tasks, and approvals.
+"""
+
+from collections.abc import Sequence
+from typing import TypeVar
+
+from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
+from common.domain.schedules.runs import PendingRun, build_run
+from common.domain.schedules.schedule import Schedule
+from common.domain.status import Status
+from common.domain.task import Submission, Task
+from common.domain.versions import JOBS, STAGE_5_FEATURES, features_used
+from common.domain.work import Way, Work
+from common.domain.workflows.workflow import Workflow
+from common.service import stage5
+from common.store.scheduling import DueSchedule
+from common.store.tasks import TaskStore
+from dts_client.status import Submitted
+
+Admitted = TypeVar("Admitted", bound=Sequence[Submission] | Submission | Workflow | Schedule | Work)
+
+
+def admit(store: TaskStore, given: Admitted, way: Way = Way.SUBMIT) -> Admitted:
+    """Return the work as it must be stored. Raises Rejected if it may not run, and Unavailable."""
+    work = given if isinstance(given, Work) else _work_of(given, way)
+    features = [*work.features, *features_used(work.notify, work.tasks, work.around)]
+    # Features stay in use for ever, so the runs of a stored definition need not check them again.
+    if work.way.is_new:
+        store.require(features, work.refusal)
+    if STAGE_5_FEATURES.isdisjoint(features):
+        return given
+    stage5.admission(store).check(work)
+    return stage5.admission(store).decide_inputs(given) if isinstance(given, Workflow) else given  # type: ignore[return-value]
+
+
+def admit_retry(store: TaskStore, task_ids: Sequence[str]) -> None:
+    """Call `admit` for those of these tasks that a retry would run again."""
+    again = [
+        Submission.trusted({**task.spec.__dict__, "task_id": task.task_id, "request_id": None}).as_run(task.job)
+        for task in store.each(task_ids)
+        if isinstance(task, Task) and task.status in (Status.FAILED, Status.CANCELLED)
+    ]
+    admit(store, again, Way.RETRY)
+
+
+def scheduled_run(
+    store: TaskStore, schedule: Schedule, due: DueSchedule, turn: PendingRun, way: Way = Way.TIME
+) -> Submission | Workflow:
+    """Return the admitted task or workflow for one time of a schedule. Raises Rejected if it can't be started."""
+    if schedule.jobs:
+        run = stage5.jobs(store).scheduled_run(schedule, due.schedule_id, turn, due.trust)
+    else:
+        run = build_run(schedule, due.schedule_id, turn).with_trust(due.trust)
+    try:
+        return admit(store, run, way)
+    except (InvalidTask, InvalidWorkflow) as error:
+        raise InvalidSchedule(*error.args) from None
+
+
+def store_workflow(store: TaskStore, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+    """Like TaskStore.put_workflow, also for a workflow that names jobs. Raises InvalidWorkflow."""
+    return (stage5.jobs(store) if workflow.jobs else store).put_workflow(workflow_id, workflow, by)
+
+
+def _work_of(given: Sequence[Submission] | Submission | Workflow | Schedule, way: Way) -> Work:
+    if isinstance(given, Schedule):
+        workflow, features = given.workflow, [JOBS] if given.jobs else []
+        tasks = list(workflow.tasks.values()) if workflow else [given.task] if given.task else []
+        return Work(way, InvalidSchedule, tasks, [given, *([workflow] if workflow else [])], given.job or "", features)
+    if isinstance(given, Workflow):
+        steps, job = list(given.tasks.values()), given.job_run.job_id if given.job_run else ""
+        return Work(
+            way,
+            InvalidWorkflow,
+            steps,
+            [given],
+            job,
+            [JOBS] if job or any(one.job or one.job_run for one in steps) else [],
+        )
+    return Work(way, InvalidTask, [given] if isinstance(given, Submission) else given)

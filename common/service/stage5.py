@@ -1,0 +1,87 @@
+"""What the operations, the scheduler and commands ask of stage 5. Internal.
+
+A learner can skip this module, and each call like `stage5.admission(…)`. Stage 5 is imported when it is first needed.
+"""
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from functools import cache
+from typing import Protocol, TypeVar
+
+from redis import Redis
+
+from common.domain.overview import ExpiringCalendar, UnreachableAgent
+from common.domain.schedules.runs import PendingRun
+from common.domain.schedules.schedule import Schedule, Timetable
+from common.domain.schedules.timing import WorkingDays
+from common.domain.stage5.trust import Trust
+from common.domain.task import Submission
+from common.domain.work import Work
+from common.domain.workflows.workflow import Workflow
+from common.process.plugins import Hook
+from common.process.settings import Settings
+from common.store.keys import Keys
+from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
+from dts_client.status import Submitted
+
+T = TypeVar("T", bound=Timetable)
+CalendarLookup = Callable[[str], WorkingDays]
+"""Returns the calendar with a name. Raises InvalidSchedule if it is missing or damaged, and Unavailable."""
+
+
+class Admission(Protocol):
+    """The part of common.service.admission for work that uses stage 5. All methods raise Unavailable."""
+
+    def check(self, work: Work) -> None:
+        """Raise Rejected unless the caller may have it run."""
+
+    def decide_inputs(self, workflow: Workflow) -> Workflow:
+        """Return the workflow with the trust of each of its tasks."""
+
+
+class Jobs(Protocol):
+    """Handles schedules and workflows that name jobs, with their newest revisions. All methods raise Unavailable."""
+
+    def accept_schedule(self, schedule_id: str, schedule: Schedule) -> None:
+        """Call it before the schedule is stored. Raises InvalidSchedule if it does not fit its jobs."""
+
+    def scheduled_run(
+        self, schedule: Schedule, schedule_id: str, turn: PendingRun, trust: Trust
+    ) -> Submission | Workflow:
+        """Return the task or workflow of one run. `trust` is that of the schedule. Raises InvalidSchedule."""
+
+    def put_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+        """Store the workflow with a run in place of each task that names a job. Raises InvalidWorkflow."""
+
+    def put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:
+        """Store a new run like one that has used jobs. Raises InvalidWorkflow."""
+
+
+_ADMISSION = Hook[Callable[[TaskStore], Admission]]("admission")
+_JOBS = Hook[Callable[[TaskStore], Jobs]]("jobs")
+_READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]]("read_calendar")
+EXPIRING_CALENDARS = Hook[Callable[[TaskStore], list[ExpiringCalendar]]]("expiring_calendars")
+UNREACHABLE_AGENTS = Hook[Callable[[Redis, Keys], list[UnreachableAgent]]]("unreachable_agents")
+_Warn = Callable[[str], object]
+COMMAND_STORE = Hook[Callable[[TaskStore, Settings, _Warn], AbstractContextManager[TaskStore]]]("command_store")
+
+
+def admission(store: TaskStore) -> Admission:
+    """Return the checks for work in this store."""
+    return _ADMISSION.target(store)
+
+
+def jobs(store: TaskStore) -> Jobs:
+    """Return the jobs in this store."""
+    return _JOBS.target(store)
+
+
+def stored_calendars(redis: Redis, keys: Keys) -> CalendarLookup:
+    """Return a lookup that reads each calendar once."""
+    return cache(lambda name: _READ_CALENDAR.target(redis, keys, name))
+
+
+def with_calendar(store: TaskStore, timetable: T) -> T:
+    """Return the timetable with its calendar loaded, if it has one. Raises InvalidSchedule and Unavailable."""
+    return timetable.loaded(stored_calendars(store.redis, store.keys)) if timetable.calendar else timetable

@@ -1,0 +1,1 @@
+"""Starts a process: reads its command line, opens its connections, and registers it."""

@@ -1,0 +1,90 @@
+"""FeatureAnnouncer: stores the features of a process, and stops it if it lacks a used one. Internal."""
+
+import logging
+import threading
+from contextlib import suppress
+
+from common.clock import Clock, SystemClock
+from common.contracts import Registry
+from common.domain.errors import BadSetting, Outdated, Unavailable
+from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.process.release import release
+from common.process.service import Service
+from common.startup.clock_watch import ClockWatch
+from common.store.features import UPGRADE, Features
+
+log = logging.getLogger("dts.features")
+
+ROLES = ("scheduler", "manager")
+EVERY, VALID_FOR = 2.0, 15.0
+"""Seconds between two announcements, and for how long each counts."""
+
+
+def unannounced_processes(registry: Registry) -> list[str]:
+    """Return the schedulers and task-managers that announce no features, like "manager m1". Raises Unavailable."""
+    groups = {role: registry.members(f"live-{role}s") for role in ROLES}
+    return [f"{role} {name}" for role in ROLES for name, info in sorted(groups[role].items()) if "version" not in info]
+
+
+class FeatureAnnouncer(Service):
+    """Also reports the processes of releases that announce nothing, which only the registry shows."""
+
+    name = "announcer"
+
+    def __init__(
+        self, store: Features, registry: Registry, process: str, lost: threading.Event, clock: Clock | None = None
+    ) -> None:
+        """`lost` is set if a feature comes into use that this process lacks."""
+        self._store, self._registry, self._process, self._lost = store, registry, process, lost
+        self._clock, self._watch = clock or SystemClock(), ClockWatch(store)
+        self._logged: list[str] = []
+        self.features = set(FEATURES)
+        """The features of this process. Add to them before `admit`."""
+        self.used: set[str] = set()
+        """Gets the features that are in use."""
+        self.wakeups: list[threading.Event] = []
+        """Set when `used` has grown."""
+
+    def admit(self) -> None:
+        """Raise Outdated if this process lacks a feature that is in use. If Redis is away, `step` checks it later.
+
+        Raises BadSetting if a restore has not finished, because the next one would delete what is accepted now.
+        """
+        with suppress(Unavailable):
+            if hold := self._store.hold():
+                if not hold.complete:
+                    raise BadSetting(f"data is missing in Redis: {hold.reason}")
+                log.warning("%s", hold.reason)
+            if missing := self._store.announce(self._process, self.features, None, VALID_FOR) - self.features:
+                self.close()
+                if missing <= STAGE_5_FEATURES:
+                    raise Outdated(
+                        f"this system uses features that only stage 5 has: {', '.join(sorted(missing))}. "
+                        f"Start this process with `python -m stage5_ops`. {UPGRADE}"
+                    )
+                raise Outdated(
+                    f"this system uses features that version {release()} lacks: {', '.join(sorted(missing))}. "
+                    f"Upgrade this process. {UPGRADE}"
+                )
+
+    def step(self) -> float:
+        try:
+            silent = unannounced_processes(self._registry)
+        except Unavailable:
+            silent = None
+        asked = self._clock.monotonic()
+        used, reading = self._store.announce_and_watch_clock(self._process, self.features, silent, VALID_FOR)
+        if used - self.used:
+            self.used.update(used)
+            for wakeup in self.wakeups:
+                wakeup.set()
+        if used - self.features:
+            self._lost.set()
+        if used and silent and silent != self._logged:
+            log.error("too old for the features in use; stop or upgrade: %s", ", ".join(silent))
+        self._logged = silent if used and silent else []
+        return 0 if self._watch.note(reading, asked, self._clock.monotonic()) else EVERY
+
+    def close(self) -> None:
+        with suppress(Unavailable):
+            self._store.announce(self._process, self.features, None, 0)

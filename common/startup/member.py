@@ -1,0 +1,59 @@
+"""One boot of a scheduler, task-manager or task-api."""
+
+import logging
+import os
+import socket
+import threading
+from collections.abc import Callable, Iterable, Sequence
+from typing import Self
+
+from common.process.events import ForwardingEvent
+from common.process.release import release
+from common.process.service import Service, ServiceHost
+from common.startup.announcer import ROLES, FeatureAnnouncer
+from common.startup.resources import Resources
+
+
+class RegisteredProcess:
+    """Registers the process, so that others see it, and runs its services. See running.Lifecycle for the methods."""
+
+    def __init__(self, resources: Resources, role: str, services: Sequence[Service], ready: str, **info: str) -> None:
+        """The services are started in this order and stopped in reverse.
+
+        `ready` is logged after the start, and `info` is registered with the process.
+        """
+        self._role, self._ready, self._info = role, ready, {"version": release(), **info}
+        self.lost: threading.Event = ForwardingEvent()
+        """Set if a feature comes into use that this process lacks. Its next boot then refuses to start."""
+        self._announcer: FeatureAnnouncer | None = None
+        if role in ROLES:
+            self._announcer = FeatureAnnouncer(
+                resources.store(), resources.registry, f"{role} {resources.member}", self.lost, resources.clock
+            )
+            self._announcer.used, self._announcer.wakeups = resources.used_features, resources.feature_wakeups
+            services = [self._announcer, *services]
+        self.resources, self.host = resources, ServiceHost(services, resources.clock)
+
+    def announcing(self, features: Iterable[str]) -> Self:
+        """Add features that not every stage has (common.domain.versions). Call it before `begin`."""
+        if self._announcer:
+            self._announcer.features.update(features)
+        return self
+
+    def begin(self, pause: Callable[[float], bool]) -> bool:
+        resources = self.resources
+        if self._announcer:
+            self._announcer.admit()
+        info = {"boot": resources.boot, "host": socket.gethostname(), "pid": os.getpid(), **self._info}
+        resources.registry.register(f"live-{self._role}s", resources.member, info)
+        self.host.start()
+        logging.getLogger(f"dts.{self._role}").info("ready: %s", self._ready)
+        return True
+
+    def end(self) -> None:
+        self.host.stop()
+        self.resources.close()
+
+    def abandon(self) -> None:
+        self.host.abandon()
+        self.resources.close()

@@ -1,0 +1,82 @@
+"""Resources: the connections of a process, and the objects that its parts share."""
+
+import threading
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+
+from common.clock import SystemClock
+from common.contracts import Bus, Registry
+from common.domain.ids import IdGenerator
+from common.process.settings import Settings
+from common.store.keys import Keys
+
+if TYPE_CHECKING:
+    from redis import Redis
+
+    from common.store.tasks import TaskStore
+    from common.store.writing import ScriptObserver
+
+
+class _Closes(Protocol):
+    def close(self) -> object: ...
+
+
+C = TypeVar("C", bound=_Closes)
+
+
+class Resources:
+    """What one boot of a process uses. `close` closes all its connections, the newest first.
+
+    Store, registry and bus are imported and created when they are first used, so a process without them does not load
+    their libraries. Create everything in one thread.
+    """
+
+    def __init__(self, settings: Settings, client: Callable[..., "Redis"], member: str) -> None:
+        """`client` creates a client of the settings' Redis and takes the options of `connect`.
+
+        `member` is the id of this agent, scheduler, task-manager or task-api.
+        """
+        self.settings, self.member = settings, member
+        self.clock, self.keys = SystemClock(), Keys(settings.namespace)
+        self.ids = IdGenerator(self.clock)
+        self.boot = self.ids.new()
+        self.used_features: set[str] = set()
+        """The features in use, as a scheduler or task-manager saw them last. Services can rest until theirs is."""
+        self.feature_wakeups: list[threading.Event] = []
+        """The `wakeup` of each such service. They are set when another feature comes into use."""
+        self._client, self._opened = client, ExitStack()
+
+    def redis(self, **options: Any) -> "Redis":
+        """Return a new client of Redis, with these options of `connect`."""
+        return self.opened(self._client(**options))
+
+    def store(self, redis: "Redis | None" = None, witness: "ScriptObserver | None" = None) -> "TaskStore":
+        """Return the tasks, on this client or a new one. For `witness` see TaskStore."""
+        from common.store.limits import limits_of
+        from common.store.tasks import TaskStore
+
+        return TaskStore(redis or self.redis(), self.keys, limits_of(self.settings), witness=witness)
+
+    @cached_property
+    def registry(self) -> Registry:
+        """The registry of live processes and of the leader. Raises BadSetting."""
+        from common.registries.factory import create_registry
+
+        return self.opened(create_registry(self.settings, self._client, self.clock))
+
+    @cached_property
+    def bus(self) -> Bus:
+        """The message bus. Raises BadSetting."""
+        from common.messaging.factory import create_bus
+
+        return self.opened(create_bus(self.settings, self._client, self.ids, self.member))
+
+    def opened(self, resource: C) -> C:
+        """Let `close` also close this, and return it."""
+        return self._opened.enter_context(closing(resource))
+
+    def close(self) -> None:
+        """Close everything."""
+        self._opened.close()

@@ -1,0 +1,52 @@
+"""Finds the machines that a workflow with `onEach` was meant for and does not reach. Internal."""
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+
+from redis import Redis
+
+from common.domain.stage5.run_warnings import LEFT_OUT, encode_warnings
+from common.domain.stage5.trust import callers_trust, kinds_refused
+from common.domain.timestamps import to_seconds_or_none
+from common.domain.workflows.expansion import Agent, AgentSelection
+from common.domain.workflows.workflow import Workflow
+from common.store.keys import Keys
+from common.transports.redis.client import redis_errors
+
+EXPECTED_FOR = 7 * 86_400
+"""For how many seconds an agent that has not joined is expected back. Containers leave for good without notice."""
+
+
+def left_out_warnings(redis: Redis, keys: Keys, workflow: Workflow, each: Mapping[str, AgentSelection]) -> str:
+    """Return the field `warnings` of a new workflow. Raises Unavailable."""
+    away = {name: why for one in each.values() for name, why in one.left_out.items() if why in ("gone", "quarantined")}
+    # A run that succeeds skips the tasks for failures on all machines.
+    tasks = {name: task for name, task in workflow.tasks.items() if name in each and task.when != "failure"}
+    trust, records = workflow.trust or callers_trust(), []
+    for agent in _expected(redis, keys, list(away)) if away else ():
+        steps = [name for name, task in tasks.items() if not agent.refuses(task, task.trust or trust)]
+        if steps:
+            records.append({"kind": LEFT_OUT, "agent": agent.agent_id, "why": away[agent.agent_id], "steps": steps})
+    return encode_warnings(records)
+
+
+def agent_of(name: str, lease: Mapping[str, str], shut: str = "") -> Agent:
+    """Return the agent with this lease."""
+    types = [one for one in lease.get("types", "").split(",") if one]
+    return Agent(name, json.loads(lease.get("labels") or "{}"), types, shut, kinds_refused(lease))
+
+
+def _expected(redis: Redis, keys: Keys, names: Sequence[str]) -> Iterator[Agent]:
+    """Yield those agents that nobody has drained or revoked, as they were last seen."""
+    with redis_errors(), redis.pipeline(transaction=False) as pipe:
+        pipe.time()
+        pipe.smembers(keys.drained)
+        pipe.hmget(keys.seen_agents, names)
+        pipe.hmget(keys.joined_agents, names)
+        (now, _), drained, seen, credentials = pipe.execute()
+        identities = redis.hmget(keys.agent_credentials, [one or "" for one in credentials])
+    for name, *texts in zip(names, seen, identities, strict=True):
+        last, identity = (json.loads(text or "{}") for text in texts)
+        recent = now - (to_seconds_or_none(last.get("at")) or 0) < EXPECTED_FOR
+        if name not in drained and (not identity.get("revokedAt") if identity else recent):
+            yield agent_of(name, last | {"labels": identity.get("labels")} if identity else last)

@@ -1,0 +1,114 @@
+-- Runs of jobs, and late runs (stage5_ops/automation). The fields of a job's run begin with: job, its id, jobRevision,
+-- its number.
+
+-- Returns whether the fields from ARGV[from] on are those of a job's run, and the job was changed or deleted since the
+-- caller read it.
+local function is_outdated(from)
+  return ARGV[from] == 'job' and fields(space .. 'job:' .. ARGV[from + 1], 'revision')[1] ~= ARGV[from + 3]
+end
+
+-- Returns the answer for a run that must not be created, else nil. Its fields begin at ARGV[from].
+local function refuse_task(id, from)
+  if ARGV[from] == 'job' then
+    -- The first of two equal requests may have created a workflow, if the job was one then.
+    return redis.call('EXISTS', space .. 'workflow:' .. id) == 1 and { 'CONFLICT', id }
+      or is_outdated(from) and { 'STALE_STATE', id }
+  end
+end
+
+-- The same for a workflow. Its own fields begin at ARGV[from], and its `count` tasks at ARGV[at].
+local function refuse_workflow(id, from, at, count)
+  local is_run = from < at and ARGV[from] == 'job'
+  if is_run and redis.call('EXISTS', space .. 'task:' .. id) == 1 then
+    return { 'CONFLICT', id }
+  end
+  local outdated = is_run and is_outdated(from)
+  for _ = 1, count do
+    outdated, at = outdated or is_outdated(at + 3), at + 3 + tonumber(ARGV[at + 2])
+  end
+  return outdated and { 'STALE_STATE', id }
+end
+
+-- The time (ms) for which a schedule creates the next run, and whether a schedule creates it.
+local nominal_time, is_fired
+
+-- Called before a schedule creates the run for this time. Manual runs and backfills have a suffix, and get no nominal
+-- time, because they are due when they are created.
+local function on_fire(time)
+  is_fired = true
+  nominal_time = instant((string.gsub(time, '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z$', '%1-%2-%3T%4:%5:%6.000Z')))
+end
+
+-- Stores when a task or workflow with `lateAfter` becomes late. `name` is its key without the namespace. Without a time
+-- to start at (ms), it is due `delay` seconds after its nominal time or its creation.
+local function watch_lateness(name, late_after, start_at, delay)
+  local at = (start_at or (nominal_time or now) + math.floor((delay or 0) * 1000)) + math.ceil(late_after * 1000)
+  redis.call('HSET', space .. name, 'lateAt', iso(at))
+  redis.call('ZADD', space .. 'late:watched', at, name)
+end
+
+-- Called with a new task, whose fields begin at ARGV[from]. Returns whether it needs an approval.
+local function on_create(task, id, from, asked)
+  local job, workflow = ARGV[from] == 'job' and ARGV[from + 1], asked.workflow
+  -- It is one of the job's runs, unless its whole workflow is that run.
+  if job and not (workflow and fields(space .. 'workflow:' .. workflow, 'job')[1] == job) then
+    add_run(job, 'task:' .. id)
+  end
+  if asked.lateAfter then
+    watch_lateness('task:' .. id, asked.lateAfter, asked.startAt and instant(asked.startAt), asked.delay)
+  end
+  if asked.needs and not workflow then
+    inherit_trust(task, asked.needs)
+  end
+  -- Its job may get an approval later, when the schedule no longer has these names.
+  local people = job and is_fired and schedulers_of(task)
+  if people then
+    redis.call('HSET', task, 'scheduledBy', cjson.encode(people))
+  end
+  if asked.unapproved then
+    note_people(task)
+  end
+  return asked.unapproved
+end
+
+-- Called with a new workflow. Its own fields are ARGV[from] to ARGV[at - 1], and `lateAfter` is the last of them.
+local function on_create_workflow(id, from, at)
+  if from < at and ARGV[at - 2] == 'lateAfter' then
+    watch_lateness('workflow:' .. id, ARGV[at - 1])
+  end
+  if from < at and ARGV[from] == 'job' then
+    add_run(ARGV[from + 1], 'workflow:' .. id)
+    if fields(space .. 'workflow:' .. id, 'warnings')[1] then
+      mark_job_of(space .. 'workflow:' .. id)
+    end
+  end
+end
+
+-- Updates the jobs of a task that is about to leave Redis.
+local function on_remove(task, id, workflow, job)
+  local workflow_job = workflow and fields(space .. 'workflow:' .. workflow, 'job')[1]
+  if job and job ~= workflow_job then
+    remember(space .. 'job:' .. job, 'task:' .. id, task)
+    redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'task:' .. id)
+  end
+  if workflow_job then
+    remember(space .. 'job:' .. workflow_job, 'workflow:' .. workflow, task)
+  end
+end
+
+-- The same for a workflow.
+local function on_remove_workflow(id)
+  local job = fields(space .. 'workflow:' .. id, 'job')[1]
+  if job then
+    redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'workflow:' .. id)
+  end
+end
+
+-- Called when a task is retried. If it or its workflow is listed as late, the list follows its status again.
+local function follow_late_run(id, workflow)
+  for _, name in ipairs({ 'task:' .. id, workflow and 'workflow:' .. workflow or nil }) do
+    if fields(space .. name, 'late')[1] then
+      redis.call('ZADD', space .. 'late:watched', now, name)
+    end
+  end
+end

@@ -1,0 +1,80 @@
+-- What keeps tasks from starting, and what follows from their ends: the hold, notifications, the agents of stage 5.
+
+-- Returns whether the system was restored from a backup and not resumed yet. Nothing may start then.
+local function on_hold()
+  return redis.call('EXISTS', space .. 'restore:hold') == 1
+end
+
+-- Leave a note from which notifications may follow; who is notified, and of what, is decided later.
+local NOTES_KEPT = 100000
+local function notable(note)
+  note.at = stamp
+  redis.call('RPUSH', space .. 'notifications:ended', cjson.encode(note))
+  -- In stages without task-managers that answer calls, nobody reads them.
+  redis.call('LTRIM', space .. 'notifications:ended', -NOTES_KEPT, -1)
+end
+
+-- Stores a notification with these fields and values for `kept` ms, unless it exists. `due` and `all` are its indexes.
+local function add_notification(prefix, due, all, kept, id, ...)
+  if redis.call('EXISTS', prefix .. id) == 0 then
+    redis.call('HSET', prefix .. id, 'id', id, 'state', 'waiting', 'tries', 0, 'createdAt', stamp, ...)
+    delete_after(prefix .. id, kept)
+    redis.call('ZADD', due, now, id)
+    redis.call('ZADD', all, now, id)
+    redis.call('ZREMRANGEBYSCORE', all, '-inf', deletion_waits() and 0 or now - kept)
+  end
+end
+
+-- Called when a task with the field `linked` ends. The last arguments are its fields of these names.
+local function on_end(task, id, after, notify, notifies, approval)
+  if approval then
+    -- An approval is used up by the task's end, so that no way back needs to remember it.
+    redis.call('HSET', task, 'unapproved', 1)
+    redis.call('ZREM', space .. 'approvals:waiting', id)
+  end
+  if not (notify or notifies) then
+    return
+  end
+  local names = { 'name', 'workflow', 'attempt', 'agent', 'reason', 'exitCode', 'error', 'notify', 'notifies',
+    'notifiesSuccess', 'warnings', 'job' }
+  local values = fields(task, unpack(names))
+  local note = { taskId = id, status = after }
+  for i, name in ipairs(names) do
+    note[name] = values[i] or nil
+  end
+  -- Where nothing can have failed before, a success is no news, unless a receiver asks for it. Runs of a schedule count
+  -- together.
+  local first = note.attempt == '1' and not string.match(id, '%.%d%d%d%d%d%d%d%dT%d%d%d%d%d%dZ')
+  local asked = note.notifiesSuccess or string.find(note.notify or '', '"succeeded"', 1, true)
+  if after ~= 'SUCCESS' or note.notifies == 'workflow' or not first or asked or concerns_warnings(note) then
+    notable(note)
+  end
+end
+
+-- Takes a ready task out of the queue for a while, because the agent of stage 1 would ignore its fields of stage 5.
+local function leave_to_its_agents(task, id)
+  redis.call('HSET', task, 'waiting', '{"because":"it has fields of stage 5, and waits for an agent of that stage"}')
+  redis.call('HDEL', task, 'waitingIds')
+  redis.call('ZADD', space .. 'queue:delayed', now + LOOK_AGAIN, id)
+end
+
+-- Returns whether the caller has the name of a joined agent, but the fields of its lease from ARGV[from] on have no
+-- `joined`. `key` is agents:joined, or nil.
+local function name_is_reserved(key, from)
+  local reserved = key and redis.call('HEXISTS', key, by) == 1
+  for at = from, #ARGV, 2 do
+    reserved = reserved and ARGV[at] ~= 'joined'
+  end
+  return reserved
+end
+
+-- Returns whether a task that was in the queue still needs an approval. `promote` then looks after it. `job` is that of
+-- a task that has not started yet.
+local uses_approvals
+local function keeps_waiting(id, unapproved, job)
+  if job and not unapproved then
+    uses_approvals = uses_approvals or redis.call('SISMEMBER', space .. 'features:used', 'approval')
+    unapproved = uses_approvals == 1 and follow_present_rule(id)
+  end
+  return unapproved and redis.call('ZADD', space .. 'queue:delayed', now, id)
+end

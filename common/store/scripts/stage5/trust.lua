@@ -1,0 +1,45 @@
+-- Trusted tasks, and the results that they get (common/domain/stage5/trust.py).
+
+-- Returns whether one of the tasks in a field `needs` is not trusted.
+local function needs_untrusted(needs)
+  for _, need in ipairs(decoded(needs)) do
+    if not fields(space .. 'task:' .. need, 'trusted')[1] then
+      return true
+    end
+  end
+end
+
+-- Called with a new task outside of workflows that needs others. It gets their results, so it is trusted only if they are.
+local function inherit_trust(task, needs)
+  if needs_untrusted(needs) then
+    redis.call('HDEL', task, 'trusted', 'input')
+  end
+end
+
+-- Called when a step of a job is retried, or gets an approval while it waits. If it was created before its job was
+-- protected, or by an earlier release, it would get results that a new step does not get.
+local function guard_input(task, workflow, job)
+  local needs, input = unpack(fields(task, 'needs', 'input'), 1, 2)
+  local protected, summary = unpack(fields(space .. 'job:' .. job, 'secrets', 'summary'), 1, 2)
+  if not (needs and workflow) or protected ~= '1' or decoded(summary).anyInput or input == 'none' then
+    return
+  end
+  local trusted, outer = unpack(fields(space .. 'workflow:' .. workflow, 'trusted', 'job'), 1, 2)
+  if not trusted and not (outer and fields(space .. 'job:' .. outer, 'secrets')[1] == '1') then
+    redis.call('HSET', task, 'input', 'none', 'withheld', 'the tasks that it needs')
+  elseif trusted and not input and needs_untrusted(needs) then
+    redis.call('HSET', task, 'input', 'trusted', 'withheld', 'some tasks that it needs')
+  end
+end
+
+-- Returns the error of a failed attempt, with the results that it did not get.
+local function with_withheld(task, error_text)
+  local withheld, input = unpack(fields(task, 'withheld', 'input'), 1, 2)
+  if not withheld then
+    return error_text
+  end
+  return (error_text ~= '' and error_text .. '; ' or '') .. 'it got no results of ' .. withheld
+    .. ', because its job is protected and ' .. (input == 'none' and 'no admin wrote this workflow' or 'they are not trusted')
+    .. '. An admin can store the ' .. (input == 'none' and 'workflow' or 'jobs of those steps')
+    .. ', or give this job `anyInput: true`'
+end

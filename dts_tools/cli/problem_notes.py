@@ -1,0 +1,57 @@
+"""What commands on schedules and jobs show of the problems that stage 5 has found. Internal."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Literal
+
+from common.domain.errors import DtsError, Unavailable
+from dts_client.problems import PATH, why_stuck
+from dts_tools.cli.connection import TaskConnection
+from dts_tools.output.console import print_note
+
+NO_RECEIVER = (
+    "warning: if a machine is lost or a job stops running, nobody is notified, except by a job's own `notify`. "
+    "Set DTS_NOTIFY_URL for the server, restart it, and run `dts notify test`. `dts docs notifications` lists the URLs."
+)
+
+
+def with_stuck(
+    place: TaskConnection, what: Literal["jobs", "schedules"], documents: Sequence[Mapping[str, Any]]
+) -> list[dict[str, Any]]:
+    """Return these jobs or schedules. One whose run can't go on gets the field `stuck`, with the reason."""
+    key = "jobId" if what == "jobs" else "scheduleId"
+    wanted = {item[key] for item in documents if what == "schedules" or _may_be_stuck(item)}
+    found = why_stuck(_read(place).get("problems", ()), what) if wanted else {}
+    fields = {name: {"stuck": found[name]} for name in wanted & found.keys()}
+    return [{**item, **fields.get(item[key], {})} for item in documents]
+
+
+def note_stuck(documents: Iterable[Mapping[str, Any]]) -> None:
+    """Print the reasons from `with_stuck` on stderr, each once."""
+    for reason in dict.fromkeys(item["stuck"] for item in documents if "stuck" in item):
+        print_note(f"stuck: {reason} `dts status` shows what to do.")
+
+
+def warn_without_receiver(place: TaskConnection) -> None:
+    """Print a warning on stderr if the server is known to send its problems to nobody."""
+    found = _read(place)
+    if found.get("checkedAt") and not found["hasReceiver"]:
+        print_note(NO_RECEIVER)
+
+
+def _may_be_stuck(job: Mapping[str, Any]) -> bool:
+    # A runner's jobs have no author. It may not read the problems, and each try would be in the audit log.
+    return job.get("updatedBy") != "" and any(not run.get("finishedAt") for run in job["runs"][:1])
+
+
+def _read(place: TaskConnection) -> Mapping[str, Any]:
+    try:
+        if place.api:
+            return place.api.ask("GET", PATH)
+        stored = getattr(place.tasks, "stored_problems", None)
+        return dict(stored().document()) if stored else {}
+    except Unavailable as error:
+        print_note(f"warning: the problems can't be read, so stuck runs are not shown: {error}")
+    except DtsError:
+        # Earlier stages and versions have no problems.
+        pass
+    return {}

@@ -1,0 +1,1 @@
+"""Converts crontabs to schedules, for `dts schedule import`."""

@@ -1,0 +1,90 @@
+"""Converts the command of a crontab line to a script, and finds what would not work as its author expects.
+
+Internal: use dts_tools.crontab.parsing. Messages never quote a command, because it may contain a password.
+"""
+
+import re
+from collections.abc import Iterator
+
+SH = ("/bin/sh", "sh")
+_INPUT = "DTS_INPUT"
+"""The end mark of the here-document for a command's input, which follows a `%` in crontabs."""
+_SCRIPT = re.compile(rf"cd; (.*)|cd\n\{{ ([^\n]*)\n\}} <<'({_INPUT}_*)'\n(.*)\n\3", re.DOTALL)
+_QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|`[^`]*`|(?<!\S)#.*""")
+_BACKGROUND = re.compile(r"(?<![&<>|])&(?![&>])")
+_DAEMON = re.compile(r"\b(?:setsid|daemonize|start-stop-daemon|screen +-\w*d|tmux +new)")
+_SECOND_JOB = re.compile(r"[0-9*] +[0-9*][-0-9*/,]* +[0-9*][-0-9*/,]* +\* +[0-9*][-0-9*/,]* +\S")
+_TYPOGRAPHIC = re.compile("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e]")
+_PERCENT = "cron ends a command at the first % and passes the rest as its input"
+
+
+def script_of(command: str, shell: str) -> str | list[str]:
+    """Return a task's content that runs the command in the home directory, like cron.
+
+    Raises ValueError if the command can't work.
+    """
+    first, given = _split(command)
+    code = _unquoted(first)
+    if not first.strip():
+        raise ValueError("there is no command")
+    if given is not None and (re.search("['\"`]|[|&] *$", code) or code.count("(") > code.count(")")):
+        raise ValueError(rf"{_PERCENT}, which leaves this one incomplete. Write \% for each percent sign")
+    if given is None and code.endswith("\\"):
+        raise ValueError("it ends with a backslash, but cron does not continue lines. Write the command on one line")
+    if _SECOND_JOB.search(code):
+        raise ValueError("the command contains the times of another job. Give each job its own line")
+    text = f"cd; {first}"
+    if given:
+        mark = _INPUT
+        while mark in given.split("\n"):
+            mark += "_"
+        lines = given.removesuffix("\n")
+        text = f"cd\n{{ {first}\n}} <<'{mark}'\n{lines}\n{mark}"
+    return text if shell in SH else [shell, "-c", text]
+
+
+def command_in(content: object) -> str | None:
+    """Return the command, followed by its input, in a content that `script_of` made; None for any other content."""
+    if isinstance(content, list) and len(content) == 3 and content[1] == "-c":
+        content = content[2]
+    found = _SCRIPT.fullmatch(content) if isinstance(content, str) else None
+    return (found[1] or f"{found[2]}%{found[4]}") if found else None
+
+
+def notes_on(command: str, shell: str) -> Iterator[str]:
+    """Yield a sentence for each part of the command that may not do what its author expects."""
+    first, given = _split(command)
+    code = _unquoted(first)
+    ended = "dts ends all processes of a task when its command ends"
+    if given is not None:
+        yield rf"{_PERCENT}, and so does this schedule. For a percent sign, write \%"
+    if "\\\\" in first:
+        yield r"\\ stays as it is, as in cronie. Debian's cron makes one backslash of it: for that, write one"
+    if _BACKGROUND.search(code) and not re.search(r"\bwait\b", _BACKGROUND.split(code)[-1]):
+        yield f"`&` starts a process in the background, but {ended}. Remove the `&`, or end the command with `wait`"
+    elif "&>" in code and shell in SH:
+        yield (
+            f"where /bin/sh is dash, as on Debian, `&>` starts the command in the background, and {ended}. "
+            "Write `> FILE 2>&1`"
+        )
+    elif _DAEMON.search(code):
+        yield f"it seems to start a daemon, but {ended}. Start it with `systemd-run`"
+    if _TYPOGRAPHIC.search(code):
+        yield "the command has typographic quotes, dashes or blanks, which a shell takes for letters. Retype them"
+
+
+def _split(command: str) -> tuple[str, str | None]:
+    r"""Split at the first unescaped `%` into the command and its input (None without a `%`), as cronie does.
+
+    `\%` is a percent sign. In the command `\\%` is not, because the first backslash escapes the second.
+    """
+    end = next((found.start() for found in re.finditer(r"\\.|%", command) if found[0] == "%"), None)
+    first = command[:end].replace("\\%", "%")
+    if end is None:
+        return first, None
+    return first, re.sub(r"\\?%", lambda found: "\n" if found[0] == "%" else "%", command[end + 1 :])
+
+
+def _unquoted(command: str) -> str:
+    """Replace quoted text, escaped characters and a comment by `_`, so that only the shell's syntax is left."""
+    return _QUOTED.sub("_", command)

@@ -1,0 +1,74 @@
+"""Internal. Adds source code to the READMEs of stages 1 to 4: the tiny files in the page, and links to real files."""
+
+import re
+from collections.abc import Iterable
+from pathlib import Path
+
+from dts_tools.demo.engine.texts import Texts
+from dts_tools.tiny.shows import TOUR, shows_of
+
+FAULT_ROW = re.compile(r"^(\| .+)( \| `dts tiny \d --show ([\w-]+)` \|)", re.MULTILINE)
+HEADING = re.compile(r"^(##+) ", re.MULTILINE)
+NAMED_FILE = re.compile(r"^```(?s:.*?)^```|(?<!\[)`((?:common|stage\d_\w+)/[\w/]+\.(?:py|lua))`", re.MULTILINE)
+"""Its group is a path. Code blocks match without the group, so that paths in them are skipped."""
+
+
+def fault_lines(root: Path, stage: int) -> dict[str, tuple[str, int]]:
+    """Return the file and line number of each fault. Raises ValueError if its `cause` is not in exactly one line."""
+    found = {}
+    for name, show in shows_of(stage).items():
+        if name == TOUR:
+            continue
+        file, _, code = show.cause.partition(": ")
+        lines = (root / file).read_text(encoding="utf-8").splitlines() if file else []
+        numbers = [number for number, line in enumerate(lines, 1) if code in line]
+        if len(numbers) != 1:
+            raise ValueError(f"dts_tools/tiny/shows.toml: `cause` of {stage}.{name} must quote one line of a tiny file")
+        found[name] = file, numbers[0]
+    return found
+
+
+def named_files(root: Path, readme: str) -> list[str]:
+    """Return the source files that a text names, in its order."""
+    return [file for file in dict.fromkeys(NAMED_FILE.findall(readme)) if (root / file).is_file()]
+
+
+def with_code(root: Path, stage: int, readme: str, texts: Texts) -> str:
+    """Return a README with the tiny files before its table of faults. Other files link to their `source_page`."""
+    faults, named = fault_lines(root, stage), named_files(root, readme)
+    paths = [*root.glob(f"stage{stage}_*/tiny_*.py"), *sorted(root.glob(f"stage{stage}_*/tiny/[!_]*.py"))]
+    tiny = [path.relative_to(root).as_posix() for path in paths]
+    tiny.sort(key=[*named, *tiny].index)
+
+    def link_file(name: re.Match[str]) -> str:
+        if name[1] in tiny:
+            return f'<a href="#{Path(name[1]).stem}">{name[0]}</a>'
+        return f"[{name[0]}](../{name[1]}.md)" if name[1] in named else name[0]
+
+    def link_fault(row: re.Match[str]) -> str:
+        if row[3] == TOUR:
+            return row[0]
+        file, number = faults[row[3]]
+        label = texts("line", file=Path(file).name, number=number)
+        return f'{row[1]}<br><a href="#line-{Path(file).stem}-{number}">{label}</a>{row[2]}'
+
+    readme = FAULT_ROW.sub(link_fault, NAMED_FILE.sub(link_file, readme))
+    *_, heading = HEADING.finditer(readme, 0, readme.index('<a href="#line-'))
+    listings = [_listing(root, file, {number for name, number in faults.values() if name == file}) for file in tiny]
+    section = [f"{heading[1]} {texts('tiny_code')}", texts("marked"), *listings]
+    return "\n\n".join([readme[: heading.start()], *section, readme[heading.start() :]])
+
+
+def source_page(root: Path, file: str) -> str:
+    """Return a page that shows a source file. The search leaves it out."""
+    settings = "search: {exclude: true}\nhide: [navigation, toc]"
+    return f"---\n{settings}\n---\n# `{Path(file).name}`\n\n{_listing(root, file)}\n"
+
+
+def _listing(root: Path, file: str, marked: Iterable[int] = ()) -> str:
+    """Return a code block. With `line_spans` of docs/site.yml, line 7 of agent.py has the anchor `line-agent-7`."""
+    path = root / file
+    options = f'{path.suffix} #{path.stem} title="{file}" linenums="1"'
+    if numbers := " ".join(map(str, sorted(marked))):
+        options += f' hl_lines="{numbers}"'
+    return f"````{{{options}}}\n{path.read_text(encoding='utf-8')}````"

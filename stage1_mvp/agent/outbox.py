@@ -1,0 +1,101 @@
+"""Outbox: output and results that are not stored yet, and how much of them is sent at once."""
+
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import TypeVar
+
+from common.domain.attempt import FinishedAttempt, LogChunk
+from common.domain.result import Result
+from stage1_mvp.agent.running_tasks import RunningTask
+
+BATCH_CHARACTERS = 4_194_304
+"""The most characters of output in one batch. Redis can't renew a lease while it stores a batch."""
+COMMAND_CHARACTERS = 1_048_576
+"""The most characters of output in one Redis command, so that it is answered in time on a slow network."""
+
+T = TypeVar("T")
+
+
+class Outbox:
+    """The Spooler adds results, the Reporter sends and removes them. Thread-safe."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._changed = threading.Condition(self._lock)
+        self._chunks: list[LogChunk] = []
+        self._ended: dict[RunningTask, FinishedAttempt] = {}
+
+    def read(self, running: Iterable[RunningTask]) -> list[LogChunk]:
+        """Read new output of these attempts. Returns all output that is not reported yet."""
+        with self._lock:
+            for run in running:
+                # The rest of the output is part of the result.
+                offset, text = run.output.drain() if run.result is None else (0, "")
+                if text:
+                    self._chunks.append(LogChunk(run.task, offset, text))
+            return list(self._chunks)
+
+    def remove_output(self, chunks: Sequence[LogChunk]) -> None:
+        """Remove output that is reported."""
+        done = set(map(id, chunks))
+        with self._lock:
+            self._chunks = [chunk for chunk in self._chunks if id(chunk) not in done]
+
+    def finish(self, run: RunningTask, result: Result) -> FinishedAttempt:
+        """Return the result with all output that is not reported yet."""
+        with self._lock:
+            offset, text = run.output.finish()
+            if self._chunks and (own := [chunk for chunk in self._chunks if chunk.task is run.task]):
+                # Some of it may be on its way now. Reporting it twice does no harm.
+                self._chunks = [chunk for chunk in self._chunks if chunk.task is not run.task]
+                offset, text = own[0].offset, "".join(chunk.text for chunk in own) + text
+        if run.output.total:
+            output = run.output.excerpt(run.task.spec.output_encoding)
+            result = result.with_output(output, run.output.total)
+        return FinishedAttempt(run.task, result, LogChunk(run.task, offset, text), run.seconds)
+
+    def add(self, ends: Mapping[RunningTask, FinishedAttempt]) -> None:
+        """Add results."""
+        with self._lock:
+            self._ended |= ends
+
+    def some(self) -> bool:
+        """Return whether there are results."""
+        return bool(self._ended)
+
+    def results(self) -> list[tuple[RunningTask, FinishedAttempt]]:
+        """Return all results that are not reported yet."""
+        with self._lock:
+            return list(self._ended.items())
+
+    def remove_results(self, runs: Iterable[RunningTask]) -> None:
+        """Remove results that are reported."""
+        with self._lock:
+            for run in runs:
+                del self._ended[run]
+            if not self._ended:
+                self._changed.notify_all()
+
+    def empty(self, seconds: float = 0.0) -> bool:
+        """Return whether all results are reported. Waits up to `seconds` for that."""
+        with self._lock:
+            return not self._ended or self._changed.wait_for(lambda: not self._ended, seconds)
+
+
+def characters(chunk: LogChunk) -> int:
+    """Return the size of this output."""
+    return len(chunk.text)
+
+
+def batches(items: Iterable[T], size: Callable[[T], int], enough: int = BATCH_CHARACTERS) -> Iterator[list[T]]:
+    """Split the items into lists. A list ends when its sizes add up to `enough`."""
+    portion: list[T] = []
+    total = 0
+    for item in items:
+        portion.append(item)
+        total += size(item)
+        if total >= enough:
+            yield portion
+            portion, total = [], 0
+    if portion:
+        yield portion

@@ -1,0 +1,94 @@
+"""Corrects what an executor returns, because executors of other packages may return anything. Internal."""
+
+from dataclasses import replace
+from reprlib import Repr
+from typing import Any
+
+from common.contracts import Cancellation
+from common.domain.result import Reason, Result, TerminationProof, failure, stopped_result, success
+from common.domain.status import Status
+from common.domain.task import Task
+
+LONGEST_ERROR = 4096
+"""The longest error to store, in characters."""
+
+_SUCCESS = success()
+SHORT = Repr()
+"""A repr of limited length that never raises."""
+SHORT.maxother = LONGEST_ERROR
+
+
+def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Result:
+    """Return a result that the store accepts, with the right reason if the attempt was stopped."""
+    if _is_plain_success(returned):
+        return returned
+    result = _checked(returned, task)
+    if result.status is not Status.SUCCESS:
+        result = _with_reason(result, task, cancelled)
+    if type(returned) is Result and (returned.has_artifacts or returned.warnings):
+        text = result.error or _text(returned.error or "")
+        result = replace(result, error=text, has_artifacts=returned.has_artifacts, warnings=returned.warnings)
+    if type(returned) is not Result or not isinstance(returned.proof, TerminationProof):
+        return result
+    return replace(
+        result,
+        # A success may have a warning.
+        error=result.error or _text(returned.error or ""),
+        proof=returned.proof,
+        background_ended=returned.background_ended,
+        returned_json=returned.returned_json,
+        retryable=returned.retryable,
+    )
+
+
+def _is_plain_success(returned: Any) -> bool:
+    """Return whether it is a success in which nothing has to be corrected, like most results."""
+    return (
+        type(returned) is Result
+        and returned.status is Status.SUCCESS
+        and type(returned.exit_code) is int
+        and (returned.reason, returned.error, returned.output, returned.output_bytes) == (None, "", "", 0)
+        and (type(returned.proof) is TerminationProof or returned == _SUCCESS)
+    )
+
+
+def _checked(returned: Any, task: Task) -> Result:
+    """Return the result with fields of the right types, or a failure if the executor returned something else."""
+    try:
+        status = Status(returned.status)
+        reason = Reason(returned.reason) if returned.reason else None
+        exit_code = None if returned.exit_code is None else int(returned.exit_code)
+        error = _text(returned.error) if returned.error else ""
+    except (AttributeError, TypeError, ValueError):
+        status = Status.RUNNING
+    if not status.final:
+        what = SHORT.repr(returned)
+        return failure(Reason.EXECUTOR_ERROR, _text(f"executor {task.spec.type} returned {what} instead of a result"))
+    if status is Status.SUCCESS:
+        return Result(status, None, exit_code)
+    return Result(status, reason or Reason.EXECUTOR_ERROR, exit_code, error)
+
+
+def _with_reason(result: Result, task: Task, cancelled: Cancellation) -> Result:
+    """Return the result with the right reason if the attempt was stopped.
+
+    Only a task that somebody cancelled can be CANCELLED. Only an attempt that its agent stopped is repeated without
+    using up a retry.
+    """
+    stop_reason = Reason(cancelled.reason) if cancelled.is_set() else None
+    if result.reason is stop_reason:
+        return result
+    broke_off = result.status is Status.CANCELLED or result.reason in {Reason.EXECUTOR_ERROR, Reason.SIGNAL}
+    if stop_reason and broke_off:
+        return stopped_result(stop_reason, result.exit_code, task.spec.timeout)
+    if result.status is Status.CANCELLED or result.reason in {Reason.CANCELLED, Reason.AGENT_STOPPED, Reason.FENCED}:
+        error = f"executor {task.spec.type} returned {result.reason}, but was not asked to stop"
+        return failure(Reason.EXECUTOR_ERROR, error, exit_code=result.exit_code)
+    return result
+
+
+def _text(value: object) -> str:
+    """Return it as text that can be stored: not too long, and valid Unicode."""
+    text = str(value)
+    text = text if len(text) <= LONGEST_ERROR else f"{text[: LONGEST_ERROR - 3]}..."
+    return text.encode(errors="replace").decode()

@@ -1,0 +1,89 @@
+"""ThreadPool: reuses the threads that run tasks, and wakes as few of them as possible."""
+
+import threading
+from collections import deque
+from collections.abc import Callable, Sequence
+
+from stage1_mvp.agent.running_tasks import RunningTask
+
+
+class ThreadPool:
+    """A thread pool. `work` is called for each run, and must not raise.
+
+    Threads are started when they are needed, and used again. `refused` is called with runs for which the machine has no
+    thread. Thread-safe.
+    """
+
+    def __init__(
+        self, work: Callable[[RunningTask], None], refused: Callable[[RunningTask, RuntimeError], None]
+    ) -> None:
+        self._work, self._refused = work, refused
+        self._lock = threading.Lock()
+        self._ready: deque[RunningTask] = deque()
+        self._all_taken = threading.Condition(self._lock)
+        self._idle = 0
+        self._asleep: list[threading.Lock] = []
+        """The locks for which idle threads wait. The last one is woken first: its memory is still in the caches."""
+        self._waking = False
+        """Whether a thread was notified and has not woken up yet."""
+        self._closed = False
+
+    def run(self, runs: Sequence[RunningTask]) -> None:
+        """Start these runs, each in its own thread. Does not block."""
+        with self._lock:
+            reused = self._idle - len(self._ready)
+            self._ready.extend(runs[:reused])
+            self._wake()
+        for run in runs[reused:]:
+            try:
+                threading.Thread(target=self._repeat, args=[run], name="slot", daemon=True).start()
+            except RuntimeError as error:
+                self._refused(run, error)
+
+    def wait_taken(self, seconds: float) -> None:
+        """Wait up to `seconds` until each run has a thread that works on it."""
+        if self._ready:
+            with self._lock:
+                self._all_taken.wait_for(lambda: not self._ready, seconds)
+
+    def close(self) -> None:
+        """End the threads. Those that are busy finish their run first."""
+        with self._lock:
+            self._closed = True
+            while self._asleep:
+                self._asleep.pop().release()
+
+    def _repeat(self, run: RunningTask | None) -> None:
+        alarm = threading.Lock()
+        alarm.acquire()
+        while run:
+            self._work(run)
+            run = self._next(alarm)
+
+    def _next(self, alarm: "threading.Lock") -> RunningTask | None:
+        """Wait for another run. Returns None if the pool is closed."""
+        with self._lock:
+            self._idle += 1
+            while not (self._ready or self._closed):
+                self._asleep.append(alarm)
+                self._lock.release()
+                alarm.acquire()
+                self._lock.acquire()
+                self._waking = False
+            self._idle -= 1
+            run = self._ready.popleft() if self._ready else None
+            if self._ready:
+                self._wake()
+            else:
+                self._all_taken.notify_all()
+            return run
+
+    def _wake(self) -> None:
+        """Wake a thread if runs wait. It wakes the next one if there are more.
+
+        A thread that has finished a short run takes another one, too. So short runs need few threads, and to wake one
+        for each would cost more than the run.
+        """
+        if self._ready and self._asleep and not self._waking:
+            self._waking = True
+            self._asleep.pop().release()

@@ -1,0 +1,114 @@
+"""ReadyBatches: saves the Assigner round trips. It decides when to read ready tasks, and how many. Internal."""
+
+from collections import deque
+from collections.abc import Callable, Sequence
+
+from common.clock import Clock
+from common.domain.attempt import Attempt
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.domain.term import Term
+from common.process.service import LONG_WAIT
+from common.store.attempts import Deferral
+from common.store.tasks import TaskStore
+from stage2_zk.scheduler.idle import Activity
+from stage2_zk.scheduler.placement import Placement
+
+LIMIT = 500
+"""The most tasks to assign in one step. Each agent gets one message for them, which costs as much as fifty tasks."""
+LISTEN = 0.25
+"""How long one step waits for the bell, in seconds, unless it is quiet and the wait can be interrupted."""
+READ_ANYWAY = 0.5
+"""Seconds between two reads of an empty queue without the bell, which somebody else may have heard."""
+FEW = 20
+"""The fewest tasks to read at once."""
+READ_EVERY = 0.5
+"""Seconds between two reads of the queue while all agents are full."""
+LOOK_AGAIN = 0.02
+"""Seconds between two checks for free slots while all agents are full."""
+MARK_WITHIN = 0.3
+"""After how many seconds to mark tasks as dispatched while more are ready. Most have started by then."""
+
+
+Assign = Callable[[Sequence[Task]], Sequence[Answer]]
+"""Assigns those of the tasks for which an agent has room, and returns the store's answer for each of them."""
+
+
+class ReadyBatches:
+    """Reads ready tasks in batches, and delays or skips the writes that no task waits for."""
+
+    def __init__(
+        self,
+        store: TaskStore,
+        term: Term,
+        choices: Placement,
+        *,
+        bell: Callable[[float], bool],
+        clock: Clock,
+        activity: Activity,
+    ) -> None:
+        self._store, self._term, self._choices = store, term, choices
+        self._bell, self._clock, self._activity = bell, clock, activity
+        self._read_at = 0.0
+        self._empty_until = 0.0
+        """Until when the queue stays empty if the bell does not ring, by the monotonic clock."""
+        self._unmarked: deque[tuple[float, list[Attempt]]] = deque()
+        """Attempts that were sent and are not marked as dispatched, with the monotonic time at which that is due."""
+        self._stored_reasons: dict[str, str] = {}
+
+    def offer_next(self, assign: Assign, *, interruptible: bool) -> float:
+        """Wait for ready tasks, and call `assign` if there are any. Returns the seconds to rest afterwards."""
+        listens = self._clock.monotonic() < self._empty_until
+        if listens and not self._bell(LONG_WAIT if interruptible and self._activity.quiet() else LISTEN):
+            return 0
+        self._empty_until = 0.0
+        try:
+            return self._offer(assign)
+        finally:
+            # Only now, so that the first task after a quiet time doesn't wait for the scans that this wakes.
+            if listens or not self._empty_until:
+                self._activity.stir()
+
+    def mark_later(self, sent: list[Attempt]) -> None:
+        """Mark these attempts as DISPATCHED when no more tasks are ready, or after MARK_WITHIN seconds."""
+        self._unmarked.append((self._clock.monotonic() + MARK_WITHIN, sent))
+
+    def store_reasons(self, waiting: Sequence[Deferral]) -> None:
+        """Store why tasks wait, if the reason has changed."""
+        words = {one.task_id: one.why for one in waiting}
+        new = [one for one in waiting if one.aside or self._stored_reasons.get(one.task_id) != one.why]
+        self._stored_reasons = words
+        if new:
+            self._term.check([self._store.defer(new, self._term.leader, self._term.epoch)])
+
+    def _offer(self, assign: Assign) -> float:
+        self._choices.look()
+        now, room = self._clock.monotonic(), self._choices.room
+        while self._unmarked and now >= self._unmarked[0][0]:
+            self._mark(self._store.still_scheduled(self._unmarked[0][1]))
+            self._unmarked.popleft()
+        if not room and now < self._read_at:
+            # The queue is read only now and then, to store why the next tasks wait.
+            return LOOK_AGAIN
+        self._read_at = now + READ_EVERY
+        # Read no more than can be assigned: with short tasks, reading is most of the work.
+        most = min(LIMIT, max(room, FEW))
+        ready = self._store.ready(most)
+        if not ready:
+            self._mark_all()
+            self._empty_until = now + READ_ANYWAY
+            return 0
+        answers = assign(self._store.in_detail(ready) if self._choices.mixed else ready)
+        if not answers:
+            return LOOK_AGAIN
+        if len(ready) < most:
+            self._mark_all()
+        return LOOK_AGAIN if Answer.FENCED in answers else 0
+
+    def _mark_all(self) -> None:
+        self._mark([attempt for _, attempts in self._unmarked for attempt in attempts])
+        self._unmarked.clear()
+
+    def _mark(self, attempts: Sequence[Attempt]) -> None:
+        if attempts:
+            self._term.check(self._store.dispatched(attempts, self._term.leader, self._term.epoch))

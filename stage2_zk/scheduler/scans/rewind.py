@@ -1,0 +1,83 @@
+"""Rewinder: lets schedules go on after the store's clock went back. Internal."""
+
+import logging
+import math
+from collections.abc import Sequence
+from contextlib import suppress
+
+from common.domain.errors import InvalidSchedule
+from common.domain.schedules.decision import ON_TIME, initial_decision
+from common.domain.schedules.timing import format_time, parse_time
+from common.domain.status import Answer
+from common.domain.term import Term
+from common.service import stage5
+from common.store.clock import DAY
+from common.store.scheduling import DueSchedule, StoredSchedule
+from common.store.tasks import TaskStore
+from common.store.writing import BATCH
+
+log = logging.getLogger("dts.schedules")
+
+
+class Rewinder:
+    """Checks all schedules at the start of a term, and after each step back."""
+
+    def __init__(self, store: TaskStore, term: Term) -> None:
+        self._store, self._term = store, term
+        self._seen = math.inf
+        self._unchecked: list[str] = []
+
+    def step(self, now: float) -> bool:
+        """Check some schedules. `now` is the store's time. Returns whether to call it again at once."""
+        if now < self._seen:
+            self._unchecked = self._store.schedule_ids()
+        self._seen = now
+        if not self._unchecked:
+            return False
+        ahead = self._store.schedules_ahead(self._unchecked[:BATCH], now)
+        for stored in filter(None, self._store.schedules(ahead) if ahead else ()):
+            # One that can't be read is reported when it is due.
+            with suppress(InvalidSchedule):
+                self._rewind(stored, now)
+        del self._unchecked[:BATCH]
+        return bool(ahead or self._unchecked)
+
+    def undo(self, all_due: Sequence[DueSchedule], now: float) -> bool:
+        """Return schedules to where they were if the step back was the mistake. Returns whether there were any.
+
+        Otherwise all times between, perhaps since 1970, would count as missed.
+        """
+        behind = [due.schedule_id for due in all_due if due.state.next is not None and due.state.next < now - DAY]
+        moved = False
+        for stored in filter(None, self._store.schedules(behind) if behind else ()):
+            before = stored.fields.get("rewoundFrom")
+            if before and stored.due.state.last < parse_time(before) <= now:
+                with suppress(InvalidSchedule):
+                    moved |= self._move(stored, parse_time(before), [])
+        return moved
+
+    def _rewind(self, stored: StoredSchedule, now: float) -> None:
+        schedule, due = stage5.with_calendar(self._store, stored.schedule), stored.due
+        last = initial_decision(schedule, due.schedule_id, now).last
+        if schedule.paused is True or last >= due.state.last:
+            return
+        ran, skipped = set(stored.ran_early), set[int]()
+        for entry in self._store.schedule_history(due.schedule_id):
+            if entry.get("outcome") in ("fired", "skipped") and not entry.get("manual"):
+                (ran if entry["outcome"] == "fired" else skipped).add(parse_time(entry["time"]))
+        # A small step back must not give any time a second outcome.
+        settled = ran | {time for time in skipped if time <= now + ON_TIME}
+        for time in schedule.timing.times(last):
+            if time > due.state.last or time not in settled:
+                break
+            last = time
+        self._move(stored, last, sorted(time for time in ran if time > now))
+
+    def _move(self, stored: StoredSchedule, last: int, ran: Sequence[int]) -> bool:
+        due = stored.due
+        decision = initial_decision(stage5.with_calendar(self._store, stored.schedule), due.schedule_id, last)
+        answer = self._store.rewind_schedule(due, decision, ran, self._term.leader, self._term.epoch)
+        self._term.check([answer])
+        if answer is Answer.OK and last != due.state.last:
+            log.warning("schedule %s goes on after %s, because the clock jumped", due.schedule_id, format_time(last))
+        return answer is Answer.OK

@@ -1,0 +1,43 @@
+"""How many messages an agent takes from the bus at once, and how large its own may be. Internal."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from common.domain.attempt import FinishedAttempt, LogChunk
+from common.domain.messages import (
+    LARGEST,
+    truncate,
+    update_size,
+)
+
+MESSAGES = 500
+"""The most messages to take at once. Each can name many tasks."""
+LISTEN = 0.3
+"""How long one step waits for messages, in seconds, if it can't be interrupted."""
+REST = 0.001
+"""Seconds between two steps that received messages. They leave processor time to start the tasks."""
+BOUND = 20_000
+"""The most attempts that may wait here. The leader assigns far fewer, and sends again what is dropped."""
+WITH_ITS_END = 65_536
+"""The most characters of output to send in one message with the result."""
+PIECE = 131_072
+"""The most characters of output in one message. Encoded, they may take six times as many bytes."""
+LONGEST = 100_000
+"""To how many bytes error and output are shortened if a result is too large for one message."""
+
+
+def split_output(ends: Sequence[FinishedAttempt]) -> tuple[list[LogChunk], list[FinishedAttempt]]:
+    """Return the output that needs messages of its own, and the results without it. Each result fits in a message."""
+    # If parts of the output were sent already, the rest must take the same way, or it could arrive first.
+    apart = [end.log.offset > 0 or len(end.log.text) > WITH_ITS_END for end in ends]
+    output = [end.log for end, alone in zip(ends, apart, strict=True) if alone]
+    return output, [_fitting(end.without_log() if alone else end) for end, alone in zip(ends, apart, strict=True)]
+
+
+def _fitting(end: FinishedAttempt) -> FinishedAttempt:
+    """Shorten a result that is too large for one message. Executors of other packages can return any size."""
+    if update_size(end) <= LARGEST:
+        return end
+    result = end.result
+    shorter = replace(result, output=truncate(result.output, LONGEST), error=truncate(result.error, LONGEST))
+    return replace(end, result=shorter)

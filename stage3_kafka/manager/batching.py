@@ -1,0 +1,35 @@
+"""How many messages a task-manager takes at once, and when it acknowledges them. Internal."""
+
+from common.clock import Clock
+from common.process.failpoints import failpoint
+from common.process.service import LONG_WAIT
+
+MESSAGES = 200
+"""The most messages to take at once. Each can be about many tasks."""
+TAKE_WITHIN = 0.3
+"""How long one step waits for messages, in seconds, if it can't be interrupted or has some to acknowledge."""
+ACK_EVERY = 0.2
+"""Seconds between two acknowledgements. Each costs as much as a message."""
+
+
+class AckTimer:
+    """Lets many batches share one acknowledgement. Set `owed` when messages were stored."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock, self._ack_at = clock, 0.0
+        self.owed = False
+
+    def longest_wait(self, *, interruptible: bool) -> float:
+        """Return how many seconds to wait for messages."""
+        return LONG_WAIT if interruptible and not self.owed else TAKE_WITHIN
+
+    def due(self) -> bool:
+        """Return whether it is time to acknowledge, although more messages may wait."""
+        return self._clock.monotonic() >= self._ack_at
+
+    def restart(self) -> None:
+        """Note that all messages are acknowledged."""
+        if self.owed:
+            self.owed = False
+            failpoint("updates-acknowledged")
+        self._ack_at = self._clock.monotonic() + ACK_EVERY

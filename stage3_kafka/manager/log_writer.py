@@ -1,0 +1,32 @@
+"""LogWriter: stores the output that agents send."""
+
+from collections.abc import Sequence
+
+from common.contracts import Message, Queue
+from common.domain.messages import LogUpdate
+from common.process.service import LONG_WAIT, Service, interrupt_of
+from common.store.tasks import TaskStore
+from stage3_kafka.manager.batching import MESSAGES, TAKE_WITHIN
+
+
+class LogWriter(Service):
+    """Stores output. It has its own queue, so that much output never delays results."""
+
+    name = "log-writer"
+
+    def __init__(self, queue: Queue[LogUpdate], store: TaskStore, manager: str) -> None:
+        self._queue, self._store, self._by = queue, store, manager
+        self._unwritten: Sequence[Message[LogUpdate]] = ()
+        self.interrupt = interrupt_of(queue)
+
+    def step(self) -> float:
+        within = LONG_WAIT if self.interrupt else TAKE_WITHIN
+        self._unwritten = self._unwritten or self._queue.take(MESSAGES // 10, within)
+        if self._unwritten:
+            self._store.log([message.body.chunk for message in self._unwritten], self._by)
+            self._unwritten = ()
+        self._queue.ack()
+        return 0
+
+    def close(self) -> None:
+        self._queue.close()

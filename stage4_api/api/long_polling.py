@@ -1,0 +1,73 @@
+"""Lets a request wait for its task (`Prefer: wait=N`), so that clients need not ask again and again."""
+
+import re
+from collections.abc import Callable
+
+from common.domain.responses import LARGEST_RESULT
+from common.domain.status import Status
+from common.service.schedules import Document
+from common.store.reading import Progress
+from stage4_api.api.routes import Context, Request, encode_json, is_not_modified
+
+LONGEST_WAIT = 60
+"""The longest time that a request can wait, in seconds."""
+LATE = 2.0
+"""How many seconds a request that waited for a task's end also waits for the rest of its output."""
+
+
+def awaited_task(
+    context: Context, request: Request, task: Document, seconds: int, read: Callable[[], Document]
+) -> Document:
+    """Internal. Wait up to `seconds` until the task has ended or changed, and return it. `read` reads it again."""
+    deadline = context.clock.monotonic() + seconds
+    while not _is_awaited(request, task) and _wait(context, request, task, deadline):
+        task = read()
+    return _with_output(context, read, task)
+
+
+def preferred_wait(request: Request) -> int:
+    """Return how many seconds the client wants to wait (RFC 7240); 0 if the header is missing or invalid."""
+    if "Prefer" not in request.headers:
+        return 0
+    header = ",".join(request.headers.getlist("Prefer"))
+    found = re.search(r'(?:^|[,;]\s*)wait\s*=\s*"?(\d{1,9})"?\s*(?:$|[,;])', header)
+    return min(int(found[1]), LONGEST_WAIT) if found else 0
+
+
+def _output_is_late(task: Document) -> bool:
+    """Return whether the result is only an excerpt because the rest of the output has not arrived yet."""
+    return "result" in task["truncated"] and task["outputBytes"] <= min(LARGEST_RESULT, task["outputLimit"])
+
+
+def _with_output(context: Context, read: Callable[[], Document], task: Document) -> Document:
+    """Wait for the rest of the output, which is sent separately and can arrive a moment after the task's end."""
+    deadline = context.clock.monotonic() + LATE
+    while (
+        Status(task["status"]).final
+        and _output_is_late(task)
+        and context.clock.monotonic() < deadline
+        and not context.clock.wait(context.stopping, 0.05)
+    ):
+        task = read()
+    return task
+
+
+def _wait(context: Context, request: Request, task: Document, deadline: float) -> bool:
+    """Rest until there may be what the client waits for. Returns False if the request can't wait (any longer)."""
+    if "If-None-Match" not in request.headers:
+        return context.wait_for_end(task["taskId"], deadline)
+    left = deadline - context.clock.monotonic()
+    if left <= 0 or context.stopping.is_set():
+        return False
+    with context.resting() as rests:
+        if rests:
+            progress = Progress(Status(task["status"]), task["updatedAt"], task["attempt"])
+            context.follower.wait(task["taskId"], progress, left)
+        return rests
+
+
+def _is_awaited(request: Request, task: Document) -> bool:
+    """Return whether the client waits for this: a change, or the task's end."""
+    if "If-None-Match" in request.headers:
+        return not is_not_modified(request.headers, encode_json(task))
+    return Status(task["status"]).final

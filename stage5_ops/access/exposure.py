@@ -1,0 +1,90 @@
+"""Tells admins where the tasks of operators can reach more than their role allows (DTS_UNTRUSTED=run). Internal."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, NamedTuple, Protocol, cast
+
+from common.domain.errors import DtsError
+from common.domain.overview import Agent
+from common.domain.phrases import in_sequence, phrase
+from common.domain.stage5.trust import RUN
+from common.domain.workflows.expansion import AGENT_LABEL
+from common.process.tokens import Role
+from common.service.tasks import TaskService
+
+NAMED = 5
+"""How many agents a warning names."""
+
+
+class _Lists(Protocol):
+    """The operations that it reads. Their plug-ins import this module."""
+
+    def agents(self) -> Sequence[Agent]: ...
+    def list_tokens(self) -> Sequence[Mapping[str, Any]]: ...
+    def list_secrets(self) -> Mapping[str, Any]: ...
+    def list_joined_agents(self) -> Sequence[Mapping[str, Any]]: ...
+
+
+class Exposure(NamedTuple):
+    """What operators can do on which agents, and how to prevent it."""
+
+    problem: str
+    advice: str
+
+    @property
+    def warning(self) -> str:
+        return phrase("exposure.warning", "{}. {}", self.problem, self.advice)
+
+
+def find_exposure(service: TaskService, roles: Iterable[Role]) -> Exposure | None:
+    """Return what only admins should see; None if there are no operators, or they can reach nothing.
+
+    `roles` are those that exist besides the tokens in the store. Also None if the store can't be read: a warning must
+    not make a request fail.
+    """
+    lists = cast(_Lists, service)
+    try:
+        agents = [agent for agent in lists.agents() if agent.get("untrusted") == RUN]
+        if not (agents and (Role.OPERATOR in roles or _has_operator(lists.list_tokens()))):
+            return None
+        secrets, joined = lists.list_secrets()["secrets"], lists.list_joined_agents()
+    except DtsError:
+        return None
+    local = {identity["agent"]: identity.get("sharesUser") for identity in joined if identity["local"]}
+    # Operators can read a secret for any task anyway.
+    limits = [secret["labels"] for secret in secrets if secret["jobs"] and not secret["anyTask"]]
+    with_secrets = [agent for agent in agents if any(_has_labels(agent, labels) for labels in limits)]
+    servers = [one for one in agents if one["agent"] in local and (local[one["agent"]] or "root" in one["users"])]
+    problems = []
+    if servers:
+        english = "a task of an operator on {} can read the server's admin token and keys, and so become admin"
+        problems.append(phrase("exposure.admin", english, _names(servers)))
+    if servers and with_secrets:
+        problems.append(phrase("exposure.also", "on {} it can read the secrets of other tasks", _names(with_secrets)))
+    elif with_secrets:
+        english = "a task of an operator on {} can read the secrets of other tasks there"
+        problems.append(phrase("exposure.secrets", english, _names(with_secrets)))
+    advice = phrase(
+        "exposure.advice",
+        "To prevent that, restart dts there with DTS_UNTRUSTED=sandbox or refuse, or with the option --untrusted of "
+        "`dts server`, `dts agent join`, `dts agent run` or `dts service install server|agent`. "
+        "`dts docs sandbox` explains both values.",
+    )
+    return Exposure(in_sequence(problems), advice) if problems else None
+
+
+def exposure_warning(service: TaskService, roles: Iterable[Role]) -> dict[str, str]:
+    """Return the field `warning` for an answer to an admin, or no field."""
+    return {"warning": found.warning} if (found := find_exposure(service, roles)) else {}
+
+
+def _has_operator(tokens: Iterable[Mapping[str, Any]]) -> bool:
+    return any(token["role"] == Role.OPERATOR and not token["expired"] for token in tokens)
+
+
+def _has_labels(agent: Agent, labels: Mapping[str, str]) -> bool:
+    return labels.items() <= {**(agent["labels"] or {}), AGENT_LABEL: agent["agent"]}.items()
+
+
+def _names(agents: Sequence[Agent]) -> str:
+    names, more = ", ".join(agent["agent"] for agent in agents[:NAMED]), len(agents) - NAMED
+    return phrase("exposure.more", "{} and {} more agents", names, more) if more > 0 else names

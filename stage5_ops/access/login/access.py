@@ -1,0 +1,33 @@
+"""Internal. Gives an API its logins; see Logins in stage4_api.api.access."""
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, cast
+
+from flask import current_app
+
+from common.clock import Clock
+from common.process.settings import Settings
+from common.service.tasks import TaskService
+
+if TYPE_CHECKING:
+    from stage4_api.api.app import Api
+    from stage5_ops.access.login.service import LoginService
+
+
+def create_logins(
+    path: Path, service: TaskService, settings: Settings, clock: Clock, refused: Callable[[str, str], object]
+) -> "LoginService":
+    """Return the service for this login file. Raises BadSetting."""
+    # Imported here, so that an API without logins loads none of it.
+    from stage5_ops.access.login.config import checked_config
+
+    checked_config(path)
+    from stage5_ops.access.login.service import LoginService
+
+    return LoginService(path, service, settings, clock, refused)
+
+
+def current_login() -> "LoginService | None":
+    """Return the service of the API that handles this request; None if DTS_OIDC_CONFIG is not set."""
+    return cast("LoginService | None", cast("Api", current_app).access.logins)

@@ -1,0 +1,81 @@
+"""Internal. JSON requests to the provider: verified TLS, no redirects, limits on time and size."""
+
+import json
+import ssl
+import time
+from collections.abc import Mapping
+from functools import cached_property, partial
+from http.client import HTTPException, HTTPResponse
+from typing import Any
+from urllib.parse import urlsplit
+from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandler, Request
+
+from dts_client.tls import is_loopback, trusting
+from stage5_ops.access.login.calls import BoundedCalls
+from stage5_ops.access.login.config import is_private_url
+from stage5_ops.access.login.errors import ProviderRefused, ProviderUnavailable, printable
+
+TIMEOUT = 10.0
+"""Seconds for one request, from the lookup of the name to the end of the answer."""
+MAX_CALLS = 16
+MAX_ANSWER = 1_048_576
+
+
+class JsonClient:
+    """Thread-safe. `ca` is PEM text, or '' for the machine's certificates."""
+
+    def __init__(self, ca: str) -> None:
+        self._ca = ca
+        self._calls = BoundedCalls("the provider", MAX_CALLS, TIMEOUT, ProviderUnavailable)
+
+    @cached_property
+    def _tls(self) -> ssl.SSLContext:
+        return trusting(self._ca)
+
+    def request(self, url: str, headers: Mapping[str, str] | None = None, form: str | None = None) -> dict[str, Any]:
+        """GET a JSON object, or POST a form. Raises ProviderRefused for errors of OAuth, else ProviderUnavailable."""
+        if not is_private_url(url):
+            raise ProviderUnavailable(f"the provider names the address {printable(url)!r}, which does not use HTTPS")
+        status, body = self._calls.call(partial(self._send, url, headers or {}, form))
+        try:
+            document = json.loads(body)
+        except (ValueError, RecursionError):
+            document = None
+        if isinstance(document, dict):
+            if form is not None and status < 500 and isinstance(document.get("error"), str):
+                raise ProviderRefused(document["error"], str(document.get("error_description") or ""))
+            if status == 200:
+                return document
+        what = "no JSON object" if status == 200 else f"status {status}"
+        raise ProviderUnavailable(f"the provider answered {url} with {what}")
+
+    def _send(self, url: str, headers: Mapping[str, str], form: str | None) -> tuple[int, bytes]:
+        # Without the default handlers, it follows no redirect and raises no error for a status.
+        opener, parts = OpenerDirector(), urlsplit(url)
+        opener.add_handler(ProxyHandler({} if is_loopback(parts.hostname or "") else None))
+        opener.add_handler(HTTPSHandler(context=self._tls) if parts.scheme == "https" else HTTPHandler())
+        headers = {"Accept": "application/json", "User-Agent": "dts", **headers}
+        request = Request(url, None if form is None else form.encode(), headers)  # noqa: S310  # checked above
+        deadline = time.monotonic() + TIMEOUT
+        try:
+            with opener.open(request, timeout=TIMEOUT) as response:
+                return response.status, _read(response, deadline)
+        except (OSError, HTTPException, ValueError) as error:
+            raise ProviderUnavailable(f"the provider can't be reached at {url}: {_why(error)}") from None
+
+
+def _read(response: HTTPResponse, deadline: float) -> bytes:
+    body = b""
+    while part := response.read1(65_536):
+        body += part
+        if len(body) > MAX_ANSWER or time.monotonic() > deadline:
+            raise OSError("its answer is too long or too slow")
+    return body
+
+
+def _why(error: Exception) -> str:
+    cause = error.reason if isinstance(getattr(error, "reason", None), Exception) else error  # type: ignore[attr-defined]
+    if isinstance(cause, ssl.SSLCertVerificationError):
+        return f"its certificate is not trusted ({cause.verify_message}); a private CA goes into `ca` of the login file"
+    # Other errors can quote a header, and so a secret.
+    return printable(cause.strerror or str(cause)) if isinstance(cause, OSError) else type(cause).__name__

@@ -1,0 +1,78 @@
+"""Internal. The operations on sessions. The API creates their secrets; only hashes are sent and stored."""
+
+import hmac
+from collections.abc import Callable
+from typing import TypeVar, cast
+
+from common.domain.errors import Rejected, Unavailable, UnknownMethod
+from common.domain.status import Answer
+from common.process.tokens import Role
+from common.service.audit import Audited
+from common.service.operations import Document, Operations, changes, reads
+from stage5_ops.access.login.documents import Session, SessionList, SessionStart, StoredSession
+from stage5_ops.access.login.identity import person_id, readable_part
+from stage5_ops.access.login.session_store import SessionStore, session_id
+
+T = TypeVar("T")
+MAX_LISTED = 1000
+
+_STARTED = Audited(
+    "session.start",
+    changed=lambda record, result: [record["sessionId"]] if result["answer"] == Answer.OK else [],
+    attempted=lambda record: [record["sessionId"]],
+)
+# With the person's name, so that the log still says whose sessions they were.
+_ENDED = Audited("session.end", changed=lambda person, ended: [person, *ended] if ended else [])
+
+
+class StoreSessions(Operations):
+    """The operations on sessions. The API decides whose sessions a caller may see and end."""
+
+    @changes(_STARTED, None)
+    def start_session(
+        self, record: Document, seconds: int, token_digest: str, token_seconds: int, by: str
+    ) -> SessionStart:
+        """Store a session, unless its ID token was used before."""
+        if not person_id(record["person"]):
+            raise Rejected("a session needs the name of a person")
+        answer, stored = SessionStore(self._store).start(record, seconds, token_digest, token_seconds)
+        return {"answer": str(answer), "session": _public(stored)}
+
+    @reads(Role.VIEWER)
+    def session_by_hash(self, digest: str) -> Session | None:
+        """Return the session whose secret has this hash, or None if it has ended."""
+        found = SessionStore(self._store).get([session_id(digest)])
+        return _public(found[0]) if found and hmac.compare_digest(found[0].get("digest", ""), digest) else None
+
+    @reads(Role.VIEWER)
+    def get_session(self, session: str) -> Session | None:
+        """Return the session with this id, or None if it has ended."""
+        return next(map(_public, SessionStore(self._store).get([session])), None)
+
+    @reads(Role.VIEWER)
+    def list_sessions(self, person: str) -> SessionList:
+        """Return the newest sessions. `person` is a name, its readable part, or ''."""
+        found = SessionStore(self._store).newest(person_id(person))
+        if person and not person_id(person):
+            found = [one for one in found if readable_part(one["person"]).casefold() == person.casefold()]
+        return {"sessions": [_public(record) for record in found[:MAX_LISTED]], "more": len(found) > MAX_LISTED}
+
+    @changes(_ENDED, Role.VIEWER)
+    def end_sessions(self, person: str, session: str, by: str) -> list[str]:
+        """End one session of the person with this name, or all if `session` is ''. Returns their ids."""
+        return SessionStore(self._store).end(person_id(person), session)
+
+
+OPERATIONS = [StoreSessions]
+
+
+def on_new_manager(call: Callable[[], T]) -> T:
+    """Call one of these operations. Raises Unavailable if the task-manager is of a version without them."""
+    try:
+        return call()
+    except UnknownMethod as error:
+        raise Unavailable("a task-manager is too old for logins; upgrade all of them") from error
+
+
+def _public(record: StoredSession) -> Session:
+    return cast(Session, {field: value for field, value in record.items() if field != "digest"})

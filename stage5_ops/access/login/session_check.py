@@ -1,0 +1,82 @@
+"""Internal. SessionCheck: how an API checks the secret of a session. It never asks the provider."""
+
+import hmac
+import secrets
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from functools import partial
+from typing import TypeVar
+
+from common.clock import Clock
+from common.process.tokens import Role, Token, hash_secret
+from common.service.operations import retry_once
+from common.service.tasks import TaskService
+from stage5_ops.access.login.calls import BoundedCalls
+from stage5_ops.access.login.documents import Session
+from stage5_ops.access.login.operations import StoreSessions, on_new_manager
+from stage5_ops.access.login.session_store import session_id
+from stage5_ops.access.tokens.access import MAX_AGE, MAX_WAITING, TIMEOUT
+from stage5_ops.console.sessions import Signer
+
+T = TypeVar("T")
+PREFIX = "dts_ss_"
+_SIGNATURE = 22
+"""How many characters at the end of a secret are its signature."""
+_MAX_KNOWN = 10_000
+
+
+class SessionCheck:
+    """Asks a task-manager, and reuses the answer for a second. Thread-safe.
+
+    Secrets are random, and also signed with the key that all APIs share. So a made-up one causes no call.
+    """
+
+    def __init__(self, service: TaskService, seal: Signer, clock: Clock) -> None:
+        self._service, self._seal, self._clock = StoreSessions.on(service), seal, clock
+        self._calls = BoundedCalls("a task-manager", MAX_WAITING, TIMEOUT)
+        self._lock = threading.Lock()
+        self._known: dict[str, tuple[float, Future[Session | None]]] = {}
+        """By the hash of the secret: the newest call, which all requests share, and when it began."""
+
+    def new_secret(self) -> str:
+        """Return a secret with 256 random bits."""
+        return self._signed(PREFIX + secrets.token_urlsafe(32))
+
+    def whose(self, secret: str) -> Token | None:
+        """Return the session's person and role as a Token, or None if it has ended. Raises Unavailable."""
+        if not (secret.isascii() and hmac.compare_digest(secret, self._signed(secret[:-_SIGNATURE]))):
+            return None
+        digest, now = hash_secret(secret), self._clock.monotonic()
+        with self._lock:
+            asked, call = self._known.get(digest, (now, None))
+            if call is None or now - asked >= MAX_AGE or (call.done() and call.exception()):
+                call = self._begin(partial(self._service.session_by_hash, digest))
+                if len(self._known) >= _MAX_KNOWN:
+                    self._known.clear()
+                self._known[digest] = (now, call)
+        return _token(self._calls.wait(call), digest)
+
+    def end(self, secret: str, api: str) -> None:
+        """End a session in the name of its person, unless it has ended. Raises Unavailable."""
+        if token := self.whose(secret):
+            end = partial(self._service.end_sessions, token.name, session_id(token.digest), f"{api}/{token.name}")
+            self._calls.wait(self._begin(partial(retry_once, end)))
+            self.forget()
+
+    def forget(self) -> None:
+        """Forget all answers, because this API has just ended a session."""
+        with self._lock:
+            self._known.clear()
+
+    def _begin(self, act: Callable[[], T]) -> Future[T]:
+        return self._calls.begin(partial(on_new_manager, act))
+
+    def _signed(self, text: str) -> str:
+        return text + self._seal.proof("login", text)[:_SIGNATURE]
+
+
+def _token(session: Session | None, digest: str) -> Token | None:
+    if session is None or session.get("role") not in list(Role):
+        return None
+    return Token(session["person"], Role(session["role"]), digest, jobs=tuple(session["jobs"] or ()))

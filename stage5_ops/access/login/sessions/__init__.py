@@ -1,0 +1,1 @@
+"""Internal. The routes and pages that list and end sessions."""

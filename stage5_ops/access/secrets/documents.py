@@ -1,0 +1,77 @@
+"""The JSON objects that the operations on secrets return, and the REST API sends. Internal."""
+
+from typing import Literal, NotRequired
+
+from typing_extensions import TypedDict
+
+
+class SecretFields(TypedDict):
+    """A secret, without its value."""
+
+    name: str
+    version: int
+    """Rises with each new value."""
+    jobs: list[str]
+    anyTask: bool
+    labels: dict[str, str]
+    updatedAt: str
+    updatedBy: str
+
+
+class SecretWarning(TypedDict):
+    """A probable mistake in a change that was stored."""
+
+    kind: str
+    """blanks, final-newline, no-final-newline, crlf or one-line-key for the value; lost if its users lose it."""
+    message: str
+
+
+class StoredSecret(SecretFields):
+    """A secret that was created or changed."""
+
+    created: bool
+    masked: bool | None
+    """Whether the new value is long enough to be masked in output; null if the value was not changed."""
+    warnings: NotRequired[list[SecretWarning]]
+    warning: NotRequired[str]
+    """On which agents an operator can read secrets or become admin."""
+
+
+class ListedSecret(SecretFields):
+    """A secret in the list."""
+
+    lastUsedAt: str | None
+    keyMissingOn: list[str]
+    """The task-managers that can't decrypt it."""
+
+
+class SecretList(TypedDict):
+    """All secrets, sorted by name."""
+
+    secrets: list[ListedSecret]
+
+
+class RemovedSecret(TypedDict):
+    """The secret that was removed, and the jobs and schedules that still name it."""
+
+    name: str
+    jobs: list[str]
+    schedules: list[str]
+
+
+class RotationState(TypedDict):
+    """How far a rotation is. While it is `waiting`, the task-managers in `lack` need the key file of one in `have`."""
+
+    state: Literal["waiting", "encrypting", "done"]
+    key: str
+    """The id of the new key."""
+    have: list[str]
+    lack: list[str]
+    unreadable: list[str]
+    """Secrets that can't be decrypted, and have to be set again."""
+
+
+class SecretRemoval(RemovedSecret):
+    """The result of `remove_secret`. The API answers with a problem if it was not `removed`."""
+
+    removed: bool

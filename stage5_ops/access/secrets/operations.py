@@ -1,0 +1,126 @@
+"""The operations on secrets. None returns a value. Internal."""
+
+from typing import cast
+
+from common.domain.phrases import phrase
+from common.domain.status import Answer
+from common.domain.versions import SECRETS
+from common.domain.workflows.expansion import AGENT_LABEL
+from common.process.tokens import Role
+from common.rpc.privacy import SECRET
+from common.service.audit import Audited
+from common.service.codecs import Codec
+from common.service.operations import Operations, changes, reads
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from dts_client.secrets import KEY_PATH, PATH
+from stage5_ops.access.secrets.documents import ListedSecret, RotationState, SecretList, SecretRemoval, StoredSecret
+from stage5_ops.access.secrets.flaws import flaws_of
+from stage5_ops.access.secrets.forms import is_masked
+from stage5_ops.access.secrets.keyring import keyring_of
+from stage5_ops.access.secrets.models import SecretChange, check_name, secret_document
+from stage5_ops.access.secrets.rotation import Rotation
+from stage5_ops.access.secrets.store import SecretError, SecretStore
+from stage5_ops.access.secrets.users import losses, users_of
+from stage5_ops.access.secrets.vault import Vault
+
+CHANGE = Codec(SecretChange.document, SecretChange.of)
+
+
+def _storable(store: TaskStore, name: str, change: SecretChange, _by: str) -> None:
+    check_name(name)
+    if agent := (change.labels or {}).get(AGENT_LABEL):
+        _check_agent(store, agent)
+    if change.value is not None:
+        keyring_of(store).keys()
+        # From now on all task-managers are of stage 5, and report their keys.
+        store.require([SECRETS], SecretError)
+
+
+def _check_agent(store: TaskStore, agent: str) -> None:
+    """A machine that joins can pick any free name. That of an earlier agent needs a join token with --reuse."""
+    with redis_errors():
+        taken = store.redis.hexists(store.keys.joined_agents, agent) or agent in store.agents()
+    if not taken:
+        english = (
+            "no agent is named {0}, so any machine that joins could take this name and get the secret. Let {0} join "
+            "first (`dts agent list` shows the names), or use a label of its join token"
+        )
+        raise SecretError(phrase("secret.no-agent", english, agent))
+
+
+class StoreSecrets(Operations):
+    """They raise SecretError, which callers by RPC get as Rejected."""
+
+    @reads(Role.OPERATOR, f"GET {PATH}")
+    def list_secrets(self) -> SecretList:
+        """List the secrets, without their values: who may use each, its version, and its last use."""
+        secrets = SecretStore(self._store)
+        used = secrets.last_uses()
+        managers = keyring_of(self._store).managers() if self._store.secret_gate else secrets.managers()
+        listed: list[ListedSecret] = [
+            {
+                **secret_document(one.name, one.record),
+                "lastUsedAt": used.get(one.name),
+                "keyMissingOn": sorted(name for name, held in managers.items() if one.record.key not in held),
+            }
+            for one in secrets.all()
+        ]
+        return {"secrets": listed}
+
+    # Not repeatable: a second call would make another version.
+    @changes(
+        Audited("secret.set", changed=lambda name, result: [name] if result else []),
+        Role.ADMIN,
+        f"PUT {PATH}/{{name}}",
+        repeatable=False,
+        check=_storable,
+        forms={SECRET: CHANGE},
+        private=lambda call: "value" in call[SECRET],
+    )
+    def put_secret(self, name: str, secret_change: SecretChange, by: str) -> StoredSecret | None:
+        """Create or change a secret. Returns it without its value; None if it does not exist and gets no value."""
+        warnings = list(flaws_of(name, secret_change.value or ""))
+        # Before the change, so that an outage here does not hide that it was stored.
+        if old := SecretStore(self._store).read([name]).get(name):
+            warnings += losses(self._store, name, old.record, old.record.model_copy(update=secret_change.access()))
+        stored = Vault(self._store).put(name, secret_change, by)
+        if stored is None:
+            return None
+        masked = None if secret_change.value is None else is_masked(secret_change.value)
+        document = cast(StoredSecret, {**secret_document(name, stored[0]), "created": stored[1], "masked": masked})
+        if warnings:
+            document["warnings"] = [{"kind": kind, "message": message} for kind, message in warnings]
+        return document
+
+    @changes(
+        Audited("secret.remove", changed=lambda name, result: [name] if result and result["removed"] else []),
+        Role.ADMIN,
+        f"DELETE {PATH}/{{name}}",
+        repeatable=False,
+    )
+    def remove_secret(self, name: str, force: bool, by: str) -> SecretRemoval | None:
+        """Remove a secret, unless `jobs` or `schedules` name it and `force` is false. None if it does not exist."""
+        secrets, users = SecretStore(self._store), users_of(self._store, name)
+        removed = force or not any(users.values())
+        while found := secrets.read([name]).get(name):
+            if not removed or secrets.swap(found, None) is Answer.OK:
+                return {"name": name, "removed": removed, "jobs": users["jobs"], "schedules": users["schedules"]}
+        return None
+
+    @changes(
+        Audited(
+            "secret.rotate-key",
+            # Not each time that a caller asks whether the task-managers have the key by now.
+            changed=lambda key, result: [result["key"]] if not key or result["state"] == "done" else [],
+            attempted=lambda key: [key or "unknown"],
+        ),
+        Role.ADMIN,
+        f"POST {KEY_PATH}:rotate",
+    )
+    def rotate_secret_key(self, key: str, by: str) -> RotationState:
+        """Encrypt all secrets with a new key, or go on with that. Ask again with `key` until its `state` is done."""
+        return Rotation(self._store).advance(key)
+
+
+OPERATIONS = [StoreSecrets]

@@ -1,0 +1,109 @@
+"""Secrets in the console. A value is never put into a page, not even into a form that was refused. Internal."""
+
+import re
+from collections.abc import Mapping
+
+from flask import Response, request
+
+from common.domain.errors import Rejected
+from common.domain.phrases import phrase
+from common.service.operations import role_of
+from stage5_ops.access.secrets.documents import ListedSecret
+from stage5_ops.access.secrets.flaws import trimmed
+from stage5_ops.access.secrets.forms import SHORTEST_MASKED
+from stage5_ops.access.secrets.models import SecretChange, check_name
+from stage5_ops.access.secrets.operations import StoreSecrets
+from stage5_ops.access.secrets.store import SecretError
+from stage5_ops.access.secrets.transport import is_confidential
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.translation import translated
+
+_SHOWN = ("name", "jobs", "labels", "anyTask", "editing", "trim")
+"""The fields of the form that may be shown again."""
+
+
+def show_secrets(visit: PageRequest) -> Response:
+    """Show the secrets, and a form for a new one or for the one in `edit`."""
+    secrets, form = _secrets(visit), dict.fromkeys(_SHOWN, "")
+    if edited := next((one for one in secrets if one["name"] == request.args.get("edit")), None):
+        labels = ", ".join(f"{name}={value}" for name, value in edited["labels"].items())
+        form |= {"name": edited["name"], "jobs": ", ".join(edited["jobs"]), "labels": labels, "editing": "1"}
+        form["anyTask"] = "1" if edited["anyTask"] else ""
+    return _page(visit, 200, secrets, form)
+
+
+def put_secret(visit: PageRequest) -> Response:
+    """Create or change a secret."""
+    form, secrets = {field: request.form.get(field, "").strip()[:5000] for field in _SHOWN}, _secrets(visit)
+    name = form["name"]
+    try:
+        check_name(name)
+        if not form["editing"] and any(one["name"] == name for one in secrets):
+            raise SecretError(phrase("secret.taken", "the secret {} exists already; choose Edit to change it", name))
+        stored = StoreSecrets.on(visit.context.service).put_secret(name, _change(form), visit.by)
+        if stored is None:
+            raise SecretError(phrase("secret.no-value", "a new secret needs a value"))
+    except Rejected as error:
+        return _page(visit, 422, secrets, form, str(error))
+    messages = [FlashMessage("secrets.stored", values={"name": name, "version": stored["version"]})]
+    if stored["masked"] is False:
+        messages.append(FlashMessage("secrets.short", "note", {"least": SHORTEST_MASKED}))
+    if not (stored["jobs"] or stored["anyTask"]):
+        messages.append(FlashMessage("secrets.unusable", "note"))
+    for warning in stored.get("warnings", ()):
+        text = translated(warning["message"], visit.words)
+        # It must fit into a cookie. The command at its end would take the secret from jobs if it were cut.
+        text = text if len(text) < 1000 else f"{text.partition('dts secret')[0][:500]}…"
+        messages.append(FlashMessage("secrets.warning", "note", {"text": text}))
+    return visit.then("/secrets", *messages)
+
+
+def remove_secret(visit: PageRequest) -> Response:
+    """Remove a secret. If it is in use, first show by what."""
+    name, force = request.form.get("name", "")[:200], bool(request.form.get("force"))
+    result = StoreSecrets.on(visit.context.service).remove_secret(name, force, visit.by)
+    if result is None:
+        return visit.then("/secrets", FlashMessage("secrets.gone", "note", {"name": name}))
+    if not result["removed"]:
+        return visit.page("secret-in-use.html", 409, live=False, used=result)
+    return visit.then("/secrets", FlashMessage("secrets.removed", values={"name": name}))
+
+
+def _change(form: Mapping[str, str]) -> SecretChange:
+    # Browsers send the lines of a text area with CRLF.
+    line, lines = request.form.get("value", ""), request.form.get("lines", "").replace("\r\n", "\n")
+    if line and lines:
+        raise SecretError(phrase("secret.two-values", "fill in only one of the two fields for the value"))
+    if lines and not lines.endswith("\n") and "\n" in lines:
+        # Pasting often loses it, and OpenSSH refuses a key without it.
+        lines += "\n"
+    if (line or lines) and not is_confidential(request.environ):
+        raise SecretError(phrase("secret.no-tls", "the value was not stored, because the connection has no TLS"))
+    pairs = [one.strip().partition("=") for one in form["labels"].split(",") if one.strip()]
+    if not all(equals for _, equals, _ in pairs) or len({name.strip() for name, _, _ in pairs}) < len(pairs):
+        raise SecretError(phrase("secret.bad-labels", "write labels like role=db, zone=a, and each name only once"))
+    access = {"jobs": re.findall(r"[^\s,，]+", form["jobs"]), "labels": {name: value for name, _, value in pairs}}
+    value = line or lines or None
+    if value and form["trim"]:
+        value = trimmed(value)
+    return SecretChange.of({"value": value, "anyTask": bool(form["anyTask"]), **access})
+
+
+def _secrets(visit: PageRequest) -> list[ListedSecret]:
+    return StoreSecrets.on(visit.context.service).list_secrets()["secrets"]
+
+
+def _page(
+    visit: PageRequest, status: int, secrets: list[ListedSecret], form: Mapping[str, str], wrong: str = ""
+) -> Response:
+    confidential = is_confidential(request.environ)
+    return visit.page(
+        "secrets.html", status, live=False, secrets=secrets, form=form, wrong=wrong, confidential=confidential
+    )
+
+
+PAGES = [
+    PageRoute("GET", "/secrets", role_of(StoreSecrets.list_secrets), show_secrets, menu="secrets"),
+    PageRoute("POST", "/secrets", role_of(StoreSecrets.put_secret), put_secret, tall=True),
+    PageRoute("POST", "/secrets/remove", role_of(StoreSecrets.remove_secret), remove_secret),
+]

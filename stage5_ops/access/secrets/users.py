@@ -1,0 +1,70 @@
+"""Finds the jobs and schedules that name a secret. Internal."""
+
+import json
+from collections.abc import Iterator
+from contextlib import suppress
+
+from common.domain.batches import batches
+from common.domain.phrases import phrase
+from common.domain.stage5.job_patterns import matches
+from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.checks import job_options
+from stage5_ops.access.secrets.store import Record
+from stage5_ops.base.job_keys import field_of_jobs
+
+BATCH = 200
+
+
+def users_of(store: TaskStore, name: str) -> dict[str, list[str]]:
+    """Return the ids of its `jobs` and `schedules`. Raises Unavailable."""
+    jobs = [job_id for job_id, spec in field_of_jobs(store, "spec").items() if _names(spec, name)]
+    schedule_ids, schedules = store.schedule_ids(), list[str]()
+    for batch in batches(schedule_ids, BATCH):
+        found = zip(batch, store.schedules(batch), strict=True)
+        schedules += [key for key, stored in found if stored and _names(stored.fields.get("spec", ""), name)]
+    return {"jobs": jobs, "schedules": sorted(schedules)}
+
+
+def losses(store: TaskStore, name: str, before: Record, after: Record) -> Iterator[tuple[str, str]]:
+    """Yield the kind and message of a warning if jobs or schedules lose the secret by a change. Raises Unavailable."""
+    if after.any_task or not (before.any_task or set(before.jobs) - set(after.jobs)):
+        return
+    users = users_of(store, name)
+    allowed = (job for job in sorted(users["jobs"]) if before.any_task or matches(before.jobs, job))
+    if jobs := [job for job in allowed if not matches(after.jobs, job)]:
+        english = "these jobs use {0} and have lost it: {1}. To allow them too: dts secret allow {0} {2}"
+        yield "lost", phrase("secret.jobs-lose", english, name, ", ".join(jobs), job_options([*after.jobs, *jobs]))
+    if before.any_task and (schedules := _without_access(store, users["schedules"], after, jobs)):
+        english = "these schedules use {0} and have lost it: {1}. To allow them again: dts secret allow {0} --any-task"
+        yield "lost", phrase("secret.schedules-lose", english, name, ", ".join(schedules))
+
+
+def _without_access(store: TaskStore, ids: list[str], record: Record, reported: list[str]) -> list[str]:
+    """A schedule that runs a job has the access of that job."""
+    found = zip(ids, store.schedules(ids), strict=True)
+    jobs = {key: json.loads(stored.fields["spec"]).get("job") for key, stored in found if stored}
+    return [key for key, job in jobs.items() if not (job and (job in reported or matches(record.jobs, job)))]
+
+
+def _names(definition: str, name: str) -> bool:
+    # Most definitions need not be parsed.
+    if name in definition:
+        with suppress(ValueError, RecursionError):
+            return name in secrets_in(json.loads(definition))
+    return False
+
+
+def secrets_in(value: object) -> Iterator[object]:
+    """Yield the secrets of all tasks, receivers and hooks in a definition, wherever they are nested."""
+    if isinstance(value, str) and value.startswith("secret:"):
+        yield value.removeprefix("secret:")
+    elif isinstance(value, list):
+        for item in value:
+            yield from secrets_in(item)
+    elif isinstance(value, dict):
+        for field, item in value.items():
+            if field in ("secrets", "secretFiles") and isinstance(item, dict):
+                yield from item.values()
+            elif field == "hook" and isinstance(item, dict):
+                yield item.get("secret")
+            yield from secrets_in(item)

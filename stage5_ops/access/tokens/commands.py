@@ -1,0 +1,215 @@
+"""`dts token new`, `list`, `revoke`: manage access to the API, with tokens in the store or in a file."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from copy import copy
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+from click.core import ParameterSource
+
+from common.domain.errors import NotAllowed, Unanswered
+from dts_tools.cli.context_keys import API_URL
+from dts_tools.cli.errors import NotFound, Refused, Unreachable
+from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.output.console import print_json, print_note, print_table
+from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.base.data_option import data_option
+
+if TYPE_CHECKING:
+    from stage5_ops.access.tokens.places import Place
+
+ROLES = ("viewer", "operator", "admin", "runner")
+"""The same as common.process.tokens.Role, which takes too long to import for a help text."""
+
+file_option = click.option(
+    "--file",
+    "-F",
+    "file",
+    type=click.Path(path_type=Path, dir_okay=False),
+    envvar="DTS_API_TOKENS",
+    show_envvar=True,
+    help="Use this token file instead of the store.",
+)
+
+
+def _place_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add the options that say where the tokens are. Pass them on to `_open`."""
+    return file_option(tasks_option(data_option(command)))
+
+
+@click.group(short_help="Create, list and revoke tokens for the API.")
+def token() -> None:
+    """Manage the tokens that give access to the API and the console. Only their hashes are kept: in the store, or in
+    the token file that --file or DTS_API_TOKENS names. A change applies within about a second.
+
+    For the store you need the role admin at the API, or access to Redis (--redis-url), or to the data directory of
+    `dts server` (--data).
+
+    \b
+    Examples:
+      dts token new ci --role operator --days 90
+      dts token list
+      dts token revoke ci
+      dts token new ci --role operator --file tokens
+    """
+
+
+@token.command(short_help="Create a token and print it once.")
+@click.argument("name")
+@click.option(
+    "--role",
+    type=click.Choice(ROLES),
+    required=True,
+    help="viewer: read only · operator: also tasks · admin: also agents and tokens · runner: only runs of some jobs.",
+)
+@click.option("--job", "jobs", multiple=True, metavar="PATTERN", help="A job of the runner; * is any text. Repeatable.")
+@click.option("--days", type=click.IntRange(1, 36_500), help="Days until it expires.  [default: never]")
+@_place_options
+@json_option
+def new(name: str, role: str, jobs: tuple[str, ...], days: int | None, as_json: bool, **where: Any) -> None:
+    """Create a token for NAME and print it. It can't be shown again. Clients send it as `Authorization: Bearer …`;
+    `dts` gets it from `dts login` or DTS_API_TOKEN.
+
+    \b
+    Examples:
+      dts token new ci --role operator --days 90
+      dts token new sales --role runner --job 'report*' --job export
+      export DTS_API_TOKEN="$(dts token new me --role admin --file tokens)"
+
+    \b
+    Exit codes: 0 created · 2 the name is invalid or taken, or the file can't be written · 4 not allowed ·
+    5 no server
+    """
+    from common.process.tokens import NAME, jobs_of_role
+
+    if not NAME.fullmatch(name):
+        raise click.BadParameter(f"{name!r} is not a valid name: use up to 64 letters, digits, '.', '_' and '-'.")
+    try:
+        jobs = jobs_of_role(role, jobs)
+    except ValueError as error:
+        raise click.UsageError(f"--job: {error}") from None
+    with _open(**where) as place:
+        created = place.create(name, role, days, jobs)
+        # Printed before anything else can fail, because this is the only copy.
+        if as_json:
+            print_json(created)
+            return
+        click.echo(created["token"])
+        if warning := place.warning():
+            print_note(warning)
+    until = f" until {created['until']}" if created["until"] else ""
+    # The patterns are shown, because the shell may have replaced a * by names of files.
+    who = f"a runner of {', '.join(jobs)}" if jobs else f"{'a' if role == 'viewer' else 'an'} {role}"
+    print_note(f"A token for {who}{until}. It can't be shown again.")
+    if "warning" in created:
+        print_note(f"Warning: {created['warning']}")
+
+
+@token.command("list", short_help="List the tokens.")
+@_place_options
+@json_option
+def list_tokens(as_json: bool, **where: Any) -> None:
+    """List the tokens, without their secrets. In a pipe the columns are: name, role, until; for the store also: last
+    used, created, created by. With runners, the last column has their jobs. The last use can be a minute behind.
+
+    \b
+    Examples:
+      dts token list
+      dts token list --file tokens --json
+
+    \b
+    Exit codes: 0 listed · 2 the file or one of its lines can't be read · 4 not allowed · 5 no server
+    """
+    with _open(**where) as place:
+        tokens, complaints = place.read()
+    if as_json:
+        print_json({"tokens": tokens})
+    else:
+        columns = {**place.columns, **({"jobs": "jobs"} if any(one.get("jobs") for one in tokens) else {})}
+        rows = [{**one, "jobs": ",".join(one.get("jobs") or ())} for one in tokens]
+        print_table(tuple(columns.values()), ([one[field] or "" for field in columns] for one in rows))
+    for complaint in complaints:
+        print_note(complaint)
+    click.get_current_context().exit(ExitCode.USAGE if complaints else ExitCode.OK)
+
+
+@token.command(short_help="Revoke a token.")
+@click.argument("name")
+@_place_options
+@json_option
+def revoke(name: str, as_json: bool, **where: Any) -> None:
+    """Revoke the token of NAME. All APIs refuse it within about a second, and its sessions in the console end.
+
+    \b
+    Examples:
+      dts token revoke ci
+      dts token remove ci --file tokens
+
+    \b
+    Exit codes: 0 revoked · 2 the file can't be written · 3 there is no such token · 4 not allowed · 5 no server
+    """
+    with _open(**where) as place:
+        if not place.revoke(name):
+            raise NotFound(f"{place.title} has no token named {name!r}")
+    if as_json:
+        print_json({"name": name})
+    else:
+        click.echo(f"{name}\t{'removed' if click.get_current_context().command is remove else 'revoked'}")
+
+
+remove = copy(revoke)
+remove.name, remove.short_help = "remove", "The same as revoke."
+token.add_command(remove)
+
+COMMANDS = [token]
+
+
+@contextmanager
+def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterator["Place"]:
+    """Yield the place of the tokens. An option on the command line takes precedence over the environment."""
+    from stage5_ops.access.tokens.places import FileTokens
+
+    ctx = click.get_current_context()
+    typed = [
+        name for name in ("file", "redis_url", "data") if ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE
+    ]
+    typed += ["api_url"] if ctx.meta.get(API_URL) else []
+    if len(typed) > 1:
+        options = " and ".join(f"--{name.replace('_', '-')}" for name in typed)
+        raise click.UsageError(f"{options} name different places for tokens; keep one.", ctx)
+    if file and typed in ([], ["file"]):
+        yield FileTokens(file)
+        return
+    try:
+        with _open_store(ctx, redis_url, data) as place:
+            yield place
+    except Unanswered as error:
+        raise Unreachable(f"{error}. `dts token list` shows what is stored now") from error
+    except NotAllowed as error:
+        raise Refused(
+            f"{error}. Log in with an admin token: `dts login URL`. If you have none, run this command on the server "
+            "with --data DIR, or with --redis-url URL"
+        ) from error
+
+
+@contextmanager
+def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator["Place"]:
+    from common.domain.tracing import called_by
+    from dts_tools.cli.connection import current_caller, open_connection
+    from stage5_ops.access.tokens.places import ApiTokens
+
+    if data:
+        from stage5_ops.access.tokens.direct import RedisTokens, service_of_directory
+
+        with service_of_directory(data) as service, called_by(current_caller()):
+            yield RedisTokens(service, guarded=True)
+        return
+    with open_connection(ctx, redis_url) as found:
+        if found.api:
+            yield ApiTokens(found.api)
+        else:
+            from stage5_ops.access.tokens.direct import RedisTokens
+
+            yield RedisTokens(found.service, guarded=False)

@@ -1,0 +1,51 @@
+"""Internal: `dts token` without an API. It is apart from places.py, because only this needs a Redis client."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+from common.clock import SystemClock
+from common.domain.ids import IdGenerator
+from common.service.store_service import StoreService
+from common.service.tasks import TaskService
+from common.store.keys import Keys
+from common.store.limits import limits_of
+from common.store.tasks import TaskStore
+from common.transports.redis.client import connect
+from stage5_ops.access.tokens import operations
+from stage5_ops.access.tokens.documents import PublicToken
+from stage5_ops.access.tokens.places import STORE_COLUMNS
+
+
+class RedisTokens:
+    """The store itself. `guarded`: whether its API is known to require tokens."""
+
+    title, columns = "the store", STORE_COLUMNS
+
+    def __init__(self, service: TaskService, *, guarded: bool) -> None:
+        self._service, self._guarded = service, guarded
+
+    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> PublicToken:
+        return operations.issue(self._service, name, role, days, "cli", jobs=jobs)
+
+    def warning(self) -> str:
+        if self._guarded:
+            return ""
+        return "It is in the store. An API that runs without tokens stays open: set DTS_API_REQUIRE_TOKEN=true for it."
+
+    def read(self) -> tuple[list[PublicToken], list[str]]:
+        return operations.StoreTokens.on(self._service).list_tokens(), []
+
+    def revoke(self, name: str) -> bool:
+        return operations.revoke(self._service, name, "cli")
+
+
+@contextmanager
+def service_of_directory(data: Path) -> Iterator[StoreService]:
+    """Yield the operations on the store of a server's data directory. Raises BadSetting and Unavailable."""
+    # Imported here, because it needs Linux.
+    from stage5_ops.base.data_directory import DataDirectory
+
+    with DataDirectory(data).store() as settings, closing(connect(settings.redis_url)) as redis:
+        store = TaskStore(redis, Keys(settings.namespace), limits_of(settings))
+        yield StoreService(store, IdGenerator(SystemClock()))

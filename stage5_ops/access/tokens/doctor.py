@@ -1,0 +1,28 @@
+"""The check for `dts doctor` of what operators can reach. Internal."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from common.clock import SystemClock
+from common.domain.errors import BadSetting
+from common.domain.ids import IdGenerator
+from common.process.settings import Settings
+from common.service.store_service import StoreService
+from common.store.tasks import TaskStore
+from dts_tools.doctor.verdicts import CheckResult, warn
+from stage5_ops.access.exposure import find_exposure
+
+SECTION = "operators"
+
+
+def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
+    """Yield a warning if their tasks can read secrets or become admin; otherwise nothing."""
+    service, roles = StoreService(store, IdGenerator(SystemClock())), set()
+    if settings.api_tokens or settings.oidc_config:
+        from stage4_api.api.access import create_access_control
+
+        # The check of the login reports a wrong login file.
+        with suppress(BadSetting):
+            roles = create_access_control(service, settings, SystemClock(), lambda *_: None).configured_roles()
+    if found := find_exposure(service, roles):
+        yield warn("untrusted tasks", found.problem, found.advice)

@@ -1,0 +1,37 @@
+"""The JSON objects that the operations on tokens return. Internal; routes.py has the released models for REST."""
+
+from typing import NotRequired, TypedDict
+
+
+class TokenRecord(TypedDict):
+    """A token as it is stored, with the hash of its secret. Texts that it lacks are empty."""
+
+    name: str
+    role: str
+    digest: str
+    until: str
+    createdAt: str
+    createdBy: str
+    jobs: list[str]
+
+
+class PublicToken(TypedDict):
+    """A token for users. A list has `lastUsedAt` and `expired`, and a new one has its secret as `token`."""
+
+    name: str
+    role: str | None
+    until: str | None
+    createdAt: str | None
+    createdBy: str | None
+    jobs: list[str] | None
+    lastUsedAt: NotRequired[str | None]
+    expired: NotRequired[bool]
+    token: NotRequired[str]
+    warning: NotRequired[str]
+
+
+class TokenCreation(TypedDict):
+    """The Answer of the store, and the token if it exists now."""
+
+    answer: str
+    token: PublicToken | None

@@ -1,0 +1,28 @@
+"""The Redis keys of tokens."""
+
+from common.store.keys import Keys
+
+KEYS = {
+    "tokens": ("hash", "name of a token → JSON with its role, its last day and the hash of its secret"),
+    "tokens:used": ("hash", "name of a token → when it was last used"),
+    "tokens:revoked:<id>": (
+        "string",
+        "the hash of a revoked token, so that a late call can't create it again; expires",
+    ),
+    "tokens:logout:<id>": ("string", "a session of the console whose user has logged out; expires"),
+}
+"""The type and content of each key, for `dts doctor` and the documentation."""
+
+
+class TokenKeys:
+    """Builds these keys in the namespace of `keys`. Thread-safe."""
+
+    def __init__(self, keys: Keys) -> None:
+        self.tokens = f"{keys.namespace}tokens"
+        self.used = f"{keys.namespace}tokens:used"
+
+    def revoked(self, digest: str) -> str:
+        return f"{self.tokens}:revoked:{digest}"
+
+    def logout(self, session: str) -> str:
+        return f"{self.tokens}:logout:{session}"

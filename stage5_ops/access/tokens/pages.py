@@ -1,0 +1,88 @@
+"""Tokens in the console: create, list and revoke them."""
+
+import re
+from collections.abc import Mapping
+
+from flask import Response, request
+
+from common.domain.stage5.job_patterns import MAX_PATTERNS, PATTERN
+from common.domain.status import Answer
+from common.process.tokens import NAME, Role
+from common.service.operations import role_of
+from stage5_ops.access.exposure import exposure_warning
+from stage5_ops.access.tokens.operations import StoreTokens, TokenRefused, issue, revoke
+from stage5_ops.access.tokens.store import MAX_DAYS
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+
+
+def show_tokens(visit: PageRequest) -> Response:
+    """Show the tokens, and a form for a new one."""
+    return _page(visit, 200, {"name": "", "role": Role.OPERATOR, "days": "", "jobs": ""}, "")
+
+
+def create_token(visit: PageRequest) -> Response:
+    """Create a token. Its secret is only in this response: never in a redirect, a cookie or a cache."""
+    form = {field: request.form.get(field, "").strip()[:200] for field in ("name", "role", "days")}
+    form["jobs"] = request.form.get("jobs", "").strip()
+    if visit.console.access.open:
+        return _page(visit, 409, form, "")
+    if wrong := _why_invalid(form):
+        return _page(visit, 422, form, wrong)
+    try:
+        days = int(form["days"]) if form["days"] else None
+        created = issue(visit.context.service, form["name"], form["role"], days, visit.by, jobs=_jobs(form))
+    except TokenRefused as error:
+        return _page(visit, 409, form, "tokens.full" if error.answer is Answer.FULL else "tokens.taken")
+    return visit.page("token-created.html", 201, live=False, created=created)
+
+
+def revoke_token(visit: PageRequest) -> Response:
+    """Revoke a token."""
+    name = request.form.get("name", "")[:200]
+    if revoke(visit.context.service, name, visit.by):
+        return visit.then("/tokens", FlashMessage("tokens.revoked", values={"name": name}))
+    return visit.then("/tokens", FlashMessage("tokens.gone", "note", {"name": name}))
+
+
+def exposure(visit: PageRequest) -> str:
+    """Return the warning about the tasks of operators; '' if there is none, or the user is not an admin."""
+    access = visit.console.access
+    if access.open or not visit.may(Role.ADMIN):
+        return ""
+    return exposure_warning(visit.context.service, access.configured_roles()).get("warning", "")
+
+
+def _why_invalid(form: Mapping[str, str]) -> str:
+    """Return the id of the text that says what is wrong with the form, or ''."""
+    if not NAME.fullmatch(form["name"]):
+        return "tokens.bad-name"
+    if form["role"] not in list(Role):
+        return "tokens.bad-role"
+    if form["days"] and not (form["days"].isdecimal() and 1 <= int(form["days"]) <= MAX_DAYS):
+        return "tokens.bad-days"
+    jobs = _jobs(form)
+    if bool(jobs) != (form["role"] == Role.RUNNER):
+        return "tokens.not-runner" if jobs else "tokens.no-jobs"
+    if len(jobs) > MAX_PATTERNS or not all(map(PATTERN.fullmatch, jobs)):
+        return "tokens.bad-jobs"
+    return ""
+
+
+def _jobs(form: Mapping[str, str]) -> list[str]:
+    # Chinese keyboards have commas of their own.
+    return re.findall(r"[^\s,\uff0c\u3001]+", form["jobs"])
+
+
+def _page(visit: PageRequest, status: int, form: Mapping[str, str], wrong: str) -> Response:
+    tokens = StoreTokens.on(visit.context.service).list_tokens()
+    # Not live: open pages share one rendering, but this one marks the token of its own session.
+    limits = {"max_days": MAX_DAYS, "max_jobs": MAX_PATTERNS}
+    return visit.page("tokens.html", status, live=False, tokens=tokens, form=form, wrong=wrong, limits=limits)
+
+
+TEMPLATE_GLOBALS = {"exposure": exposure}
+PAGES = [
+    PageRoute("GET", "/tokens", role_of(StoreTokens.list_tokens), show_tokens, menu="tokens", menu_group="access"),
+    PageRoute("POST", "/tokens", role_of(StoreTokens.create_token), create_token),
+    PageRoute("POST", "/tokens/revoke", role_of(StoreTokens.revoke_token), revoke_token),
+]

@@ -1,0 +1,133 @@
+"""Internal: where `dts token` finds tokens: in a file, or through the API. For Redis, see direct.py."""
+
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Protocol
+
+from common.domain.errors import Rejected, Unanswered
+from common.process.tokens import NAME, Role, Token, append_token, new_token, read_tokens, remove_token
+
+if TYPE_CHECKING:
+    from dts_client.http import Http
+
+Row = Mapping[str, Any]
+"""A token, with the fields that its place has."""
+PATH = "/api/v1/tokens"
+FILE_COLUMNS: Mapping[str, str] = {"name": "name", "role": "role", "until": "until"}
+STORE_COLUMNS: Mapping[str, str] = {
+    **FILE_COLUMNS,
+    "lastUsedAt": "last used",
+    "createdAt": "created",
+    "createdBy": "by",
+}
+
+
+class Place(Protocol):
+    """Keeps tokens. All methods raise DtsError."""
+
+    title: str
+    columns: Mapping[str, str]
+    """The fields of listed tokens, and their headings."""
+
+    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Row:
+        """Create a token, and return it with its secret as `token`."""
+
+    def warning(self) -> str:
+        """Return why an API might not accept a new token, or ''."""
+
+    def read(self) -> tuple[Sequence[Row], list[str]]:
+        """Return the tokens, and a message for each invalid line."""
+
+    def revoke(self, name: str) -> bool:
+        """Revoke a token, and return whether it existed."""
+
+
+class FileTokens:
+    """A token file."""
+
+    columns = FILE_COLUMNS
+
+    def __init__(self, path: Path) -> None:
+        self._path, self.title = path, str(path)
+
+    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Row:
+        until = datetime.now(UTC).date() + timedelta(days=days) if days else None
+        secret, token = new_token(name, Role(role), until, jobs)
+        append_token(self._path, token)
+        return _document(token) | {"token": secret}
+
+    def warning(self) -> str:
+        path, found = self._path, self._path.stat()
+        if found.st_uid == 0 and not found.st_mode & 0o044:
+            return f"{path} belongs to root. An API that runs as another user can't read it: chown USER {path}"
+        return ""
+
+    def read(self) -> tuple[Sequence[Row], list[str]]:
+        tokens, complaints = read_tokens(self._path)
+        found = [_document(one) for one in tokens]
+        return found, [f"{self._path}, {complaint}; the line is ignored." for complaint in complaints]
+
+    def revoke(self, name: str) -> bool:
+        return remove_token(self._path, name)
+
+
+class ApiTokens:
+    """The store, through the REST API."""
+
+    title, columns = "the store", STORE_COLUMNS
+
+    def __init__(self, api: "Http") -> None:
+        self._api = api
+
+    def create(self, name: str, role: str, days: int | None, jobs: Sequence[str] = ()) -> Row:
+        try:
+            # Not repeated: a second request would only find the name taken.
+            return self._ask(
+                "POST", {"name": name, "role": role, "days": days} | ({"jobs": list(jobs)} if jobs else {})
+            )
+        except Unanswered as error:
+            # The API's own answer has this advice already.
+            raise error if error.api_code == "UNANSWERED" else Unanswered(f"{error}. {lost_secret(name)}") from None
+
+    def warning(self) -> str:
+        return ""
+
+    def read(self) -> tuple[Sequence[Row], list[str]]:
+        return self._ask("GET")["tokens"], []
+
+    def revoke(self, name: str) -> bool:
+        from dts_client.http import Misdirected, Refused
+
+        try:
+            # Not repeated: a second request would report that there is no such token.
+            return bool(NAME.fullmatch(name) and self._api.ask("DELETE", f"{PATH}/{name}", again=False))
+        except Refused as error:
+            if error.status != 404 or isinstance(error, Misdirected):
+                raise
+        # Raises if the 404 was for the route, because the API is older.
+        self.read()
+        return False
+
+    def _ask(self, method: str, body: dict[str, Any] | None = None) -> Row:
+        from dts_client.http import Refused
+
+        try:
+            return self._api.ask(method, PATH, body, again=method == "GET")
+        except Refused as error:
+            if error.code == "NOT_FOUND":
+                raise Rejected("this API is too old for tokens in the store; upgrade it, or use --file") from error
+            if error.code == "INVALID_BODY" and "jobs" in (body or ()):
+                # The command has checked the body already.
+                raise Rejected(f"this API is too old for the role runner; upgrade it. It says: {error}") from error
+            raise
+
+
+def _document(token: Token) -> dict[str, Any]:
+    until = str(token.until) if token.until else None
+    return {"name": token.name, "role": token.role, "until": until} | ({"jobs": list(token.jobs)} if token.jobs else {})
+
+
+def lost_secret(name: str) -> str:
+    """Return what to do if the answer with a new token was lost."""
+    return f"If the token {name!r} exists now, its secret is lost: revoke it, and create it again"

@@ -1,0 +1,117 @@
+"""Tokens in the REST API: create, list and revoke them."""
+
+from typing import Literal
+
+from pydantic import Field
+
+from common.process.tokens import NAME, jobs_of_role
+from stage4_api.api.operation_routes import plain_route, route_for
+from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, OPEN_API, TOKEN_REFUSED, Problem
+from stage4_api.api.requests import json_body
+from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
+from stage5_ops.access.tokens.operations import StoreTokens, TokenRefused, issue, revoke
+from stage5_ops.access.tokens.store import MAX_DAYS
+
+_NAME = f"^{NAME.pattern}$"
+
+
+class NewToken(ApiModel):
+    """A token to create."""
+
+    name: str = Field(pattern=_NAME, description="who uses it; shown in the audit log")
+    role: Literal["viewer", "operator", "admin", "runner"]
+    jobs: list[str] | None = Field(None, description="for a runner: the ids of its jobs, with * for any text")
+    days: int | None = Field(None, ge=1, le=MAX_DAYS, description="days until it expires; by default never")
+
+
+class TokenFields(ApiModel):
+    """A token, without its secret."""
+
+    name: str
+    role: str | None
+    jobs: list[str] | None = None
+    """The job patterns of a runner; null for other roles."""
+    until: str | None
+    """Its last day, in UTC; null if it never expires."""
+    created_at: str | None
+    created_by: str | None
+
+
+class CreatedToken(TokenFields):
+    """A new token. `token` is its secret, which can't be shown again."""
+
+    token: str
+    warning: str | None = Field(None, description="on which agents an operator can read secrets or become admin")
+
+
+class ListedToken(TokenFields):
+    """A token in the store. `lastUsedAt` can be a minute behind."""
+
+    last_used_at: str | None
+    expired: bool
+
+
+class TokenList(ApiModel):
+    """All tokens in the store, sorted by name."""
+
+    tokens: list[ListedToken]
+
+
+class RevokedToken(ApiModel):
+    """The token that was revoked."""
+
+    name: str
+
+
+def create_token(context: Context, request: Request) -> Reply:
+    """Create a token. Only this answer contains its secret; if the answer is lost, revoke it and create it again."""
+    if not request.token:
+        raise Problem(
+            OPEN_API,
+            "this API requires no token, so a new one would not protect it. Use `dts server`; or run "
+            "`dts token new NAME --role admin --redis-url URL`, and start the API with DTS_API_REQUIRE_TOKEN=true",
+        )
+    wanted: NewToken = request.body
+    try:
+        jobs = jobs_of_role(wanted.role, wanted.jobs or ())
+    except ValueError as error:
+        raise Problem(INVALID_BODY, f"jobs: {error}") from None
+    try:
+        created = issue(context.service, wanted.name, wanted.role, wanted.days, request.by, jobs=jobs)
+    except TokenRefused as error:
+        raise Problem(TOKEN_REFUSED, str(error)) from None
+    return Reply(created, 201, {"Cache-Control": "no-store"})
+
+
+def revoke_token(context: Context, request: Request) -> Reply:
+    """Revoke a token. All APIs refuse it within a second, and its sessions in the console end."""
+    name = request.path["name"]
+    if not revoke(context.service, name, request.by):
+        raise Problem(NOT_FOUND, f"the store has no token named {name!r}; for one in a token file, use --file")
+    return Reply({"name": name})
+
+
+ROUTES = [
+    plain_route(
+        StoreTokens.list_tokens,
+        ResponseSpec("The tokens.", TokenList),
+        lambda found, _: {"tokens": found},
+        tag="tokens",
+    ),
+    route_for(
+        StoreTokens.create_token,
+        create_token,
+        {201: ResponseSpec("The token, with its secret.", CreatedToken)},
+        body=json_body(NewToken),
+        problems=(INVALID_BODY, TOKEN_REFUSED, OPEN_API),
+        tag="tokens",
+    ),
+    route_for(
+        StoreTokens.revoke_token,
+        revoke_token,
+        {200: ResponseSpec("It is revoked.", RevokedToken)},
+        problems=(NOT_FOUND,),
+        ids={"name": (_NAME, "token")},
+        tag="tokens",
+    ),
+]

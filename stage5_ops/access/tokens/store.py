@@ -1,0 +1,138 @@
+"""TokenStore: tokens in Redis. It stores the hash of each secret, never the secret."""
+
+import json
+import re
+import secrets
+from collections.abc import Sequence
+from datetime import date
+from itertools import count
+from typing import Any, cast
+
+from common.clock import SystemClock
+from common.domain.errors import Rejected
+from common.domain.status import Answer
+from common.process.tokens import Role, Token, hash_secret, jobs_of_role
+from common.service.audit import AuditRecorder, audit_entry
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.access.tokens.documents import TokenRecord
+from stage5_ops.access.tokens.keys import TokenKeys
+from stage5_ops.console.sessions import LASTS
+
+SECRET = re.compile(r"dts_st_[A-Za-z0-9_-]{43}")
+"""The form of a stored token's secret. Secrets in token files are shorter, so the API never asks the store for them."""
+MAX_TOKENS = 1000
+"""Each API keeps all tokens in memory, and reads them again while it has requests."""
+MAX_DAYS = 36_500
+CREATED = "token.create"
+"""The verb in the audit log."""
+_REVOKED_FOR = 86_400
+"""For how many seconds the hash of a revoked token is remembered."""
+_CLOCK_ERROR = 3600
+"""By how many seconds the clocks of two APIs may differ."""
+
+
+class TokenStore:
+    """Internal. Thread-safe; raises the errors of TaskStore. Every change can be repeated."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._redis, self._keys = store.redis, TokenKeys(store.keys)
+        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    def records(self) -> list[TokenRecord]:
+        """Return all tokens with their hashes, sorted by name. Writes nothing, so it works when the disk is full."""
+        with redis_errors():
+            stored: dict[Any, Any] = self._redis.hgetall(self._keys.tokens)
+        return [_record(name, text) for name, text in sorted(stored.items())]
+
+    def last_uses(self) -> dict[str, str]:
+        """Return when each token was last used, by name."""
+        with redis_errors():
+            used: dict[Any, Any] = self._redis.hgetall(self._keys.used)
+        return used
+
+    def create(
+        self, name: str, role: Role, digest: str, days: int | None, by: str, *, jobs: Sequence[str] = ()
+    ) -> tuple[Answer, TokenRecord | None]:
+        """Store a token. Returns the answer of create_token.lua, and the record if the token exists now."""
+        arguments = (name, str(role), digest, days or 0, MAX_TOKENS, ",".join(jobs))
+        answer, *stored = self._call("create_token", by, digest, *arguments)
+        return Answer(answer), _record(name, stored[0]) if stored else None
+
+    def revoke(self, name: str, digest: str, by: str) -> Answer:
+        """Delete the token with this name and hash. Returns OK, SAME or NOT_FOUND."""
+        return Answer(self._call("revoke_token", by, digest, name, digest, _REVOKED_FOR))
+
+    def use(self, name: str, digest: str) -> None:
+        """Record that a token was used now."""
+        self._call("use_token", "", digest, name, digest)
+
+    def record_logout(self, session: str) -> None:
+        """Remember a logout for as long as the session's cookie could be valid."""
+        self._scripts.call("log_out", "", [self._keys.logout(session)], [int(LASTS) + _CLOCK_ERROR])
+
+    def has_logged_out(self, session: str) -> bool:
+        with redis_errors():
+            return bool(self._redis.exists(self._keys.logout(session)))
+
+    def _call(self, script: str, by: str, digest: str, *arguments: str | int) -> Any:
+        return self._scripts.call(
+            script, by, [self._keys.tokens, self._keys.used, self._keys.revoked(digest)], arguments
+        )
+
+
+def new_secret() -> str:
+    """Return a secret of 256 random bits for a stored token."""
+    return f"dts_st_{secrets.token_urlsafe(32)}"
+
+
+def create_admin_token(store: TaskStore, secret: str = "") -> str:
+    """Create a token with the role admin, and return its secret. Its name is `admin`, or the first free `admin-N`.
+
+    With a `secret` from `new_secret`, the call can be repeated. Raises Rejected, and the errors of TaskStore.
+    """
+    secret, tokens = secret or new_secret(), TokenStore(store)
+    if not SECRET.fullmatch(secret):
+        raise Rejected("the admin token is damaged; create another one: dts token new NAME --role admin --data DIR")
+    for number in count(1):
+        name = "admin" if number == 1 else f"admin-{number}"
+        answer, _ = tokens.create(name, Role.ADMIN, hash_secret(secret), None, "server")
+        if answer is not Answer.CONFLICT:
+            break
+    if answer not in (Answer.OK, Answer.SAME):
+        raise Rejected(why_refused(answer, name))
+    if answer is Answer.OK:
+        AuditRecorder(store, SystemClock()).record([audit_entry(CREATED, [name], "server")])
+    return secret
+
+
+def why_refused(answer: Answer, name: str) -> str:
+    """Return the message for an answer of `TokenStore.create` other than OK and SAME."""
+    if answer is Answer.FULL:
+        return f"the store has {MAX_TOKENS} tokens, which is the limit; revoke those that are no longer used"
+    if answer is Answer.TERMINAL:
+        return f"the token {name!r} was revoked in the meantime; create a new one"
+    return f"a token named {name!r} exists already; choose another name, or revoke it first: dts token revoke {name}"
+
+
+def token_of(record: TokenRecord) -> Token | None:
+    """Return the token of a record, or None if the record is damaged or has a role of a later version."""
+    try:
+        until = date.fromisoformat(record["until"]) if record["until"] else None
+        # A task-manager of 0.3.0 leaves out the jobs. A runner's token is then invalid.
+        jobs = jobs_of_role(record["role"], record.get("jobs") or ())
+        return Token(record["name"], Role(record["role"]), record["digest"], until, stored=True, jobs=jobs)
+    except ValueError:
+        return None
+
+
+def _record(name: str, text: str) -> TokenRecord:
+    """A damaged entry has empty fields. It gives no access, but it is listed and can be revoked."""
+    try:
+        stored = dict(json.loads(text))
+    except (ValueError, TypeError):
+        stored = {}
+    fields = ("role", "digest", "until", "createdAt", "createdBy", "jobs")
+    texts = {field: value if isinstance(value := stored.get(field), str) else "" for field in fields}
+    return cast(TokenRecord, {"name": name, **texts, "jobs": texts["jobs"].split(",") if texts["jobs"] else []})

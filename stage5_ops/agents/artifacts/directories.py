@@ -1,0 +1,74 @@
+"""Internal. ArtifactDirectories: an empty $TASK_ARTIFACTS for each attempt."""
+
+import os
+import tempfile
+import time
+from collections import defaultdict
+from pathlib import Path
+from typing import NamedTuple
+
+from common.executors.directory import FREE, remove_directory
+from stage5_ops.agents.secrets.files import Owner
+
+
+class Directory(NamedTuple):
+    """A directory, and how it looked when it was new."""
+
+    path: str
+    owner: Owner | None
+    new: tuple[int, ...]
+
+    def untouched(self) -> bool:
+        """Return whether nothing was put into it, and nothing about it was changed."""
+        return _appearance(self.path) == self.new
+
+    def remove(self) -> None:
+        """Delete it, or the link or file that a task has put in its place."""
+        try:
+            os.unlink(self.path)  # noqa: PTH108
+        except OSError:
+            remove_directory(self.path)
+
+
+class ArtifactDirectories:
+    """Most tasks leave no files. Their directory goes to the next task of the same user, which costs two `lstat`.
+
+    Thread-safe.
+    """
+
+    def __init__(self, work_dir: Path) -> None:
+        self._work_dir = work_dir.absolute()
+        self._free: defaultdict[Owner | None, list[Directory]] = defaultdict(list)
+
+    def take(self, owner: Owner | None) -> Directory:
+        """Return an empty directory that only this user can enter; None is the agent's. Raises OSError."""
+        while True:
+            try:
+                directory = self._free[owner].pop()
+            except IndexError:
+                return self._make(owner)
+            if directory.untouched():
+                return directory
+            directory.remove()
+
+    def give_back(self, directory: Directory) -> None:
+        """Keep an untouched directory. Call it only if no process of its attempt is left."""
+        self._free[directory.owner].append(directory)
+
+    def _make(self, owner: Owner | None) -> Directory:
+        self._work_dir.mkdir(0o700, parents=True, exist_ok=True)
+        path = tempfile.mkdtemp(prefix=f"{FREE}artifacts.", dir=self._work_dir)
+        # The clock of file systems is coarse. With an earlier time, even an immediate change is visible.
+        earlier = time.time_ns() - 10**10
+        os.utime(path, ns=(earlier, earlier))
+        if owner:
+            os.lchown(path, *owner)
+        return Directory(path, owner, _appearance(path))
+
+
+def _appearance(path: str) -> tuple[int, ...]:
+    try:
+        seen = os.lstat(path)
+    except OSError:
+        return ()
+    return seen.st_ino, seen.st_mode, seen.st_uid, seen.st_gid, seen.st_mtime_ns, seen.st_ctime_ns

@@ -1,0 +1,85 @@
+"""Internal. ArtifactsExecutor: gives a task $TASK_ARTIFACTS, and moves what it leaves there to the spool."""
+
+import os
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from common.contracts import Cancellation, Executor, Output
+from common.domain.result import Result
+from common.domain.stage5.run_warnings import ARTIFACT_DROPPED
+from common.domain.task import Task
+from common.executors.failures import machine_failure
+from common.executors.needs import with_warning
+from stage5_ops.agents.artifacts.collector import Collector
+from stage5_ops.agents.artifacts.directories import ArtifactDirectories, Directory
+from stage5_ops.agents.artifacts.server import KnownLimits
+from stage5_ops.agents.artifacts.spool import ArtifactSpool
+from stage5_ops.agents.secrets.files import Owner
+from stage5_ops.agents.secrets.leaks import LeakFinder
+from stage5_ops.base.agent_api.artifact_protocol import ListRequest, not_kept
+
+VARIABLE = "TASK_ARTIFACTS"
+
+
+def _is_closed(result: Result, task: Task) -> bool:
+    """Return whether no process of the attempt can have its directory or files open."""
+    # A task may have sent them to another sandbox.
+    return bool(result.proof and result.proof.certain) and not task.spec.sandbox
+
+
+@dataclass(frozen=True, slots=True)
+class ArtifactsExecutor:
+    """Wraps the executor of one type, which finds the variable in the `env` of a copy of the task. Thread-safe."""
+
+    executor: Executor
+    owner_of: Callable[[Task], Owner | None]
+    directories: ArtifactDirectories
+    spool: ArtifactSpool
+    limits: KnownLimits
+
+    def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        if not self.limits.keeps_files():
+            return self.executor.run(task, cancelled, output)
+        try:
+            directory = self.directories.take(self.owner_of(task))
+        except OSError as error:
+            return machine_failure(error)
+        spec = task.spec.model_copy(update={"env": {**task.spec.env, VARIABLE: directory.path}})
+        paths = task.paths.writing(directory.path) if spec.sandbox else task.paths
+        reusable = False
+        try:
+            result = self.executor.run(replace(task, spec=spec, paths=paths), cancelled, output)
+            if not isinstance(result, Result):
+                # The runner reports that.
+                return result  # type: ignore[unreachable]
+            if not directory.untouched():
+                return self._with_files(result, task, directory)
+            reusable = _is_closed(result, task)
+            return result
+        finally:
+            if reusable:
+                self.directories.give_back(directory)
+            else:
+                directory.remove()
+
+    def _with_files(self, result: Result, task: Task, directory: Directory) -> Result:
+        limits = self.limits.current()
+        if not limits.files:
+            return _dropped(result, f"${VARIABLE} was not kept: the server has no archive")
+        uid = directory.owner[0] if directory.owner else os.geteuid()
+        leaks = LeakFinder(task.secret_values)
+        try:
+            with self.spool.writing() as writer:
+                found = Collector(writer, limits, uid, leaks, may_move=_is_closed(result, task)).collect(directory.path)
+                if not (found.files or found.skipped):
+                    return result
+                writer.finish(ListRequest(task_id=task.task_id, attempt=task.attempt, boot=task.boot, **dict(found)))
+        except OSError as error:
+            why = f"the agent can't write to its spool: {error.strerror}"
+            return _dropped(result, f"${VARIABLE} was not kept: {why}")
+        return _dropped(leaks.warn(replace(result, has_artifacts=True)), not_kept(found))
+
+
+def _dropped(result: Result, message: str) -> Result:
+    """The error has the message too, because a failed attempt keeps no warnings."""
+    return with_warning(result, [message]).warn(ARTIFACT_DROPPED, message) if message else result

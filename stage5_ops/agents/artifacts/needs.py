@@ -1,0 +1,140 @@
+"""Internal. NeededArtifacts: downloads the files of needed tasks to $TASK_NEEDS/NAME/artifacts/."""
+
+import hashlib
+import select
+from base64 import b64decode
+from pathlib import Path
+
+from common.clock import Clock
+from common.contracts import Cancellation
+from common.domain.errors import Rejected, Unavailable
+from common.domain.task import Task
+from stage5_ops.agents.artifacts.server import KnownLimits, Server
+from stage5_ops.base.agent_api import artifact_protocol as protocol
+from stage5_ops.base.agent_api.artifact_protocol import REASONS, File, NeededFiles, NeededListAnswer, Own
+from stage5_ops.base.agent_api.protocol import A, Call, Q, Refused
+
+FOLDER, MISSING = "artifacts", "artifactsMissing"
+FIRST_PAUSE, LONGEST_PAUSE = 0.05, 1.0
+RECONNECT = 30.0
+"""After an outage of the server, an upload looks abandoned until its agent is back. Seconds to wait for that."""
+
+
+class _CancelledError(Exception):
+    """The attempt was cancelled while it waited."""
+
+
+class NeededArtifacts:
+    """See ExecutorContext.needed_files. Thread-safe."""
+
+    def __init__(self, server: Server, limits: KnownLimits, clock: Clock) -> None:
+        self._server, self._limits, self._clock = server, limits, clock
+
+    def __call__(self, task: Task, directory: Path, cancelled: Cancellation) -> list[str]:
+        if cancelled.is_set() or not self._limits.keeps_files():
+            return []
+        # The same for all needed tasks, so that `cp -r "$TASK_NEEDS/NAME/artifacts/." .` works without files too.
+        for needed in directory.iterdir():
+            (needed / FOLDER).mkdir()
+        own = Own(task_id=task.task_id, attempt=task.attempt, boot=task.boot)
+        try:
+            return _Download(self._server, own, cancelled, self._clock).into(directory)
+        except _CancelledError:
+            return []
+
+
+class _Download:
+    """While the server or its archive is away, it waits."""
+
+    def __init__(self, server: Server, own: Own, cancelled: Cancellation, clock: Clock) -> None:
+        self._server, self._own, self._cancelled, self._clock = server, own, cancelled, clock
+        self._pause, self._answering_since = FIRST_PAUSE, clock.monotonic()
+
+    def into(self, directory: Path) -> list[str]:
+        warnings, there = [], {one.name for one in directory.iterdir()}
+        for need in self._ask(protocol.NEEDS, self._own).needs:
+            if need.name in there and (missing := self._fetch(need, directory / need.name / FOLDER)):
+                (directory / need.name / MISSING).write_text("".join(f"{line}\n" for line in missing), "utf-8")
+                more = f" (and {len(missing) - 1:,} more)" if len(missing) > 1 else ""
+                warnings.append(f"$TASK_NEEDS/{need.name}/{FOLDER} is incomplete: {missing[0][:400]}{more}")
+        return warnings
+
+    def _fetch(self, need: NeededFiles, folder: Path) -> list[str]:
+        """Write the files of one task. Returns a line for each that is missing."""
+        request = protocol.NeededListRequest(**dict(self._own), need=need.task_id, need_attempt=need.attempt)
+        listed = self._wait_for(request)
+        if listed.state == "missing":
+            return ["the list of its files is damaged or missing in the archive"]
+        gone = f"its agent has sent nothing for {listed.wait:g} s"
+        missing = [f"no file reached dts: {gone}"] if listed.state == "lost" and not listed.files else []
+        stream, end = _Stream(self, request), 0
+        for file in listed.files:
+            end += file.size
+            if end > listed.stored:
+                missing.append(f"{file.path} did not reach dts: {gone}")
+            elif not _write(file, stream, folder):
+                missing.append(f"{file.path} is damaged or missing in the archive")
+        missing += [f"{one.path} was not kept: {REASONS[one.reason]}" for one in listed.skipped]
+        return missing + ([f"{listed.more_skipped:,} more were not kept"] if listed.more_skipped else [])
+
+    def _wait_for(self, request: protocol.NeededListRequest) -> NeededListAnswer:
+        while True:
+            listed = self._ask(protocol.NEEDED_LIST, request)
+            settled = self._clock.monotonic() - self._answering_since >= min(RECONNECT, listed.wait)
+            if listed.state in ("complete", "missing") or (listed.state == "lost" and settled):
+                return listed
+            self._rest()
+
+    def piece(self, request: protocol.NeededListRequest, offset: int) -> bytes:
+        asked = protocol.NeededPieceRequest(**dict(request), offset=offset)
+        return b64decode(self._ask(protocol.NEEDED_PIECE, asked).data_base64)
+
+    def _ask(self, call: Call[Q, A], request: Q) -> A:
+        while not self._cancelled.is_set():
+            try:
+                return self._server.call(call, request)
+            except (Unavailable, Rejected) as error:
+                if isinstance(error, Refused) and error.code != "NOT_YOURS":
+                    raise
+                # If the attempt is not ours any more, it is cancelled soon.
+                self._rest()
+                self._answering_since = self._clock.monotonic()
+        raise _CancelledError
+
+    def _rest(self) -> None:
+        poll = select.poll()
+        poll.register(self._cancelled.fileno(), select.POLLIN)
+        poll.poll(self._pause * 1000)
+        self._pause = min(LONGEST_PAUSE, 1.5 * self._pause)
+
+
+class _Stream:
+    """Reads the joined files of one task from the beginning."""
+
+    def __init__(self, download: _Download, request: protocol.NeededListRequest) -> None:
+        self._download, self._request = download, request
+        self._offset, self._buffer = 0, memoryview(b"")
+
+    def read(self, most: int) -> memoryview:
+        """Return the next bytes. If the archive has lost them, it returns none and skips `most` bytes."""
+        if not self._buffer:
+            self._buffer = memoryview(self._download.piece(self._request, self._offset))
+        data, self._buffer = self._buffer[:most], self._buffer[most:]
+        self._offset += len(data) or most
+        return data
+
+
+def _write(file: File, stream: _Stream, folder: Path) -> bool:
+    """Write the next file of the stream. If it is not whole, delete it and return False."""
+    # Its path was validated, and only the agent can enter the folder yet.
+    target, digest, left = folder / file.path, hashlib.sha256(), file.size
+    target.parent.mkdir(parents=True, exist_ok=True)
+    target.touch(0o777 if file.executable else 0o666, exist_ok=False)
+    with target.open("wb") as written:
+        while left and (data := stream.read(left)):
+            left -= written.write(data)
+            digest.update(data)
+    if left or digest.hexdigest() != file.sha256:
+        target.unlink()
+        return False
+    return True

@@ -1,0 +1,79 @@
+"""DependenciesExecutor: runs a script in the environment that its header asks for. Internal."""
+
+import threading
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+
+from common.contracts import Cancellation, Executor, Output
+from common.domain.result import Reason, Result, failure, stopped_result
+from common.domain.script_header import read_header
+from common.domain.task import Task
+from common.executors.context import ExecutorContext
+from common.executors.failures import machine_failure
+from common.executors.python_script import VIRTUAL_ENV
+from stage5_ops.agents.dependencies.builder import Builder
+from stage5_ops.agents.dependencies.environments import Environments
+from stage5_ops.agents.dependencies.steps import BuildFailed, BuildSteps, HeldOutput
+
+
+class DependenciesExecutor:
+    """Wraps the executor of scripts, which finds the environment in the `env` of a copy of the task. Thread-safe.
+
+    `context_of` returns the context of a task's user, or None if `scripts` will refuse that user.
+    """
+
+    def __init__(
+        self,
+        scripts: Executor,
+        context_of: Callable[[Task], ExecutorContext | None],
+        uv: str,
+        root: Path,
+        *,
+        python_is_set: bool,
+    ) -> None:
+        self._scripts, self._context_of = scripts, context_of
+        self._uv, self._root, self._python_is_set = uv, root, python_is_set
+        self._builders: dict[tuple[int | None, str], Builder] = {}
+        self._lock = threading.Lock()
+
+    def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        try:
+            spec, context = task.spec, self._context_of(task)
+        except OSError as error:
+            return machine_failure(error)
+        if context is None:
+            return self._scripts.run(task, cancelled, output)
+        try:
+            header = read_header(str(spec.content))
+        except ValueError as error:
+            return failure(Reason.SPAWN_ERROR, f"dependencies: {error}")
+        builder, steps, held = self._builder(task, context), BuildSteps(task, context, cancelled), HeldOutput()
+        with ExitStack() as in_use:
+            try:
+                # Later tasks of a workflow read this output, so it must not depend on who builds the environment.
+                venv = in_use.enter_context(builder.environment(header, steps, held if task.workflow else output))
+                time_left = steps.time_left()
+            except (BuildFailed, OSError) as error:
+                if held.data:
+                    output.write(held.data)
+                return error.result if isinstance(error, BuildFailed) else machine_failure(error)
+            env = {**spec.env, VIRTUAL_ENV: str(venv), "PATH": f"{venv}/bin:{spec.env.get('PATH', builder.path)}"}
+            paths = task.paths.reading(str(venv), *builder.pythons)
+            given = replace(task, spec=spec.model_copy(update={"env": env, "timeout": time_left}), paths=paths)
+            result = self._scripts.run(given, cancelled, output)
+        if result.reason is Reason.TIMEOUT:
+            rest, whole = (stopped_result(Reason.TIMEOUT, None, one).error for one in (time_left, spec.timeout))
+            return replace(result, error=result.error.replace(rest, whole))
+        return result
+
+    def _builder(self, task: Task, context: ExecutorContext) -> Builder:
+        # A build runs the code of packages, which can change the cache for all later builds.
+        suffix = ("-sandbox" if task.trust.trusted else "-untrusted") if context.sandbox else ""
+        key = (context.user.uid if context.user else None, suffix)
+        with self._lock:
+            if key not in self._builders:
+                environments = Environments(self._root, context.user, suffix)
+                self._builders[key] = Builder(context, self._uv, environments, python_is_set=self._python_is_set)
+            return self._builders[key]

@@ -1,0 +1,232 @@
+"""`dts agent token`, `tokens`, `revoke-token` and `revoke`: decide which machines may run tasks."""
+
+import os
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from math import ceil, isfinite
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+from click.core import ParameterSource
+
+from common.domain.errors import NotAllowed, Unavailable
+from dts_tools.cli.context_keys import API_URL
+from dts_tools.cli.errors import NotFound, Refused, Unreachable
+from dts_tools.cli.options import SECONDS, PairType, json_option, tasks_option
+from dts_tools.output.console import print_json, print_note, print_table
+from stage5_ops.base.data_option import data_option, default_path
+
+if TYPE_CHECKING:
+    from stage5_ops.agents.enrollment.places import ApiPlace, StorePlace
+
+_ACCESS = "Log in with an admin token: `dts login URL`. Or run this on the server, with --data DIR"
+_WARNINGS = {
+    "loopback": (
+        "Only this machine can join at {url}. For other machines, start the server with "
+        "`dts server --listen 0.0.0.0:8443 --name HOST`, and create another token; or name its proxy with --url."
+    ),
+    "plain": "Agents don't join over plain HTTP. Replace {url} by the https:// address of your proxy, or use --url.",
+}
+
+
+def _place_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add --json, and the options for `_open`."""
+    return tasks_option(data_option(json_option(command)))
+
+
+def _url(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
+    from stage5_ops.agents.enrollment.join_command import url_problem
+
+    if value is not None and url_problem(value) == "invalid":
+        raise click.BadParameter("it is not an address like https://dts.example.com:8443.", ctx, param)
+    return value and value.rstrip("/")
+
+
+@click.command(short_help="Print the command that joins a machine.")
+@click.option("--label", "labels", type=PairType(), multiple=True, help="A label for the agent. Can be repeated.")
+@click.option("--expires", type=SECONDS, default="1h", show_default=True, help="How long the token is valid.")
+@click.option("--uses", type=int, default=1, show_default=True, help="How many machines can join with it.")
+@click.option("--reuse", metavar="ID", default="", help="Take the name of a revoked agent, or a stopped direct one.")
+@click.option("--no-labels", is_flag=True, help="With --reuse: don't take the labels of the revoked agent.")
+@click.option("--url", callback=_url, help="The server's address for the machine.  [default: that of your login]")
+@click.option("--no-fingerprint", is_flag=True, help="Leave out the server's CA, because a proxy has another one.")
+@_place_options
+def token(
+    labels: Sequence[tuple[str, str]], url: str | None, no_fingerprint: bool, as_json: bool, **options: Any
+) -> None:
+    """Create a join token, and print the command to run on the new machine. The token can't be shown again.
+
+    It needs the role admin at the API, or access to the data directory of `dts server` (--data), or to Redis.
+
+    \b
+    Examples:
+      dts agent token --label role=db
+      dts agent token --uses 50 --expires 1d --json
+      dts agent token --reuse db1 --url https://dts.example.com
+
+    \b
+    Exit codes: 0 created · 2 wrong usage · 4 not allowed · 5 no server
+    """
+    from stage5_ops.agents.enrollment.join_command import choose_url, join_command, url_problem
+    from stage5_ops.agents.enrollment.token_format import JoinToken
+
+    terms = {name: options.pop(name) for name in ("expires", "uses", "reuse")}
+    _check(dict(labels), **terms)
+    no_labels = options.pop("no_labels")
+    if no_labels and (labels or not terms["reuse"]):
+        raise click.UsageError("--no-labels needs --reuse, and can't be combined with --label.")
+    with _open(**options) as place:
+        created = place.create_join_token(dict(labels) if labels or no_labels else None, **terms)
+    url = url or choose_url(place.url, created["url"] or "")
+    text = JoinToken.parse(created["token"]).secret if no_fingerprint else created["token"]
+    command = join_command(url or "URL", text, created["reuse"])
+    if as_json:
+        print_json(created | {"token": text, "url": url or None, "command": command})
+    else:
+        click.echo(command)
+        where = "the new machine" if created["uses"] == 1 else f"up to {created['uses']} machines"
+        print_note(f"Run this on {where} before {created['expiresAt'][:16].replace('T', ' ')} UTC.")
+        if created["reuse"] and not (labels or no_labels):
+            print_note(f"Its labels will be: {_pairs(created['labels']) or 'none'}. Choose others with --label.")
+    if not url:
+        print_note("Replace URL by the https:// address of the API, or use --url.")
+    elif problem := url_problem(url):
+        print_note(_WARNINGS[problem].format(url=url))
+
+
+def _check(labels: Mapping[str, str], expires: float, uses: int, reuse: str) -> None:
+    from pydantic import ValidationError
+
+    from common.domain.names import error_message
+    from stage5_ops.agents.enrollment.models import MAX_SECONDS, NewJoinToken
+
+    if not (isfinite(expires) and 0 < expires <= MAX_SECONDS):
+        raise click.BadParameter(f"it must be between 1s and {MAX_SECONDS // 86_400}d.", param_hint="--expires")
+    try:
+        NewJoinToken(labels=dict(labels), seconds=ceil(expires), uses=uses, reuse=reuse or None)
+    except ValidationError as error:
+        first = error.errors()[0]
+        field, *name = first["loc"][:2] or ("uses",)
+        hint = " ".join(["--label" if field == "labels" else f"--{field}", *map(repr, name)])
+        raise click.BadParameter(f"{error_message(first)}.", param_hint=hint) from None
+
+
+@click.command(short_help="List the join tokens.")
+@_place_options
+def tokens(as_json: bool, **where: Any) -> None:
+    """List the join tokens, without their secrets, until a day after they have expired. In a pipe the columns are: id,
+    state, used, expires, labels, reuses, created by.
+
+    \b
+    Example:
+      dts agent tokens
+
+    \b
+    Exit codes: 0 listed · 4 not allowed · 5 no server
+    """
+    with _open(**where) as place:
+        found = place.join_tokens()
+    if as_json:
+        print_json({"joinTokens": found})
+    else:
+        print_table(("id", "state", "used", "expires", "labels", "reuses", "by"), map(_row, found))
+
+
+def _pairs(labels: Mapping[str, str]) -> str:
+    return ",".join(f"{name}={value}" for name, value in labels.items())
+
+
+def _row(one: Mapping[str, Any]) -> Sequence[str]:
+    labels = _pairs(one["labels"])
+    used = f"{one['used']}/{one['uses']}"
+    return one["tokenId"], one["state"], used, one["expiresAt"], labels, one["reuse"] or "", one["createdBy"]
+
+
+@click.command("revoke-token", short_help="Revoke a join token.")
+@click.argument("token_id", metavar="ID")
+@_place_options
+def revoke_token(token_id: str, as_json: bool, **where: Any) -> None:
+    """Revoke the join token with this ID from `dts agent tokens`. Agents that have joined with it stay.
+
+    \b
+    Example:
+      dts agent revoke-token 3f2a9c41d07b
+
+    \b
+    Exit codes: 0 revoked · 3 there is no such token · 4 not allowed · 5 no server
+    """
+    from stage5_ops.agents.enrollment.token_format import ID_LENGTH, JoinToken
+
+    if token_id.startswith("dts_join_"):
+        # The secret itself must not become part of a URL.
+        token_id = JoinToken.parse(token_id).digest[:ID_LENGTH]
+    with _open(**where) as place:
+        if not (token_id.isalnum() and place.revoke_join_token(token_id)):
+            raise NotFound("there is no join token with this id; `dts agent tokens` lists them")
+    if as_json:
+        print_json({"tokenId": token_id})
+    else:
+        click.echo(f"{token_id}\trevoked")
+
+
+@click.command(short_help="End the access of a joined agent.")
+@click.argument("agent", metavar="ID")
+@_place_options
+def revoke(agent: str, as_json: bool, **where: Any) -> None:
+    """Revoke a joined agent. The server refuses its requests at once, and gives it no more tasks. Its running tasks
+    start elsewhere after its lease has ended. This can't be undone; to stop an agent for a while, drain it.
+
+    \b
+    Example:
+      dts agent revoke db1
+
+    \b
+    Exit codes: 0 revoked · 3 no agent has joined with this name · 4 not allowed · 5 no server
+    """
+    from stage5_ops.agents.enrollment.models import AGENT_ID
+
+    with _open(**where) as place:
+        if not (re.fullmatch(AGENT_ID, agent) and place.revoke_agent(agent)):
+            raise NotFound(
+                f"no agent has joined as {agent!r}; `dts agent list` shows the names. A direct agent can't be revoked: "
+                "stop it, and change the password of Redis"
+            )
+    if as_json:
+        print_json({"agent": agent})
+    else:
+        click.echo(f"{agent}\trevoked")
+        print_note(f"To join a machine with this name and its labels again: dts agent token --reuse {agent}")
+
+
+SUBCOMMANDS = {"agent": [token, tokens, revoke_token, revoke]}
+
+
+@contextmanager
+def _open(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace | StorePlace"]:
+    """Yield the server of the options, the settings or the login; else that of the default data directory."""
+    from common.domain.tracing import called_by
+    from dts_tools.cli.connection import current_caller, open_connection
+    from stage5_ops.agents.enrollment.places import ApiPlace, StorePlace
+
+    ctx = click.get_current_context()
+    if data and (ctx.meta.get(API_URL) or ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE):
+        raise click.UsageError("--data, --api-url and --redis-url name different servers; keep one.", ctx)
+    with ExitStack() as stack:
+        try:
+            found = None if data else stack.enter_context(open_connection(ctx, redis_url))
+        except Unavailable as error:
+            if not (hasattr(os, "geteuid") and os.access(default_path(), os.R_OK)):
+                raise Unreachable(f"no server is set. {_ACCESS}") from error
+            found = None
+        try:
+            if found:
+                yield ApiPlace(found.api) if found.api else StorePlace(found.service)
+            else:
+                from stage5_ops.access.tokens.direct import service_of_directory
+
+                with service_of_directory(data or default_path()) as service, called_by(current_caller()):
+                    yield StorePlace(service)
+        except NotAllowed as error:
+            raise Refused(f"{error}. {_ACCESS}") from error

@@ -1,0 +1,53 @@
+"""The JSON objects that the operations of enrollment return. Internal; routes.py has the released models for REST."""
+
+from typing import NotRequired, TypedDict
+
+
+class ListedJoinToken(TypedDict):
+    """A join token, without its secret."""
+
+    tokenId: str
+    state: str
+    labels: dict[str, str]
+    reuse: str | None
+    uses: int
+    used: int
+    expiresAt: str
+    createdAt: str
+    createdBy: str
+
+
+class IssuedJoinToken(ListedJoinToken):
+    """A new join token with its text, and the server's address."""
+
+    token: str
+    url: str | None
+
+
+class JoinTokenCreation(TypedDict):
+    """The Answer of the store, the token if it exists now, and what JoinTokens.server returns."""
+
+    answer: str
+    token: ListedJoinToken | None
+    server: dict[str, str]
+
+
+class JoinResult(TypedDict):
+    """The answer of join.lua and, if the credential has joined, its identity."""
+
+    answer: str
+    agent: NotRequired[str]
+    labels: NotRequired[dict[str, str]]
+    tokenId: NotRequired[str]
+
+
+class EnrolledAgent(TypedDict):
+    """An agent that has joined. `local` is true for the agent of a `dts server`."""
+
+    agent: str
+    labels: dict[str, str]
+    joinedAt: str
+    revokedAt: str | None
+    local: bool
+    sharesUser: NotRequired[bool]
+    """Whether it is local, and its tasks run as the user of that server."""

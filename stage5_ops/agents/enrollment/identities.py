@@ -1,0 +1,93 @@
+"""Identities: which credential belongs to which joined agent. The store has only hashes of credentials. Internal."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from redis import Redis
+
+from common.domain.errors import Rejected
+from common.domain.status import Answer
+from common.store.keys import Keys
+from common.store.scripts import Scripts
+from common.transports.redis.client import redis_errors
+from stage5_ops.access.secrets.keys import SecretKeys
+from stage5_ops.agents.enrollment.keys import EnrollmentKeys
+from stage5_ops.agents.enrollment.token_format import ID_LENGTH
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """A joined agent, as the server knows it."""
+
+    agent: str
+    labels: Mapping[str, str] = field(default_factory=dict)
+    revoked: bool = False
+    joined_at: str = ""
+    revoked_at: str = ""
+    token: str = ""
+    """The id of its join token; '' for the local agent of a server."""
+    shares_user: bool = False
+    """Whether it is a local agent whose tasks run as the server's user."""
+
+
+class Identities:
+    """Thread-safe; raises Unavailable and Unanswered. Every change can be repeated."""
+
+    def __init__(self, redis: Redis, keys: Keys) -> None:
+        self._redis, self._keys, self._own = redis, keys, EnrollmentKeys(keys)
+        self._scripts = Scripts(redis, keys, f"{__package__}.scripts")
+
+    def whose(self, credential_hash: str) -> Identity | None:
+        """Return the identity for the SHA-256 of a credential, in hexadecimal; also a revoked one. One read."""
+        with redis_errors():
+            return _identity(self._redis.hget(self._own.credentials, credential_hash))
+
+    def all(self) -> list[Identity]:
+        """Return the newest identity of each name, also revoked ones, sorted by name."""
+        with redis_errors():
+            hashes: Any = self._redis.hvals(self._keys.joined_agents)
+            records: Any = self._redis.hmget(self._own.credentials, hashes) if hashes else []
+        return sorted(filter(None, map(_identity, records)), key=lambda one: one.agent)
+
+    def join(self, agent: str, token_hash: str, credential_hash: str) -> tuple[str, Identity | None]:
+        """Enroll an agent with a join token. Returns the answer of join.lua, and the credential's identity."""
+        answer, *record = self._call("join", "", agent, credential_hash, token_hash[:ID_LENGTH], token_hash)
+        return answer, _identity(record[0]) if record else None
+
+    def enroll_local(
+        self, agent: str, labels: Mapping[str, str], credential_hash: str, *, shares_user: bool = False
+    ) -> Identity:
+        """Enroll a server's own agent without a token, or update its labels. A revoked credential stays revoked.
+
+        It replaces an earlier local or direct agent of that name. Raises Rejected if another machine joined with it.
+        """
+        arguments = credential_hash, json.dumps(dict(labels)), "1" if shares_user else ""
+        _, *record = self._call("enroll_local", "server", agent, *arguments)
+        if identity := _identity(record[0]) if record else None:
+            return identity
+        raise Rejected(
+            f"another machine has joined as {agent!r}, the name of this server's agent; set DTS_AGENT to another name"
+        )
+
+    def revoke(self, agent: str, by: str) -> Answer:
+        """Revoke an agent's credential. Returns OK, SAME or NOT_FOUND."""
+        return Answer(self._call("revoke_agent", by, agent))
+
+    def _call(self, script: str, by: str, agent: str, *arguments: str) -> Any:
+        keys, own = self._keys, self._own
+        shared = [keys.joined_agents, own.credentials, own.tokens, keys.known_agents]
+        of_agent = [keys.agent(agent), keys.held_tasks(agent), keys.seen_agents]
+        return self._scripts.call(script, by, [*shared, *of_agent, SecretKeys(keys).secrets], [agent, *arguments])
+
+
+def _identity(record: Any) -> Identity | None:
+    """A missing or damaged record gives no access."""
+    try:
+        stored = json.loads(record)
+        labels, revoked_at = dict(json.loads(stored["labels"])), stored.get("revokedAt", "")
+        joined = stored["joinedAt"], revoked_at, stored["token"]
+        return Identity(stored["agent"], labels, bool(revoked_at), *joined, bool(stored.get("sharesUser")))
+    except (ValueError, TypeError, KeyError):
+        return None

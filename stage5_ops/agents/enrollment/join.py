@@ -1,0 +1,101 @@
+"""`POST /agent/v1/join`: an agent exchanges a join token for a name. docs/agent-protocol.md describes it. Internal."""
+
+from typing import TYPE_CHECKING, cast
+
+from flask import current_app
+from pydantic import ConfigDict, Field
+
+from common.domain.errors import BadSetting
+from common.service.operations import retry_once
+from stage4_api.api.problems import JOIN_REFUSED, NAME_TAKEN, Problem, ProblemType
+from stage4_api.api.requests import json_body
+from stage4_api.api.routes import ApiModel, Context, Reply, Request, Route
+from stage5_ops.agents.enrollment.models import AGENT_ID
+from stage5_ops.agents.enrollment.operations import Enrollment
+from stage5_ops.agents.enrollment.token_format import JoinToken
+
+if TYPE_CHECKING:
+    from stage4_api.api.app import Api
+
+_NEW = "create a new one with `dts agent token`"
+_REUSE = "`dts agent token --reuse {agent}`"
+_REFUSALS: dict[str, tuple[ProblemType, str]] = {
+    "UNKNOWN": (JOIN_REFUSED, f"the join token is unknown here: it is for another server, or expired long ago; {_NEW}"),
+    "REVOKED": (JOIN_REFUSED, f"the join token was revoked; {_NEW}"),
+    "USED": (JOIN_REFUSED, f"the join token was used already; {_NEW}"),
+    "EXPIRED": (JOIN_REFUSED, f"the join token has expired; {_NEW}"),
+    "RESERVED": (JOIN_REFUSED, "the join token is for another name than {agent}; use the --id that came with it"),
+    "CREDENTIAL_REVOKED": (
+        JOIN_REFUSED,
+        "this machine's credential was revoked; join with an empty data directory, and a token from " + _REUSE,
+    ),
+    "OTHER_NAME": (NAME_TAKEN, "this machine has joined as {own}; use --id {own}, or another --data directory"),
+    "TAKEN": (
+        NAME_TAKEN,
+        "an agent named {agent} has joined already; choose another --id. To replace it, run "
+        "`dts agent revoke {agent}`, then " + _REUSE,
+    ),
+    "TAKEN_DIRECT": (
+        NAME_TAKEN,
+        "{agent} is the name of a direct agent; choose another --id. To replace it, stop it, and use " + _REUSE,
+    ),
+    "TAKEN_REVOKED": (NAME_TAKEN, "{agent} is the name of a revoked agent; choose another --id, or use " + _REUSE),
+    "HAS_SECRET": (NAME_TAKEN, "a secret is limited to the name {agent}; choose another --id, or use " + _REUSE),
+    "RUNNING": (
+        NAME_TAKEN,
+        (
+            "the token has other labels than the agent {agent}, which is running. To change them, stop the agent, and "
+            "repeat this command. If it was killed, wait until its lease has ended"
+        ),
+    ),
+    "BUSY": (
+        NAME_TAKEN,
+        (
+            "the last agent named {agent} still has a lease or tasks; try again when they have ended. "
+            "If its machine is off, `dts agent lost {agent}` releases its tasks"
+        ),
+    ),
+}
+"""The problem for each refusal of join.lua."""
+
+
+class Join(ApiModel):
+    """What an agent sends. Fields of later versions are ignored."""
+
+    model_config = ConfigDict(extra="ignore")
+
+    token: str = Field(max_length=200, repr=False)
+    agent: str = Field(pattern=AGENT_ID)
+    credential_hash: str = Field(pattern="^[0-9a-f]{64}$")
+
+
+def join(context: Context, request: Request) -> Reply:
+    """Enroll an agent. With the same credential hash it can be repeated, even after the token has expired."""
+    body: Join = request.body
+    try:
+        digest = JoinToken.parse(body.token).digest
+    except BadSetting as error:
+        raise _audited(JOIN_REFUSED, str(error)) from None
+    service = Enrollment.on(context.service)
+    # Anybody can call this, so it must not start more calls to task-managers than other requests can.
+    with context.working:
+        result = retry_once(lambda: service.join_agent(body.agent, digest, body.credential_hash, request.by))
+    if refusal := _REFUSALS.get(result["answer"]):
+        raise _audited(refusal[0], refusal[1].format(agent=body.agent, own=result.get("agent")))
+    return Reply({"agent": result["agent"], "labels": result["labels"]}, headers={"Cache-Control": "no-store"})
+
+
+def _audited(kind: ProblemType, detail: str) -> Problem:
+    """The API's log of refusals counts equal ones, so they can't fill the store."""
+    cast("Api", current_app).refusals.note(kind.code)
+    return Problem(kind, detail)
+
+
+JOIN = Route(
+    method="POST",
+    path="/agent/v1/join",
+    role=None,
+    handler=join,
+    answers={},
+    body=json_body(Join, 4096),
+)

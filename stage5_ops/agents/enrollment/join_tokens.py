@@ -1,0 +1,82 @@
+"""JoinTokens: join tokens in Redis. It stores the hash of each secret, never the secret. Internal."""
+
+import json
+from contextlib import suppress
+from typing import Any
+
+from redis import Redis
+
+from common.domain.status import Answer
+from common.domain.timestamps import to_seconds
+from common.store.keys import Keys
+from common.store.scripts import Scripts
+from common.transports.redis.client import redis_errors
+from stage5_ops.agents.enrollment.documents import ListedJoinToken
+from stage5_ops.agents.enrollment.keys import EnrollmentKeys
+from stage5_ops.agents.enrollment.models import NewJoinToken
+from stage5_ops.agents.enrollment.token_format import ID_LENGTH
+
+MAX_TOKENS = 1000
+_KEPT = 86_400
+"""For how many seconds a token is still listed after it has expired."""
+
+
+class JoinTokens:
+    """Thread-safe; raises Unavailable and Unanswered. Every change can be repeated."""
+
+    def __init__(self, redis: Redis, keys: Keys) -> None:
+        self._redis, self._keys = redis, EnrollmentKeys(keys)
+        self._scripts = Scripts(redis, keys, f"{__package__}.scripts")
+
+    def announce(self, url: str, fingerprint: str) -> None:
+        """Store a server's address, and the fingerprint of its own CA or '', for the join commands from now on."""
+        if self.server() != (server := {"url": url, "fingerprint": fingerprint}):
+            with redis_errors():
+                self._redis.hset(self._keys.server, mapping=server)  # type: ignore[arg-type]
+
+    def server(self) -> dict[str, str]:
+        """Return the `url` and `fingerprint` that were announced; both are '' without a `dts server`."""
+        with redis_errors():
+            stored: Any = self._redis.hgetall(self._keys.server)
+        return {"url": stored.get("url", ""), "fingerprint": stored.get("fingerprint", "")}
+
+    def create(self, digest: str, asked: NewJoinToken, by: str) -> tuple[Answer, ListedJoinToken | None]:
+        """Store a token. Returns OK or SAME with the token, or FULL."""
+        token_id, terms = digest[:ID_LENGTH], (json.dumps(asked.labels), asked.seconds, asked.uses, asked.reuse or "")
+        arguments = (token_id, digest, *terms, MAX_TOKENS, _KEPT)
+        answer, *stored = self._scripts.call("create_join_token", by, [self._keys.tokens], arguments)
+        return Answer(answer), _document(token_id, stored[0], 0) if stored else None
+
+    def all(self, now: float) -> list[ListedJoinToken]:
+        """Return the tokens without their hashes, oldest first. Damaged entries give no access, and are left out."""
+        with redis_errors():
+            stored: Any = self._redis.hgetall(self._keys.tokens)
+        found = []
+        for token_id, text in stored.items():
+            with suppress(ValueError, TypeError, KeyError):
+                found.append(_document(token_id, text, now))
+        return sorted(found, key=lambda token: token["createdAt"])
+
+    def revoke(self, token_id: str, by: str) -> Answer:
+        """Revoke a token. Returns OK, SAME or NOT_FOUND."""
+        return Answer(self._scripts.call("revoke_join_token", by, [self._keys.tokens], [token_id]))
+
+
+def _document(token_id: str, text: str, now: float) -> ListedJoinToken:
+    stored = json.loads(text)
+    states = {
+        "revoked": "revokedAt" in stored,
+        "used": stored["used"] >= stored["uses"],
+        "expired": to_seconds(stored["expiresAt"]) <= now,
+    }
+    return {
+        "tokenId": token_id,
+        "state": next((state for state, applies in states.items() if applies), "valid"),
+        "labels": json.loads(stored["labels"]),
+        "reuse": stored.get("reuse"),
+        "uses": stored["uses"],
+        "used": stored["used"],
+        "expiresAt": stored["expiresAt"],
+        "createdAt": stored["createdAt"],
+        "createdBy": stored["createdBy"],
+    }

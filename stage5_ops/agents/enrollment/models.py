@@ -1,0 +1,43 @@
+"""What an admin can ask of a join token. The REST API, the console and the command check it here. Internal."""
+
+from typing import Annotated, Self
+
+from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
+
+from common.domain.names import LabelName, LabelValue
+from common.domain.workflows.expansion import AGENT_LABEL
+
+AGENT_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
+MAX_SECONDS = 366 * 86_400
+MAX_USES = 10_000
+MAX_LABELS = 32
+
+
+class NewJoinToken(BaseModel):
+    """A join token to create."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True)
+
+    labels: dict[LabelName, LabelValue] = Field(
+        default_factory=dict,
+        max_length=MAX_LABELS,
+        description="the labels of the agents that join with it; with `reuse`, by default those of that agent",
+    )
+    seconds: int = Field(3600, ge=1, le=MAX_SECONDS, description="seconds until it expires")
+    uses: int = Field(1, ge=1, le=MAX_USES, description="how many agents can join with it")
+    reuse: Annotated[str, Field(pattern=AGENT_ID)] | None = Field(
+        None, description="the name of a revoked agent, or of a stopped direct one, that the new agent takes"
+    )
+
+    @field_validator("labels")
+    @classmethod
+    def _not_reserved(cls, labels: dict[str, str]) -> dict[str, str]:
+        if AGENT_LABEL in labels:
+            raise ValueError(f"{AGENT_LABEL} is reserved: every agent has this label, with its name")
+        return labels
+
+    @model_validator(mode="after")
+    def _one_agent_per_name(self) -> Self:
+        if self.reuse and self.uses > 1:
+            raise ValueError("a token that reuses a name is for one agent, so `uses` must be 1")
+        return self

@@ -1,0 +1,111 @@
+"""The operations on join tokens and joined agents. Only hashes of secrets are sent and stored."""
+
+from dataclasses import replace
+
+from common.domain.errors import Rejected
+from common.domain.status import Answer
+from common.domain.tracing import caller
+from common.process.tokens import Role
+from common.service.audit import Audited
+from common.service.codecs import ANSWER
+from common.service.operations import Document, Operations, changes, reads, retry_once
+from common.service.tasks import TaskService
+from stage5_ops.agents.enrollment.documents import (
+    EnrolledAgent,
+    IssuedJoinToken,
+    JoinResult,
+    JoinTokenCreation,
+    ListedJoinToken,
+)
+from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.join_tokens import MAX_TOKENS, JoinTokens
+from stage5_ops.agents.enrollment.models import NewJoinToken
+from stage5_ops.agents.enrollment.token_format import ID_LENGTH, JoinToken
+from stage5_ops.agents.presence.store import Presence
+
+_CREATED = Audited(
+    "join-token.create",
+    changed=lambda digest, result: [digest[:ID_LENGTH]] if result["answer"] == Answer.OK else [],
+    attempted=lambda digest: [digest[:ID_LENGTH]],
+)
+_JOINED = Audited(
+    "agent.join", changed=lambda agent, result: [agent, result["tokenId"]] if result["answer"] == Answer.OK else []
+)
+
+
+class Enrollment(Operations):
+    """The operations on join tokens and joined agents."""
+
+    @reads(Role.ADMIN, "GET /api/v1/join-tokens")
+    def list_join_tokens(self) -> list[ListedJoinToken]:
+        """List the join tokens, without their secrets. A token is listed until a day after it has expired."""
+        return self._join_tokens().all(self._store.now())
+
+    @changes(_CREATED, Role.ADMIN, "POST /api/v1/join-tokens")
+    def create_join_token(self, digest: str, asked: Document, by: str) -> JoinTokenCreation:
+        """Store the hash of a join token. `asked` has the fields of a NewJoinToken."""
+        tokens, user = self._join_tokens(), caller.get().user
+        answer, token = tokens.create(digest, NewJoinToken.model_validate(asked), f"{by}/{user}" if user else by)
+        return {"answer": str(answer), "token": token, "server": tokens.server()}
+
+    @changes("join-token.revoke", Role.ADMIN, "DELETE /api/v1/join-tokens/{tokenId}", result=ANSWER)
+    def revoke_join_token(self, token_id: str, by: str) -> Answer:
+        """Revoke a join token. Agents that have joined with it stay."""
+        return self._join_tokens().revoke(token_id, by)
+
+    @changes(_JOINED, None)
+    def join_agent(self, agent: str, token_hash: str, credential_hash: str, by: str) -> JoinResult:
+        """Enroll an agent."""
+        answer, found = self._identities().join(agent, token_hash, credential_hash)
+        if found is None:
+            return {"answer": answer}
+        return {"answer": answer, "agent": found.agent, "labels": dict(found.labels), "tokenId": found.token}
+
+    @reads(Role.VIEWER, "GET /api/v1/joined-agents", fresh=1.0)
+    def list_joined_agents(self) -> list[EnrolledAgent]:
+        """List the agents that have joined, also those that are revoked or have never run."""
+        return [
+            {
+                "agent": one.agent,
+                "labels": dict(one.labels),
+                "joinedAt": one.joined_at,
+                "revokedAt": one.revoked_at or None,
+                "local": not one.token,
+                "sharesUser": one.shares_user,
+            }
+            for one in self._identities().all()
+        ]
+
+    @changes("agent.revoke", Role.ADMIN, "POST /api/v1/agents/{agent}/revoke", result=ANSWER)
+    def revoke_agent(self, agent: str, by: str) -> Answer:
+        """Revoke a joined agent. Its requests are refused at once; its tasks start elsewhere after its lease."""
+        answer = self._identities().revoke(agent, by)
+        if answer is not Answer.NOT_FOUND:
+            Presence(self._store.redis, self._store.keys).revoked(agent)
+        return answer
+
+    def _join_tokens(self) -> JoinTokens:
+        return JoinTokens(self._store.redis, self._store.keys)
+
+    def _identities(self) -> Identities:
+        return Identities(self._store.redis, self._store.keys)
+
+
+OPERATIONS = [Enrollment]
+
+
+class TooManyTokens(Rejected):
+    """The store has as many valid join tokens as it may."""
+
+
+def issue(service: TaskService, asked: NewJoinToken, by: str) -> IssuedJoinToken:
+    """Create a join token. Raises TooManyTokens, Unavailable and Unanswered."""
+    if asked.reuse and "labels" not in asked.model_fields_set:
+        labels = {agent["agent"]: agent["labels"] for agent in Enrollment.on(service).list_joined_agents()}
+        asked = asked.model_copy(update={"labels": labels.get(asked.reuse, {})})
+    token = JoinToken.new()
+    result = retry_once(lambda: Enrollment.on(service).create_join_token(token.digest, asked.model_dump(), by))
+    if not result["token"]:
+        raise TooManyTokens(f"{MAX_TOKENS} join tokens are valid, which is the limit; see `dts agent tokens`")
+    text = replace(token, fingerprint=result["server"]["fingerprint"]).text
+    return {"token": text, "url": result["server"]["url"] or None, **result["token"]}

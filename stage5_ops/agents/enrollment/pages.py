@@ -1,0 +1,90 @@
+"""Joined agents in the console: add a machine, and revoke join tokens and agents."""
+
+from collections.abc import Mapping
+
+from flask import Response, request
+from pydantic import ValidationError
+
+from common.domain.phrases import phrase
+from common.domain.status import Answer
+from common.service.operations import retry_once, role_of
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.requests import parse_path
+from stage5_ops.agents.enrollment.join_command import choose_url, join_command, url_problem
+from stage5_ops.agents.enrollment.models import MAX_USES, NewJoinToken
+from stage5_ops.agents.enrollment.operations import Enrollment, TooManyTokens, issue
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.security import origin, safe_return_path
+
+LIFETIMES = {"hour": 3600, "day": 86_400, "week": 604_800}
+_EMPTY = {"labels": "", "lifetime": "hour", "uses": "1", "reuse": ""}
+
+
+def show_form(visit: PageRequest) -> Response:
+    """Show the form for a new machine, and the join tokens. With `?reuse=ID` it has the labels of that agent."""
+    name = request.args.get("reuse", "")
+    agents = Enrollment.on(visit.context.service).list_joined_agents() if name else []
+    labels = next((one["labels"] for one in agents if one["agent"] == name), {})
+    pairs = ", ".join(f"{label}={value}" for label, value in labels.items())
+    return _page(visit, 200, _EMPTY | {"reuse": name[:64], "labels": pairs}, "")
+
+
+def create_token(visit: PageRequest) -> Response:
+    """Show the join command. Its secret is only in this response: never in a redirect, a cookie or a cache."""
+    form = {field: request.form.get(field, "").strip() for field in _EMPTY}
+    asked = _read(form)
+    if isinstance(asked, str):
+        return _page(visit, 422, form, f"join.bad.{asked}")
+    try:
+        created = issue(visit.context.service, asked, visit.by)
+    except TooManyTokens:
+        return _page(visit, 409, form, "join.full")
+    url = choose_url(origin(), created["url"] or "")
+    command = join_command(url, created["token"], created["reuse"])
+    return visit.page("join-command.html", 201, live=False, created=created, command=command, problem=url_problem(url))
+
+
+def revoke_token(visit: PageRequest) -> Response:
+    """Revoke a join token."""
+    token_id = request.form.get("id", "")[:64]
+    answer = retry_once(lambda: Enrollment.on(visit.context.service).revoke_join_token(token_id, visit.by))
+    gone = answer is Answer.NOT_FOUND
+    message = FlashMessage("join.token-gone", "note") if gone else FlashMessage("join.token-revoked")
+    return visit.then("/join", message)
+
+
+def revoke_agent(visit: PageRequest) -> Response:
+    """Revoke a joined agent."""
+    agent = parse_path({"agent": visit.path["agent"]})["agent"]
+    if retry_once(lambda: Enrollment.on(visit.context.service).revoke_agent(agent, visit.by)) is Answer.NOT_FOUND:
+        raise Problem(NOT_FOUND, phrase("page.not-joined", "no agent has joined as {}", repr(agent)))
+    back = safe_return_path(request.form.get("back", "/agents"))
+    return visit.then(back, FlashMessage("join.agent-revoked", values={"agent": agent}))
+
+
+def _read(form: Mapping[str, str]) -> NewJoinToken | str:
+    """Return what the form asks for, or the name of its first invalid field."""
+    pairs = [part.partition("=") for part in form["labels"].split(",") if part.strip()]
+    labels = {name.strip(): value.strip() for name, sign, value in pairs if sign}
+    if len(labels) != len(pairs):
+        return "labels"
+    seconds = LIFETIMES.get(form["lifetime"], 0)
+    uses = int(form["uses"]) if form["uses"].isdecimal() and len(form["uses"]) < 10 else 0
+    try:
+        return NewJoinToken(labels=labels, seconds=seconds, uses=uses, reuse=form["reuse"] or None)
+    except ValidationError as error:
+        return str(next(iter(error.errors()[0]["loc"]), "uses"))
+
+
+def _page(visit: PageRequest, status: int, form: Mapping[str, str], wrong: str) -> Response:
+    tokens = Enrollment.on(visit.context.service).list_join_tokens()[::-1]
+    values = {"tokens": tokens, "form": form, "wrong": wrong, "lifetimes": LIFETIMES, "max_uses": MAX_USES}
+    return visit.page("join.html", status, live=False, **values)
+
+
+PAGES = [
+    PageRoute("GET", "/join", role_of(Enrollment.list_join_tokens), show_form),
+    PageRoute("POST", "/join", role_of(Enrollment.create_join_token), create_token),
+    PageRoute("POST", "/join/revoke", role_of(Enrollment.revoke_join_token), revoke_token),
+    PageRoute("POST", "/agents/<agent>/revoke", role_of(Enrollment.revoke_agent), revoke_agent),
+]

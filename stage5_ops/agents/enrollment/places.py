@@ -1,0 +1,48 @@
+"""Where the commands find join tokens and agents: through the API, or in the store itself. Internal."""
+
+from collections.abc import Mapping
+from functools import partial
+from math import ceil
+from typing import TYPE_CHECKING
+
+from common.domain.status import Answer
+from dts_client.agents import Agents
+from dts_client.http import Document, Http
+
+if TYPE_CHECKING:
+    from common.service.tasks import TaskService
+
+
+class ApiPlace(Agents):
+    """The REST API."""
+
+    def __init__(self, http: Http) -> None:
+        self._http, self.url = http, http.urls
+
+
+class StorePlace:
+    """The store, with the methods of ApiPlace."""
+
+    url = ""
+
+    def __init__(self, service: "TaskService") -> None:
+        # Imported here, because only this needs a Redis client.
+        from stage5_ops.agents.enrollment import operations
+
+        self._service, self._issue = operations.Enrollment.on(service), partial(operations.issue, service)
+
+    def create_join_token(self, labels: Mapping[str, str] | None, *, expires: float, uses: int, reuse: str) -> Document:
+        from stage5_ops.agents.enrollment.models import NewJoinToken
+
+        given = {} if labels is None else {"labels": dict(labels)}
+        asked = NewJoinToken(**given, seconds=ceil(expires), uses=uses, reuse=reuse or None)
+        return dict(self._issue(asked, "cli"))
+
+    def join_tokens(self) -> list[Document]:
+        return [dict(one) for one in self._service.list_join_tokens()]
+
+    def revoke_join_token(self, token_id: str) -> bool:
+        return self._service.revoke_join_token(token_id, "cli") is not Answer.NOT_FOUND
+
+    def revoke_agent(self, agent: str) -> bool:
+        return self._service.revoke_agent(agent, "cli") is not Answer.NOT_FOUND

@@ -1,0 +1,116 @@
+"""Join tokens and joined agents in the REST API."""
+
+from typing import Literal
+
+from stage4_api.api.operation_routes import plain_route, route_for
+from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, TOKEN_REFUSED, Problem
+from stage4_api.api.requests import json_body
+from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
+from stage5_ops.agents.enrollment.join import JOIN
+from stage5_ops.agents.enrollment.models import AGENT_ID, NewJoinToken
+from stage5_ops.agents.enrollment.operations import Enrollment, TooManyTokens, issue
+from stage5_ops.agents.enrollment.token_format import ID_LENGTH
+
+
+class JoinTokenFields(ApiModel):
+    """A join token, without its secret. `used` says how many agents have joined with it."""
+
+    token_id: str
+    state: Literal["valid", "used", "expired", "revoked"]
+    labels: dict[str, str]
+    reuse: str | None
+    uses: int
+    used: int
+    expires_at: str
+    created_at: str
+    created_by: str
+
+
+class CreatedJoinToken(JoinTokenFields):
+    """A new join token. `token` can't be shown again. `url` is the address that `dts server` prints, or null."""
+
+    token: str
+    url: str | None
+
+
+class JoinTokenList(ApiModel):
+    """All join tokens, oldest first."""
+
+    join_tokens: list[JoinTokenFields]
+
+
+class RevokedJoinToken(ApiModel):
+    """The join token that is revoked."""
+
+    token_id: str
+
+
+class JoinedAgent(ApiModel):
+    """An agent that has joined. `local` is true for the agent of a `dts server`."""
+
+    agent: str
+    labels: dict[str, str]
+    joined_at: str
+    revoked_at: str | None
+    local: bool
+
+
+class JoinedAgentList(ApiModel):
+    """All joined agents, sorted by name."""
+
+    joined_agents: list[JoinedAgent]
+
+
+class RevokedAgent(ApiModel):
+    """The agent that is revoked."""
+
+    agent: str
+
+
+def create_join_token(context: Context, request: Request) -> Reply:
+    """Create a token with which a machine joins as an agent. Only this answer contains its secret."""
+    try:
+        created = issue(context.service, request.body, request.by)
+    except TooManyTokens as error:
+        raise Problem(TOKEN_REFUSED, str(error)) from None
+    return Reply(created, 201, {"Cache-Control": "no-store"})
+
+
+ROUTES = [
+    plain_route(
+        Enrollment.list_join_tokens,
+        ResponseSpec("The join tokens.", JoinTokenList),
+        lambda found, _: {"joinTokens": found},
+        tag="agents",
+    ),
+    route_for(
+        Enrollment.create_join_token,
+        create_join_token,
+        {201: ResponseSpec("The join token, with its secret.", CreatedJoinToken)},
+        body=json_body(NewJoinToken, 65_536, optional=True),
+        problems=(INVALID_BODY, TOKEN_REFUSED),
+        tag="agents",
+    ),
+    plain_route(
+        Enrollment.revoke_join_token,
+        ResponseSpec("It is revoked.", RevokedJoinToken),
+        lambda _, token_id: {"tokenId": token_id},
+        problems=(NOT_FOUND,),
+        ids={"tokenId": (f"^[0-9a-f]{{{ID_LENGTH}}}$", "join token")},
+        tag="agents",
+    ),
+    plain_route(
+        Enrollment.list_joined_agents,
+        ResponseSpec("The joined agents.", JoinedAgentList),
+        lambda found, _: {"joinedAgents": found},
+        tag="agents",
+    ),
+    plain_route(
+        Enrollment.revoke_agent,
+        ResponseSpec("It is revoked.", RevokedAgent),
+        lambda _, agent: {"agent": agent},
+        problems=(NOT_FOUND,),
+        ids={"agent": (AGENT_ID, "joined agent")},
+    ),
+]
+UNLISTED_ROUTES = [JOIN]

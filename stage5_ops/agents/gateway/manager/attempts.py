@@ -1,0 +1,145 @@
+"""JoinedAttempts: `start`, `output` and `report`. Internal.
+
+An agent learns nothing about other tasks: whatever is not its own is answered FENCED, whether it exists or not.
+"""
+
+import logging
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+
+from pydantic_core import from_json
+
+from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
+from common.domain.output import MARK_WITHIN, as_bytes, as_text
+from common.domain.result import LARGEST_VALUE
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.executors.warm.values import returned_json
+from common.process.logs import log_by_outcome
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage1_mvp.agent.reporter import stored
+from stage5_ops.agents.enrollment.identities import Identity
+from stage5_ops.agents.gateway.manager.leases import SCRIPTS
+from stage5_ops.base.agent_api import protocol
+from stage5_ops.base.agent_api.conversion import end_from_wire, gap_note, log_bytes, task_to_wire
+from stage5_ops.base.agent_api.protocol import Refused
+
+log = logging.getLogger("dts.manager")
+
+ENDS = "joined-ends"
+"""Under this name the store's witness gets each FinishedAttempt that was stored, for metrics."""
+ALWAYS_FITS = 1024
+"""The smallest `outputLimit`."""
+
+
+class JoinedAttempts:
+    """Thread-safe; raises Refused and Unavailable."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store, self._keys = store, store.keys
+        self._scripts = Scripts(store.redis, store.keys, SCRIPTS)
+
+    def start(self, who: Identity, request: protocol.StartRequest) -> protocol.StartAnswer:
+        """Ask the start gate."""
+        attempts = [Attempt(one.task_id, one.attempt) for one in request.attempts]
+        if request.confirm:
+            confirmed = self._store.confirm(attempts, who.agent, request.boot)
+            return protocol.StartAnswer(grants=[protocol.Grant(answer=_told(answer)) for answer in confirmed])
+        answers = self._store.start(attempts, who.agent, request.boot)
+        outcomes = [(answer, one.task_id, one.attempt) for one, (answer, _) in zip(attempts, answers, strict=True)]
+        log_by_outcome(log, "asked to start", outcomes, agent=who.agent, boot=request.boot)
+        return protocol.StartAnswer(grants=[_grant(answer, task) for answer, task in answers])
+
+    def output(self, who: Identity, request: protocol.OutputRequest) -> protocol.OutputAnswer:
+        """Append output, without gaps, and up to the task's `outputLimit` and the mark at its cut."""
+        keys: list[str] = []
+        args: list[str | int | bytes] = [MARK_WITHIN]
+        for number, chunk in enumerate(request.chunks):
+            keys += [self._keys.task(chunk.task_id), self._keys.log(chunk.task_id, chunk.attempt)]
+            try:
+                args += [chunk.attempt, chunk.boot, chunk.offset, log_bytes(chunk)]
+            except ValueError:
+                raise Refused("INVALID_BODY", f"chunks.{number}.logBase64: is not Base64") from None
+        answers = self._scripts.call("append_output", who.agent, keys, args)
+        return protocol.OutputAnswer(chunks=[protocol.Stored(answer=one, length=length) for one, length in answers])
+
+    def report(self, who: Identity, request: protocol.ReportRequest) -> protocol.ReportAnswer:
+        """Store results, and take back attempts that have not started."""
+        ends = [_checked(end, number, who.agent) for number, end in enumerate(request.ends)]
+        returned = [Attempt(one.task_id, one.attempt, who.agent, request.boot) for one in request.returned]
+        return protocol.ReportAnswer(
+            ends=self._finish(ends, who.agent) if ends else [],
+            returned=self._hand_back(returned, who.agent) if returned else [],
+        )
+
+    def _finish(self, ends: Sequence[FinishedAttempt], agent: str) -> list[str]:
+        results = self._store.report(self._with_fitting_logs(ends), agent)
+        log_by_outcome(log, "applied", stored(ends, results))
+        answers = [answer for answer, _ in results]
+        self._store.observe(ENDS, [end for end, answer in zip(ends, answers, strict=True) if answer is Answer.OK])
+        if refused := Counter[Answer](answer for answer in answers if answer is not Answer.OK):
+            self._store.applied({}, refused)
+            late = [(one, end.task.task_id, end.task.attempt) for end, one in zip(ends, answers, strict=True)]
+            log_by_outcome(log, f"update of {agent} refused", [one for one in late if not one[0].done])
+        return [answer.value if answer.done else Answer.FENCED.value for answer in answers]
+
+    def _with_fitting_logs(self, ends: Sequence[FinishedAttempt]) -> list[FinishedAttempt]:
+        """Cut logs at their limits, and close gaps. A result is never refused for its log."""
+        fitting = list(ends)
+        doubtful = [at for at, end in enumerate(ends) if end.log.offset or end.log.end > ALWAYS_FITS]
+        if not doubtful:
+            return fitting
+        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
+            for task in (ends[at].task for at in doubtful):
+                pipe.hmget(self._keys.task(task.task_id), "outputLimit")
+                pipe.strlen(self._keys.log(task.task_id, task.attempt))
+            found = pipe.execute(raise_on_error=False)
+        for at, limit, length in zip(doubtful, found[::2], found[1::2], strict=True):
+            most = int(limit[0]) if isinstance(limit, list) and str(limit[0]).isdecimal() else ALWAYS_FITS
+            have = length if isinstance(length, int) else 0
+            fitting[at] = replace(ends[at], log=_fitted(ends[at].log, have, most + MARK_WITHIN))
+        return fitting
+
+    def _hand_back(self, attempts: Sequence[Attempt], agent: str) -> list[str]:
+        back = self._store.hand_back(attempts, agent)
+        done = [(f"now {status}", task.task_id, task.attempt) for task, answer, status in back if answer.done]
+        log_by_outcome(log, "handed back", done)
+        taken = {one[1:] for one in done}
+        return [(Answer.OK if one[:2] in taken else Answer.FENCED).value for one in attempts]
+
+
+def _grant(answer: Answer, task: Task | None) -> protocol.Grant:
+    if task is None:
+        return protocol.Grant(answer=_told(answer))
+    return protocol.Grant(answer=_told(answer), task=task_to_wire(task), secret_values=dict(task.secret_values) or None)
+
+
+def _told(answer: Answer) -> str:
+    # The start gate answers STALE_STATE only to the attempt's own boot.
+    return (answer if answer.done or answer is Answer.STALE_STATE else Answer.FENCED).value
+
+
+def _checked(end: protocol.End, number: int, agent: str) -> FinishedAttempt:
+    """Convert an end. Its value is written again, because every reader of the task parses it."""
+    if end.returned_json:
+        try:
+            value = returned_json(from_json(end.returned_json, allow_inf_nan=False), LARGEST_VALUE)
+        except ValueError:
+            limits = f"at most {LARGEST_VALUE:,} bytes and 100 levels, with finite numbers"
+            raise Refused("INVALID_BODY", f"ends.{number}.returnedJson: must be JSON of {limits}") from None
+        end = end.model_copy(update={"returned_json": value})
+    try:
+        return end_from_wire(end, agent)
+    except ValueError:
+        raise Refused("INVALID_BODY", f"ends.{number}.logBase64: is not Base64") from None
+
+
+def _fitted(rest: LogChunk, have: int, most: int) -> LogChunk:
+    """Return the end of a log so that it follows the `have` bytes that are stored, and ends at `most` or before."""
+    offset, data = rest.offset, as_bytes(rest.text)
+    if offset > have:
+        offset, data = have, f"{gap_note(offset - have)}\n".encode()[: offset - have] + data
+    return LogChunk(rest.task, offset, as_text(data[: max(0, most - offset)]))

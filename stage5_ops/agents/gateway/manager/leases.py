@@ -1,0 +1,135 @@
+"""JoinedLeases: `lease`, `renew`, `release` and `poll`. Internal."""
+
+import json
+import logging
+from hashlib import blake2b
+
+from common.domain.errors import Rejected, Unavailable
+from common.domain.stage5.trust import REFUSE, RUN, SANDBOX
+from common.domain.status import Answer
+from common.domain.versions import JOINED_AGENTS
+from common.store.leases import Leases
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.store.writing import milliseconds
+from common.transports.redis.client import redis_errors
+from stage5_ops.agents.enrollment.identities import Identity
+from stage5_ops.agents.presence.store import Presence, renew_every, stray_attempts
+from stage5_ops.base.agent_api import protocol
+from stage5_ops.base.agent_api.conversion import attempt_ids, beat_from_wire, proof_from_wire
+from stage5_ops.base.agent_api.protocol import Refused
+
+log = logging.getLogger("dts.gateway")
+
+SCRIPTS = "stage5_ops.agents.gateway.scripts"
+
+
+class JoinedLeases:
+    """Thread-safe; raises Refused and Unavailable."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store, self._redis, self._keys = store, store.redis, store.keys
+        self._scripts = Scripts(store.redis, store.keys, SCRIPTS)
+        self._leases, self._presence = Leases(store.redis, store.keys), Presence(store.redis, store.keys)
+
+    def take(self, who: Identity, request: protocol.LeaseRequest, seconds: float) -> protocol.LeaseAnswer:
+        """Take the lease for `seconds`. A boot that has it already keeps its length and its fields."""
+        keys, agent, boot = self._keys, who.agent, request.boot
+        # Endpoints turns this refusal into a 503, so the agent tries again until the upgrade is done.
+        self._store.require([JOINED_AGENTS], Rejected)
+        ended = json.dumps({one.boot: one.how for one in request.ended if not one.proof or one.proof.certain})
+        answer, length = self._scripts.call(
+            "take_lease",
+            agent,
+            [keys.agent(agent), keys.known_agents, keys.evicted, keys.agent("")],
+            [boot, milliseconds(seconds), ended, "ended", ended, *_lease_fields(who, request)],
+        )
+        if answer == Answer.TERMINAL:
+            raise Refused("BOOT_ENDED", "end all tasks of this boot, then take the lease with a new random boot id")
+        if answer == Answer.FENCED:
+            raise Refused(
+                "LEASE_HELD",
+                f"another boot of agent {agent!r} holds the lease; if it has stopped, that ends within {seconds:g} s",
+            )
+        seconds = length / 1000
+        if not self._presence.renew(agent, boot, seconds, request.unready):
+            raise Unavailable("the lease ended while it was taken")
+        if answer == Answer.OK:
+            log.info("a joined agent took its lease", extra={"agent": agent, "boot": boot})
+        return protocol.LeaseAnswer(
+            agent=agent, labels=dict(who.labels), seconds=seconds, renew_every=renew_every(seconds)
+        )
+
+    def renew(self, who: Identity, request: protocol.RenewRequest) -> protocol.RenewAnswer:
+        """Extend the lease by the length with which it was taken.
+
+        With another server's setting, a renewal whose answer is lost could end the lease before the agent's deadline.
+        """
+        agent, boot = who.agent, request.boot
+        with redis_errors():
+            holder, length = self._redis.hmget(self._keys.agent(agent), ["boot", "leaseMs"])
+        if holder != boot or not length:
+            raise _lost()
+        seconds = int(length) / 1000
+        heartbeat = beat_from_wire(request.heartbeat, agent, boot) if request.heartbeat else None
+        if not self._presence.renew(agent, boot, seconds, request.unready, heartbeat):
+            raise _lost()
+        return protocol.RenewAnswer(seconds=seconds, renew_every=renew_every(seconds))
+
+    def release(self, who: Identity, request: protocol.ReleaseRequest) -> protocol.ReleaseAnswer:
+        """End the lease, if this boot has it."""
+        with redis_errors():
+            joined = self._redis.hexists(self._keys.agent(who.agent), "joined")
+        # A direct agent can hold the lease for a while after its name was given to a joined one.
+        if joined:
+            self._leases.release(who.agent, request.boot)
+        self._presence.left(who.agent, request.boot)
+        return protocol.ReleaseAnswer()
+
+    def desired_state(self, who: Identity, request: protocol.PollRequest) -> protocol.PollAnswer:
+        """Return it at once; task-apis do the waiting."""
+        keys, agent = self._keys, who.agent
+        own = [keys.agent(agent), keys.held_tasks(agent), keys.drained, keys.task_prefix]
+        answer, *state = self._scripts.call("desired_state", agent, own, [request.boot])
+        if answer == Answer.FENCED:
+            raise _lost()
+        assigned, cancel, drained, strays = state
+        cancel = sorted({*map(tuple, cancel), *stray_attempts({"strays": strays})})
+        digest = blake2b(repr((assigned, cancel)).encode(), digest_size=8).hexdigest()
+        return protocol.PollAnswer(
+            version=f"{protocol.DRAINED if drained else ''}{digest}",
+            assigned=attempt_ids(assigned),
+            cancel=attempt_ids(cancel),
+            drain=bool(drained),
+        )
+
+
+def _lost() -> Refused:
+    return Refused("LEASE_LOST", "the lease has expired, or another boot has it; take it again with `lease`")
+
+
+def _lease_fields(who: Identity, request: protocol.LeaseRequest) -> list[str | int | float]:
+    """Return the fields that direct agents write, and as `info` what they register."""
+    info, labels = request.info, dict(who.labels)
+    process: dict[str, str | int] = {"host": info.host, "pid": info.pid, "slots": info.slots}
+    registered = {"boot": request.boot, **process, "types": info.types, "labels": labels, "weight": info.weight}
+    fields: dict[str, str | int | float] = {
+        **process,
+        "version": info.version,
+        "types": ",".join(info.types),
+        "fields": ",".join(info.fields),
+        "labels": json.dumps(labels),
+        "info": json.dumps(registered | ({"users": info.users} if info.users else {})),
+    }
+    if info.users:
+        fields["users"] = ",".join(info.users)
+    if info.untrusted != RUN:
+        fields["untrusted"] = SANDBOX if info.untrusted == SANDBOX else REFUSE
+    if info.grace is not None:
+        fields["grace"] = info.grace
+    if request.spooled:
+        fields["spooled"] = json.dumps(request.spooled)
+    for one in request.ended:
+        if one.proof:
+            fields |= {"before": one.boot, "proof": json.dumps(proof_from_wire(one.proof).record())}
+    return [part for pair in fields.items() for part in pair]

@@ -1,0 +1,49 @@
+"""JoinedScheduling: connects the parts of this folder with a scheduler. Internal."""
+
+from common.domain.messages import Heartbeat
+from common.domain.term import Term
+from common.domain.versions import STORED_BY_AGENT
+from common.process.service import Service
+from common.startup.resources import Resources
+from common.store.tasks import TaskStore
+from stage2_zk.scheduler.live_agents import LiveAgents
+from stage5_ops.agents.gateway.scheduling.absence import AbsenceScan
+from stage5_ops.agents.gateway.scheduling.heartbeats import HeartbeatsWithJoined
+from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
+from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
+from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
+from stage5_ops.agents.gateway.scheduling.roster import Roster
+from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.presence.store import Presence
+
+
+class JoinedScheduling:
+    """Wraps the registry, the orders and the heartbeats, so that the scans of stages 2 to 4 see joined agents, too."""
+
+    def __init__(self, resources: Resources) -> None:
+        """Replaces `resources.registry`, from which the leader's scans take it."""
+        redis, keys = resources.redis(), resources.keys
+        self._resources, self._store = resources, resources.store(redis)
+        self._roster, self._presence, self._wakeups = Roster(redis, keys), Presence(redis, keys), Wakeups(redis, keys)
+        resources.registry = self._registry = RegistryWithJoined(resources.registry, self._roster, self._store.leases)
+        self.orders = OrdersWithJoined(resources.bus.orders(), self._wakeups, self._roster, self._store.leases)
+
+    def live(self) -> LiveAgents:
+        """Return the list of live agents of both kinds, for one term."""
+        return LiveAgents(self._registry, self._registry.leases, self._resources.clock, STORED_BY_AGENT)
+
+    def heartbeats(self, term: Term) -> HeartbeatsWithJoined:
+        """Return the reader of heartbeats, for one term."""
+        return HeartbeatsWithJoined(self._resources.bus, self._store, term.leader, self._resources.clock, self._roster)
+
+    def loads(self) -> list[Heartbeat]:
+        """Return the heartbeats of the agents that are not silent; none unless this scheduler leads. Never blocks."""
+        view = self._roster.view
+        return [one.heartbeat for one in view.boots.values() if one.heartbeat and not view.is_silent(one)]
+
+    def scans(self, store: TaskStore, term: Term) -> list[Service]:
+        """Return the scans of joined agents, for one term. `store` is that of the leader."""
+        return [
+            AbsenceScan(store, term, roster=self._roster, registry=self._registry, presence=self._presence),
+            InventoryScan(store, term, roster=self._roster, presence=self._presence, wakeups=self._wakeups),
+        ]

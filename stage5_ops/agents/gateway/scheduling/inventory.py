@@ -1,0 +1,106 @@
+"""InventoryScan: compares the heartbeats of joined agents with the store. Internal."""
+
+import logging
+from collections.abc import Mapping, Set
+from dataclasses import dataclass, field
+
+from common.domain.messages import Heartbeat
+from common.domain.status import Answer, Status
+from common.domain.task import Task
+from common.domain.term import Term
+from common.process.logs import task_fields
+from common.process.service import Service
+from common.store.tasks import TaskStore
+from common.store.writing import BATCH
+from stage3_kafka.scheduler.scans.reconciliation import SETTLE, Attempt
+from stage5_ops.agents.gateway.scheduling.roster import JoinedBoot, Roster
+from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.presence.store import Presence, stray_attempts
+
+log = logging.getLogger("dts.scans")
+
+EVERY = 0.5
+"""Seconds between two checks."""
+MISSING_IN = 3
+"""In how many heartbeats in a row a running task must be missing. The second may still have been on its way when the
+task was first seen running; the third was made after that."""
+
+
+@dataclass(frozen=True, slots=True)
+class Differences:
+    """How the heartbeat with this number differed from the store."""
+
+    boot: str
+    number: int = -1
+    missing: Mapping[Attempt, tuple[int, int]] = field(default_factory=dict)
+    """Running attempts that it lacked: since when (ms), and in how many heartbeats in a row."""
+    strays: Set[Attempt] = frozenset()
+
+
+class InventoryScan(Service):
+    """Does what ReconciliationScan does for direct agents, but once for each heartbeat, because they are seconds apart.
+
+    It also wakes agents that were drained or resumed.
+    """
+
+    name = "joined-inventory"
+
+    def __init__(self, store: TaskStore, term: Term, *, roster: Roster, presence: Presence, wakeups: Wakeups) -> None:
+        self._store, self._term = store, term
+        self._roster, self._presence, self._wakeups = roster, presence, wakeups
+        self._seen: dict[str, Differences] = {}
+        self._drained: Set[str] = frozenset()
+
+    def step(self) -> float:
+        boots = self._roster.view.boots
+        self._seen = {
+            name: seen for name, seen in self._seen.items() if name in boots and boots[name].boot == seen.boot
+        }
+        if not boots:
+            return 2 * EVERY
+        drained = {agent for agent, why in self._store.shut().items() if why == "drained" and agent in boots}
+        self._wakeups.ring(drained ^ self._drained)
+        self._drained = drained
+        new = [(one, beat) for one in boots.values() if (beat := one.heartbeat) and self._is_new(one.agent, beat)]
+        for (one, beat), held in zip(new, self._store.held([one.agent for one, _ in new]), strict=True):
+            tasks = self._store.with_agent(one.agent) if held else []
+            self._compare(one, beat, {(task.task_id, task.attempt): task for task in tasks if task.boot == one.boot})
+        return EVERY
+
+    def _is_new(self, agent: str, beat: Heartbeat) -> bool:
+        return agent not in self._seen or beat.number > self._seen[agent].number
+
+    def _compare(self, one: JoinedBoot, beat: Heartbeat, tasks: Mapping[Attempt, Task]) -> None:
+        before, now = self._seen.get(one.agent) or Differences(one.boot), self._roster.view.now
+        missing = {}
+        for attempt in tasks.keys() - beat.held - beat.waiting:
+            if tasks[attempt].status is Status.RUNNING:
+                since, beats = before.missing.get(attempt, (now, 0))
+                missing[attempt] = since, beats + 1
+        # Counted until the heartbeat came, so that several quick ones prove nothing.
+        settled = one.renewed - 1000 * SETTLE
+        lost = [
+            tasks[attempt] for attempt, (since, beats) in missing.items() if beats >= MISSING_IN and since <= settled
+        ]
+        self._take_back(lost[:BATCH])
+        strays = beat.held - tasks.keys()
+        # An attempt that is in one heartbeat only has just ended.
+        self._stop(one, sorted(strays & before.strays)[:BATCH])
+        self._seen[one.agent] = Differences(one.boot, beat.number, missing, strays)
+
+    def _take_back(self, tasks: list[Task]) -> None:
+        answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch) if tasks else []
+        self._term.check(answer for answer, _ in answers)
+        for task, (answer, after) in zip(tasks, answers, strict=True):
+            if answer is Answer.OK:
+                about = task_fields([(task.task_id, task.attempt)], epoch=self._term.epoch)
+                log.warning("taken back, because %s does not have it: now %s", task.agent, after, extra=about)
+
+    def _stop(self, one: JoinedBoot, strays: list[Attempt]) -> None:
+        if strays == stray_attempts(one.lease):
+            return
+        self._presence.strays(one.agent, one.boot, strays)
+        if strays:
+            self._wakeups.ring([one.agent])
+            about = task_fields(strays, epoch=self._term.epoch)
+            log.warning("%s runs tasks that are not its own any more; stopping them", one.agent, extra=about)

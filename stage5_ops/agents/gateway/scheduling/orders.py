@@ -1,0 +1,37 @@
+"""OrdersWithJoined: sends orders to direct agents over the bus, and wakes joined ones. Internal."""
+
+from collections.abc import Sequence
+
+from common.contracts import Orders
+from common.domain.messages import Order
+from stage2_zk.scheduler.live_agents import Leases
+from stage5_ops.agents.gateway.scheduling.roster import Roster
+from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+
+
+class OrdersWithJoined:
+    """A joined agent has no queue: its poll reads from the store what an order would say. Thread-safe."""
+
+    def __init__(self, orders: Orders, wakeups: Wakeups, roster: Roster, leases: Leases) -> None:
+        self._orders, self._wakeups, self._roster, self._leases = orders, wakeups, roster, leases
+        self._direct: dict[str, str] = {}
+        """The newest boot of each agent that is known to be a direct one."""
+
+    def publish(self, orders: Sequence[Order]) -> None:
+        """Orders for a boot of unknown kind that has no lease are dropped. The scans repeat them if it comes back."""
+        boots = self._roster.view.boots
+        joined = {one.agent for one in orders if one.agent in boots}
+        unknown = {one.agent for one in orders if one.agent not in joined and self._direct.get(one.agent) != one.boot}
+        for agent, lease in self._leases(unknown).items() if unknown else ():
+            if "joined" in lease:
+                joined.add(agent)
+            elif lease:
+                self._direct[agent] = lease.get("boot", "")
+        # First, because an outage of Kafka does not concern joined agents.
+        self._wakeups.ring(joined)
+        if direct := [one for one in orders if one.agent in self._direct and one.agent not in joined]:
+            self._orders.publish(direct)
+
+    def warm(self, agents: Sequence[str]) -> None:
+        if direct := [agent for agent in agents if agent not in self._roster.view.boots]:
+            self._orders.warm(direct)

@@ -1,0 +1,97 @@
+"""RegistryWithJoined: shows joined agents to a scheduler as if they were registered. Internal."""
+
+import threading
+from collections.abc import Callable, Iterable, Mapping
+
+from common.contracts import Closing, Info, Registration, Registry
+from common.domain.term import Term
+from stage2_zk.scheduler.live_agents import GROUP, Leases
+from stage5_ops.agents.gateway.scheduling.roster import JoinedBoot, Roster, RosterView
+from stage5_ops.agents.presence.store import REVOKED, SILENT
+
+Changed = Callable[[Mapping[str, Info]], None]
+
+
+def why_unready(view: RosterView, one: JoinedBoot) -> str:
+    """Return why this agent gets no tasks; '' if it does."""
+    if "revoked" in one.lease:
+        return REVOKED
+    return SILENT if view.is_silent(one) else one.lease.get("unready", "")
+
+
+class RegistryWithJoined:
+    """A Registry whose live agents include the joined ones, until they are lost. Thread-safe.
+
+    So after an outage they keep their tasks for one more lease, as a direct agent does while it is registered.
+    """
+
+    def __init__(self, registry: Registry, roster: Roster, leases: Leases) -> None:
+        """`leases` reads those of direct agents."""
+        self._registry, self._roster, self._leases = registry, roster, leases
+        self._lock = threading.Lock()
+        self._watches: list[_Watch] = []
+        self._announced: Mapping[str, tuple[str, str]] = {}
+
+    def members(self, group: str) -> Mapping[str, Info]:
+        direct = self._registry.members(group)
+        return {**_joined(self._roster.read()), **direct} if group == GROUP else direct
+
+    def watch(self, group: str, changed: Changed) -> Closing:
+        if group != GROUP:
+            return self._registry.watch(group, changed)
+        watch = _Watch(self._registry, self._roster, changed)
+        with self._lock:
+            self._watches = [*(one for one in self._watches if not one.closed), watch]
+        return watch
+
+    def announce(self, view: RosterView) -> None:
+        """Call the watchers if an agent has come or gone, or its readiness has changed. Used by one thread."""
+        states = {name: (one.boot, why_unready(view, one)) for name, one in view.boots.items() if not view.is_lost(one)}
+        if states != self._announced:
+            self._announced = states
+            for watch in self._watches:
+                watch.call()
+
+    def leases(self, agents: Iterable[str]) -> Mapping[str, Mapping[str, str]]:
+        """Return what LiveAgents needs of leases. A joined agent without one is unready until it is lost."""
+        view, names = self._roster.view, list(agents)
+        found = dict(self._leases([name for name in names if name not in view.boots]))
+        for name in names:
+            if one := view.boots.get(name):
+                found[name] = {**one.abilities, "joined": "1", "boot": one.boot, "unready": why_unready(view, one)}
+        return found
+
+    def register(self, group: str, member: str, info: Info) -> Registration:
+        return self._registry.register(group, member, info)
+
+    def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closing:
+        return self._registry.campaign(office, candidate, lead)
+
+    def leader(self, office: str) -> tuple[str, int] | None:
+        return self._registry.leader(office)
+
+    def close(self) -> None:
+        self._registry.close()
+
+
+class _Watch:
+    def __init__(self, registry: Registry, roster: Roster, changed: Changed) -> None:
+        self._roster, self._changed, self._lock = roster, changed, threading.Lock()
+        self._direct: Mapping[str, Info] | None = None
+        self.closed = False
+        self._watch = registry.watch(GROUP, self.call)
+
+    def call(self, direct: Mapping[str, Info] | None = None) -> None:
+        with self._lock:
+            if direct is not None:
+                self._direct = direct
+            if self._direct is not None and not self.closed:
+                self._changed({**_joined(self._roster.view), **self._direct})
+
+    def close(self) -> None:
+        self.closed = True
+        self._watch.close()
+
+
+def _joined(view: RosterView) -> dict[str, Info]:
+    return {name: one.info for name, one in view.boots.items() if not view.is_lost(one)}

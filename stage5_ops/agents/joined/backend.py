@@ -1,0 +1,86 @@
+"""GatewayBackend: gives an agent its lease, its permissions and its tasks' needs from its server. Internal."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from common.domain.attempt import Attempt
+from common.domain.batches import batches
+from common.domain.errors import CorruptTask, Unavailable
+from common.domain.needed import NeededResult
+from common.domain.responses import LogPage
+from common.domain.stage5.secret_values import GRANTED, SecretValues
+from common.domain.status import Answer
+from common.domain.task import Task
+from stage5_ops.agents.joined.client import GatewayClient, Revoked
+from stage5_ops.agents.joined.lease import GatewayLeases
+from stage5_ops.base.agent_api import protocol
+from stage5_ops.base.agent_api.conversion import attempt_ids, log_bytes, task_from_wire
+from stage5_ops.base.agent_api.protocol import MAX_BATCH, A, Call, Q, Refused
+
+
+class GatewayBackend:
+    """The Backend and the start gate of one boot. Thread-safe; raises Unavailable."""
+
+    def __init__(self, client: GatewayClient, leases: GatewayLeases, agent: str, boot: str) -> None:
+        self._client, self._agent, self._boot = client, agent, boot
+        self.leases = self.renewals = leases
+        self.timing = leases.timing
+
+    def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
+        """Ask for permission to start attempts. `decode` reads the tasks in the answers."""
+        return [(Answer(one.answer), _granted(one)) for one in self._grants(attempts, boot, confirm=False)]
+
+    def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
+        """Ask whether attempts that run already still count."""
+        return [Answer(one.answer) for one in self._grants(attempts, boot, confirm=True)]
+
+    def _grants(self, attempts: Sequence[Attempt], boot: str, *, confirm: bool) -> list[protocol.Grant]:
+        grants: list[protocol.Grant] = []
+        for batch in batches(attempts, MAX_BATCH):
+            asked = attempt_ids(batch)
+            grants += self._ask(
+                protocol.START, protocol.StartRequest(boot=boot, attempts=asked, confirm=confirm)
+            ).grants
+        return grants
+
+    def decode(self, document: dict[str, Any]) -> Task:
+        """Read a granted task. Raises CorruptTask."""
+        try:
+            task = task_from_wire(document, self._agent, self._boot)
+            return replace(task, secret_values=document[GRANTED]) if GRANTED in document else task
+        except (KeyError, TypeError, ValueError) as error:
+            raise CorruptTask(f"the server's description of the task can't be read: {error!r}") from error
+
+    def needed(self, task: Task) -> list[NeededResult]:
+        results: list[NeededResult] = []
+        first: int | None = 0
+        while first is not None:
+            request = protocol.NeedsRequest(task_id=task.task_id, attempt=task.attempt, boot=self._boot, first=first)
+            answer = self._ask(protocol.NEEDS, request)
+            for one in answer.needs:
+                read = partial(self._output, task, one.task_id) if one.has_output else None
+                results.append(NeededResult(one.name, one.status, one.exit_code, one.returned_json, read))
+            first = answer.next
+        return results
+
+    def _output(self, task: Task, need: str, offset: int) -> LogPage:
+        request = protocol.NeededOutputRequest(
+            task_id=task.task_id, attempt=task.attempt, boot=self._boot, need=need, offset=offset
+        )
+        answer = self._ask(protocol.NEEDED_OUTPUT, request)
+        data = log_bytes(answer)
+        return LogPage("", offset, offset + len(data), data, answer.complete, answer.lost)
+
+    def _ask(self, call: Call[Q, A], request: Q) -> A:
+        try:
+            return self._client.call(call, request)
+        except (Refused, Revoked) as error:
+            # The attempt or the lease is not ours any more. The caller waits until the poll or a renewal ends it.
+            self._client.back_off(str(error))
+            raise Unavailable(str(error)) from error
+
+
+def _granted(grant: protocol.Grant) -> dict[str, Any]:
+    return (grant.task or {}) | ({GRANTED: SecretValues(grant.secret_values)} if grant.secret_values else {})

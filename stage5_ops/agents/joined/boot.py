@@ -1,0 +1,112 @@
+"""One boot of a joined agent: the parts of every agent, connected to a server by HTTPS. Internal.
+
+poll  →  Orders  →  AssignedInbox  →  start  →  TaskRunner  →  Spooler (disk)  →  Reporter  →  output, report
+"""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, NoReturn
+
+from common.domain.errors import BadSetting
+from common.domain.messages import Heartbeat
+from common.domain.result import Reason
+from common.process.running import Signals
+from common.process.settings import Settings
+from common.startup.resources import Resources
+from stage1_mvp.agent.process import AgentProcess
+from stage1_mvp.agent.safety.fence_link import FenceLink
+from stage1_mvp.agent.safety.work_directory import BootRecovery
+from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
+from stage3_kafka.agent.heartbeat import LoadMeter
+from stage5_ops.agents.artifacts.wiring import support_artifacts
+from stage5_ops.agents.dependencies.wiring import support_dependencies
+from stage5_ops.agents.joined.backend import GatewayBackend
+from stage5_ops.agents.joined.client import GatewayClient
+from stage5_ops.agents.joined.http import Connection
+from stage5_ops.agents.joined.lease import GatewayLeases
+from stage5_ops.agents.joined.orders import OrderPoller, Orders
+from stage5_ops.agents.joined.report import GatewayReport
+from stage5_ops.agents.sandbox.wiring import support_sandbox
+from stage5_ops.agents.secrets.wiring import support_secrets
+from stage5_ops.agents.unreachable.agent.wiring import support_wait
+from stage5_ops.agents.users.task_users import task_users
+from stage5_ops.base.agent_api.protocol import STOPPING
+
+
+def compose(
+    settings: Settings,
+    connect: Callable[[], Connection],
+    signals: Signals,
+    fence_link: FenceLink,
+    on_revoked: Callable[[], None] = lambda: None,
+) -> AgentProcess:
+    """Create one boot. If the agent is revoked, it calls `on_revoked`, kills its tasks, and sets both signals."""
+    resources = Resources(settings, _no_redis, settings.agent)
+    agent, boot, clock = resources.member, resources.boot, resources.clock
+
+    def revoked() -> None:
+        on_revoked()
+        process.runs.end_all(Reason.FENCED)
+        signals.stop.set()
+        signals.hurry.set()
+
+    renewing, polling, asking, reporting = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(4))
+    leases, report = GatewayLeases(renewing, clock, settings.weight), GatewayReport(reporting, boot)
+    backend = GatewayBackend(asking, leases, agent, boot)
+    users = task_users(settings, always=True)
+    process = AgentProcess(resources, signals, fence_link, backend, users=users)
+    transfers, questions = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(2))
+    uploader = support_artifacts(process, users, transfers, questions)
+    support_secrets(process, users)
+    janitor = support_dependencies(process, users)
+    support_sandbox(process, users)
+    assigned = AssignedAttempts(agent, boot)
+    orders = Orders(assigned, process.runs, report, signals.stop)
+    poller = OrderPoller(polling, boot, orders.follow, clock)
+    orders.hang_up, process.readiness.return_waiting = poller.hang_up, orders.return_waiting
+    leases.heartbeat = partial(_heartbeat, process, assigned, orders, LoadMeter(fence_link.pid, process.workplace.path))
+    # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
+    leases.before_take = partial(process.spool.replay, report)
+    orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
+    wait = support_wait(process, assigned, backend.start, backend.confirm)
+    # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
+    # results are reported, and newly assigned tasks are returned.
+    return process.serve(
+        uploader,
+        janitor,
+        *wait.services,
+        process.lease(on_deadline=wait.on_deadline),
+        *process.reporting(report),
+        *wait.reporting(report),
+        BootRecovery(process.workplace, process.spool, report),
+        poller,
+        orders,
+        process.task_runner(AssignedInbox(assigned, wait.start, report, decode=backend.decode)),
+    )
+
+
+def _heartbeat(
+    process: AgentProcess, assigned: AssignedAttempts, orders: Orders, meter: LoadMeter, number: int
+) -> Heartbeat:
+    slots, runs = process.resources.settings.slots, process.runs
+    waiting, held, running, load = assigned.waiting(), runs.keys(), runs.busy(), meter.measure()
+    return Heartbeat(
+        agent=assigned.agent,
+        boot=assigned.boot,
+        number=number,
+        told=0,
+        running=running,
+        free=max(0, slots - running),
+        cpu=load.cpu,
+        own=load.own,
+        memory=load.memory,
+        disk=meter.disk(),
+        idle=round(assigned.idle(), 3),
+        draining=orders.draining,
+        waiting=frozenset(one[:2] for one in waiting),
+        held=frozenset(one[:2] for one in held),
+    )
+
+
+def _no_redis(**_options: Any) -> NoReturn:
+    raise BadSetting("a joined agent has no access to Redis")

@@ -1,0 +1,129 @@
+"""What a joined agent is to do: OrderPoller asks the server, and Orders carries the answers out. Internal."""
+
+import logging
+import threading
+from collections.abc import Callable
+
+from common.clock import Clock
+from common.contracts import Report
+from common.domain.errors import Unavailable
+from common.process.failpoints import failpoint
+from common.process.logs import task_fields
+from common.process.service import Service
+from stage1_mvp.agent.running_tasks import RunningTasks
+from stage2_zk.agent.inbox import AssignedAttempts
+from stage5_ops.agents.joined.client import GatewayClient, Revoked
+from stage5_ops.base.agent_api import protocol
+from stage5_ops.base.agent_api.conversion import pairs
+from stage5_ops.base.agent_api.protocol import LONGEST_WAIT, PollAnswer, Refused
+
+log = logging.getLogger("dts.orders")
+
+SHORTEST_WAIT = 0.5
+LATE = 10.0
+"""How many seconds after the end of its wait a poll counts as unanswered."""
+REST = 0.3
+"""Seconds between two steps of Orders."""
+
+
+class Orders(Service):
+    """Keeps `assigned` and `runs` as the server's last answer wants them. Thread-safe.
+
+    `close` calls `hang_up`, which ends the poll that waits. So start this service after the OrderPoller.
+    """
+
+    name = "orders"
+
+    def __init__(self, assigned: AssignedAttempts, runs: RunningTasks, report: Report, stop: threading.Event) -> None:
+        self._assigned, self._runs, self._report, self._stop = assigned, runs, report, stop
+        self._cancel: list[tuple[str, int]] = []
+        self.draining = False
+        self.hang_up: Callable[[], None] = lambda: None
+        self.on_stop: Callable[[], None] = lambda: None
+        """Called at each step after `stop` was set."""
+
+    def follow(self, state: PollAnswer) -> None:
+        """Carry out an answer. Raises Unavailable; then call it again with a newer one."""
+        if state.drain != self.draining:
+            log.info("drained: gets no new tasks" if state.drain else "resumed: gets tasks again")
+        self.draining, self._cancel = state.drain, pairs(state.cancel)
+        wanted = pairs(state.assigned)
+        self._assigned.remove({one[:2] for one in self._assigned.waiting()}.difference(wanted))
+        if wanted:
+            failpoint("work-received")
+        cancelled = set(self._cancel)
+        returned = self._assigned.add(one for one in wanted if one not in cancelled)
+        self.step()
+        if returned:
+            self._report.returned(returned)
+
+    def step(self) -> float:
+        # Repeated, because an attempt may have been between its permission and its start when the answer came.
+        self._assigned.remove(self._cancel)
+        for task_id, attempt in self._cancel:
+            self._runs.cancel(task_id, attempt)
+        if self._stop.is_set():
+            self.on_stop()
+        if self.draining or self._stop.is_set():
+            self.return_waiting()
+        return REST
+
+    def return_waiting(self) -> None:
+        """Return the attempts that have not started."""
+        if waiting := self._assigned.give_back():
+            log.info("returning %d tasks that were not started", len(waiting), extra=task_fields(waiting))
+            self._report.returned(waiting)
+
+    def close(self) -> None:
+        self.hang_up()
+
+
+class OrderPoller(Service):
+    """Keeps one long poll open, on a client of its own. A step can block until `hang_up` is called.
+
+    If a proxy cuts a poll, later ones wait less long. The wait then grows again, slowly.
+    """
+
+    name = "server"
+
+    def __init__(self, client: GatewayClient, boot: str, follow: Callable[[PollAnswer], None], clock: Clock) -> None:
+        self._client, self._boot, self._follow, self._clock = client, boot, follow, clock
+        self._version, self._hung_up = "", False
+        self.wait = LONGEST_WAIT
+
+    def step(self) -> float:
+        if self._hung_up:
+            return 1.0
+        # After a failure the version is empty, so the next answer comes at once, and shows that the server is back.
+        version, self._version, began = self._version, "", self._clock.monotonic()
+        request = protocol.PollRequest(boot=self._boot, version=version, wait=self.wait if version else 0.0)
+        try:
+            state = self._client.call(protocol.POLL, request, request.wait + LATE)
+        except Revoked:
+            return 1.0
+        except Refused as error:
+            # Without a lease. The LeaseKeeper notices that too, and takes it again or ends this boot.
+            self._client.back_off(str(error))
+            return max(REST, self._client.pause)
+        except Unavailable:
+            waited = min(self._clock.monotonic() - began, request.wait)
+            if waited >= SHORTEST_WAIT:
+                self.wait = max(SHORTEST_WAIT, waited * 2 / 3)
+            elif not self._hung_up:
+                raise
+            return self._client.pause
+        self._follow(state)
+        self._version = state.version
+        return self._unchanged(self._clock.monotonic() - began) if state.version == version else 0
+
+    def _unchanged(self, waited: float) -> float:
+        if waited < self.wait / 2:
+            # The server did not let it wait.
+            return REST
+        self.wait = min(LONGEST_WAIT, self.wait * 1.05)
+        return 0
+
+    def hang_up(self) -> None:
+        """End the poll that waits, and make no more. Any thread may call it."""
+        self._hung_up = True
+        self._client.close()

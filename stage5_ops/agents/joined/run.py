@@ -1,0 +1,60 @@
+"""Runs a joined agent behind its fence. Internal."""
+
+import logging
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+
+from common.domain.errors import BadSetting
+from common.executors.context import ExecutorContext
+from common.executors.lookup import load_executors
+from common.process import running
+from common.process.settings import Settings
+from stage1_mvp.agent.safety.fence import make_undumpable
+from stage1_mvp.agent.safety.fence_link import start_fence
+from stage5_ops.agents.joined.boot import compose
+from stage5_ops.agents.joined.client import Revoked
+from stage5_ops.agents.joined.http import Connection
+from stage5_ops.agents.users.task_users import task_users
+from stage5_ops.base.agent_api.protocol import MAX_SLOTS
+
+log = logging.getLogger("dts.agent")
+
+REVOKED = 77
+"""The exit code of a revoked agent: EX_NOPERM. Its systemd unit doesn't restart it."""
+
+
+def run_joined(settings: Settings, connect: Callable[[], Connection]) -> None:
+    """Run the agent `settings.agent` until a signal stops it. Raises Revoked after it has ended its tasks.
+
+    Call it in the main thread, before others are started. This process becomes the fence, which exits with the agent's
+    exit code; the call returns only in the agent. `connect` returns a new connection, which adds the credential.
+    """
+    check_settings(settings)
+    running.setup_logging(settings, "agent")
+    fence_link = start_fence()
+    if sys.platform.startswith("linux"):
+        make_undumpable()
+    signals, revoked = running.prepare(settings, log, "agent"), threading.Event()
+    for name in sorted({"labels", "lease"} & settings.model_fields_set):
+        log.warning("DTS_%s is ignored: for a joined agent, the server decides that", name.upper())
+
+    def on_revoked() -> None:
+        if not revoked.is_set():
+            revoked.set()
+            log.error("revoked by the server; ending all tasks", extra={"agent": settings.agent})
+
+    with suppress(Revoked):
+        running.run(lambda: compose(settings, connect, signals, fence_link, on_revoked), signals)
+    if revoked.is_set():
+        raise Revoked(f"the agent {settings.agent} was revoked, and has ended its tasks")
+    log.info("stopped", extra={"agent": settings.agent})
+
+
+def check_settings(settings: Settings) -> None:
+    """Raise BadSetting for settings with which a joined agent can't run."""
+    if settings.slots > MAX_SLOTS:
+        raise BadSetting(f"a joined agent can have at most {MAX_SLOTS} slots; lower --slots or DTS_SLOTS")
+    load_executors(settings.executors, ExecutorContext(settings.home))
+    task_users(settings, always=True)

@@ -1,0 +1,88 @@
+"""Presence: what task-managers store about joined agents, so that schedulers see them. Internal."""
+
+import json
+from collections.abc import Iterable, Mapping
+
+from redis import Redis
+
+from common.domain.messages import Heartbeat
+from common.domain.phrases import encode_phrases, phrase
+from common.domain.status import Answer
+from common.store.keys import Keys
+from common.store.scripts import Scripts
+from common.store.writing import milliseconds
+from stage5_ops.agents.presence.keys import GatewayKeys
+
+SCRIPTS = f"{__package__}.scripts"
+REACHABLE_EVERY = 1.0
+"""The most seconds between two calls of `reachable` by a task-api that works."""
+OUTAGE = 2.5
+"""A gap of so many seconds between two such calls counts as an outage of the server."""
+REVOKED = phrase("revoked", "is revoked")
+SILENT = phrase("silent", "does not renew its lease; check the machine and its connection to the server")
+
+
+def renew_every(lease: float) -> float:
+    """Return the seconds between two renewals of a lease of this length."""
+    return lease / 3
+
+
+def stray_attempts(lease: Mapping[str, str]) -> list[tuple[str, int]]:
+    """Return the attempts that the boot with this lease must stop, because they are not its own any more."""
+    return [(task_id, attempt) for task_id, attempt in json.loads(lease.get("strays") or "[]")]
+
+
+class Presence:
+    """Each call is one script, and may be repeated. Thread-safe; raises Unavailable."""
+
+    def __init__(self, redis: Redis, keys: Keys) -> None:
+        self._keys, self._own = keys, GatewayKeys(keys)
+        self._scripts = Scripts(redis, keys, SCRIPTS)
+
+    def renew(
+        self, agent: str, boot: str, seconds: float, unready: str | None = None, heartbeat: Heartbeat | None = None
+    ) -> bool:
+        """Extend the lease to `seconds` from now, and show the boot to schedulers. Call it after taking a lease, too.
+
+        Returns False if the lease has expired, or another boot has it. `unready` is why the agent can't start tasks,
+        '' if it can, and None for no change.
+        """
+        beat = heartbeat.encode() if heartbeat else b""
+        args: list[str | int | bytes] = [boot, milliseconds(seconds), int(unready is not None), unready or "", beat]
+        keys = [*self._keys_of(agent), self._keys.evicted, self._keys.seen_agents]
+        return Answer(self._scripts.call("renew", agent, keys, args)) is Answer.OK
+
+    def left(self, agent: str, boot: str) -> None:
+        """Hide a boot from schedulers, after it has released its lease."""
+        self._scripts.call("forget", agent, self._keys_of(agent), [boot, ""])
+
+    def revoked(self, agent: str) -> None:
+        """Let schedulers give this agent no more tasks. Its lease runs out as usual."""
+        self._scripts.call("note", agent, self._keys_of(agent), ["", "", "revoked", "1", *_unready(REVOKED)])
+
+    def reachable(self) -> None:
+        """Note that agents can reach the server now. Call it for each request of a task-api for wake-ups.
+
+        Without these calls no joined agent ever counts as lost.
+        """
+        keys = [self._own.gateway, self._own.leases]
+        self._scripts.call("reachable", "", keys, [milliseconds(OUTAGE), milliseconds(REACHABLE_EVERY / 2)])
+
+    def lost(self, agent: str, boot: str, expiry: int) -> None:
+        """Forget a boot whose lease ended at `expiry` (ms), unless it has come back."""
+        self._scripts.call("forget", agent, self._keys_of(agent), [boot, expiry])
+
+    def silent(self, agent: str, boot: str, expiry: int) -> None:
+        """Mark a boot as silent until its next renewal, unless its lease does not end at `expiry` (ms) any more."""
+        self._scripts.call("note", agent, self._keys_of(agent), [boot, expiry, "silent", "1", *_unready(SILENT)])
+
+    def strays(self, agent: str, boot: str, attempts: Iterable[tuple[str, int]]) -> None:
+        """Store what `stray_attempts` returns for this boot."""
+        self._scripts.call("note", agent, self._keys_of(agent), [boot, "", "strays", json.dumps(sorted(attempts))])
+
+    def _keys_of(self, agent: str) -> list[str]:
+        return [self._keys.agent(agent), self._own.leases, self._own.boots, self._own.heartbeats]
+
+
+def _unready(why: str) -> list[str]:
+    return ["unready", why, "unreadyId", encode_phrases([why])]

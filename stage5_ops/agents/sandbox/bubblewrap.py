@@ -1,0 +1,148 @@
+"""Bubblewrap: starts the commands of one user in sandboxes. Internal.
+
+    agent  →  bwrap, outside  →  sh, the sandbox's pid 1  →  the task
+
+When pid 1 ends, the kernel kills all other processes of the sandbox, and only then bwrap ends.
+"""
+
+import math
+import os
+import shutil
+import subprocess
+from collections.abc import Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+
+from common.contracts import Cancellation, Output
+from common.domain.result import Reason, Result, failure
+from common.domain.stage5.attempt_paths import AttemptPaths
+from common.executors.containment.enclosure import Enclosures
+from common.executors.failures import machine_failure, spawn_failure
+from common.executors.launch.launcher import join_with_nulls
+from common.executors.process import run_process
+from common.executors.spawn import Command, NoSandbox, spawn
+from common.executors.user import TaskUser
+from common.executors.warm.requests import private_file
+from stage5_ops.agents.sandbox.mounts import Mounts
+from stage5_ops.agents.sandbox.paths import SYSTEM
+from stage5_ops.agents.sandbox.python import Installation, modules_in
+from stage5_ops.agents.users.account import ANSWER_WITHIN
+
+_ISOLATION = (
+    *("--unshare-user", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try"),
+    *("--cap-drop", "ALL", "--new-session", "--die-with-parent", "--as-pid-1"),
+)
+_NO_NESTING = "--disable-userns"
+"""It needs bubblewrap 0.8, and a /proc/sys that is not read-only."""
+_PAUSE = 0.05
+_INIT = (
+    'exec 2>/dev/null; (exec "$@" 2>&1); code=$? left={pauses}; '
+    "while kill -0 -1 && [ $((left -= 1)) -ge 0 ]; do /bin/sleep {pause}; done; exit $code"
+)
+"""Runs the task, and lets background processes finish. bwrap would not wait for the end of its own pid 1."""
+
+
+def find_bubblewrap(user: TaskUser | None) -> Sequence[str]:
+    """Return the program and the options with which this user has just made a sandbox. Raises NoSandbox."""
+    if not (found := shutil.which("bwrap")):
+        raise NoSandbox("bubblewrap is not installed. Install it, as with `apt install bubblewrap`")
+    mounts = Mounts(user.can_enter if user else _can_enter)
+    mounts.show(SYSTEM)
+    for more in ([_NO_NESTING], []):
+        program = [os.path.realpath(found), *_ISOLATION, *more]
+        if not (problem := _try([*program, *mounts.options(), "/bin/sh", "-c", ""], user)):
+            return program
+    whom = f" for the user {user.name}" if user else ""
+    raise NoSandbox(f"bubblewrap fails{whom} ({problem}). Allow user namespaces as `dts docs sandbox` describes")
+
+
+@dataclass(frozen=True, slots=True)
+class Bubblewrap:
+    """See common.executors.spawn.Sandbox. Thread-safe."""
+
+    program: Sequence[str]
+    python: Installation
+    shown: Sequence[str]
+    hidden: Sequence[str]
+
+    def run(self, command: Command, cancelled: Cancellation, output: Output, enclosures: Enclosures) -> Result:
+        with ExitStack() as files:
+            try:
+                mounts = self._mounts(command.user, command.paths)
+                if command.own_cwd and not mounts.has(command.cwd):
+                    advice = "Leave `cwd` out, or add the directory to DTS_SANDBOX_SHOW on the agent"
+                    return failure(Reason.SPAWN_ERROR, f"cwd: the sandbox does not show {command.cwd!r}. {advice}")
+                options, status = (files.enter_context(private_file()) for _ in range(2))
+                options.write(self._options(command, mounts))
+                options.seek(0)
+            except ValueError as error:
+                return spawn_failure(command, error)
+            except OSError as error:
+                return machine_failure(error)
+            outer = self._outer(command, options.fileno(), status.fileno())
+            result = run_process(outer, cancelled, output, enclosures, spawn)
+            began = b'"exit-code"' in os.pread(status.fileno(), 4096, 0)
+        if result.reason is Reason.EXIT_CODE and result.exit_code == 1 and not began:
+            problem = "the sandbox could not start; the output has the message of bubblewrap. See `dts docs sandbox`"
+            return replace(failure(Reason.SPAWN_ERROR, problem), proof=result.proof)
+        return result
+
+    def prefix(self, readable: Sequence[str]) -> list[str]:
+        """Return the words that start the command after them as pid 1 of a sandbox, with the caller's environment."""
+        user_base = ["--setenv", "PYTHONUSERBASE", self.python.user_base] if self.python.user_base else []
+        return [*self.program, *self._mounts(None, AttemptPaths(tuple(readable))).options(), *user_base]
+
+    def _mounts(self, user: TaskUser | None, paths: AttemptPaths) -> Mounts:
+        mounts = Mounts(user.can_enter if user else _can_enter)
+        mounts.show([*SYSTEM, *self.python.paths, *self.shown])
+        if searched := [*self.python.projects, *paths.modules]:
+            hidden = set(map(os.path.realpath, self.hidden))
+            for directory in searched:
+                if os.path.realpath(directory) not in hidden:
+                    mounts.show(modules_in(directory))
+        mounts.show(paths.readable)
+        mounts.hide(self.hidden)
+        mounts.show(paths.writable, writable=True)
+        return mounts
+
+    def _options(self, command: Command, mounts: Mounts) -> bytes:
+        """Return the options that go through a file, because all users can see the arguments of a process."""
+        options = [*mounts.options(), "--chdir", command.cwd]
+        user_base = {"PYTHONUSERBASE": self.python.user_base} if self.python.user_base else {}
+        for name, value in {**user_base, **command.env}.items():
+            options += ["--setenv", name, value]
+        return join_with_nulls(options, len(options))
+
+    def _outer(self, command: Command, options: int, status: int) -> Command:
+        init = ["/bin/sh", "-c", _INIT.format(pauses=math.ceil(command.linger / _PAUSE), pause=_PAUSE), "sandbox"]
+        return replace(
+            command,
+            argv=[*self.program, "--args", str(options), "--json-status-fd", str(status), *init, *command.argv],
+            # bwrap starts outside. With LD_PRELOAD, the task's variables would run its code there.
+            env=command.mark,
+            cwd="/",
+            own_cwd=False,
+            descriptors=(*command.descriptors, options, status),
+            sandbox=None,
+            only_waits=True,
+        )
+
+
+def _can_enter(directory: str) -> bool:
+    return os.access(directory, os.X_OK)
+
+
+def _try(argv: Sequence[str], user: TaskUser | None) -> str:
+    """Run a program. Returns why it has failed, or ''."""
+    popen = user.popen if user else subprocess.Popen
+    try:
+        with popen(argv, cwd="/", env={}, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
+            try:
+                message = process.communicate(timeout=ANSWER_WITHIN)[1].decode(errors="replace").strip()
+            finally:
+                process.kill()
+    except OSError as error:
+        return str(error)
+    except subprocess.TimeoutExpired:
+        return f"no answer in {ANSWER_WITHIN:g} s"
+    return (message or f"exit code {process.returncode}") if process.returncode else ""

@@ -1,0 +1,81 @@
+"""Mounts: the file system of one sandbox, as options of bubblewrap. Internal.
+
+It begins empty. Each path is mounted where it really is, and the links that lead to it are made again. So no file has
+a second path that could be forgotten when it is hidden.
+"""
+
+# Each attempt uses this, and texts take a fraction of the time of paths.
+# ruff: noqa: PTH100, PTH112, PTH114, PTH115, PTH118, PTH120
+
+import os
+from collections.abc import Callable, Iterable
+from functools import cache
+
+PRIVATE = ("/tmp", "/var/tmp")  # noqa: S108
+"""Empty directories in memory, which the task can write to."""
+_READ, _WRITE, _HIDE = "--ro-bind", "--bind", ""
+_MOST_LINKS = 40
+
+
+class Mounts:
+    """The rule with the longest path decides. Of two rules for the same path, the later one does.
+
+    `can_enter` returns whether the task's user can enter a directory: bubblewrap has only the rights of that user.
+    """
+
+    def __init__(self, can_enter: Callable[[str], bool]) -> None:
+        self._can_enter = cache(can_enter)
+        self._rules: dict[str, str] = {}
+        self._links: dict[str, str] = {}
+
+    def show(self, paths: Iterable[str], *, writable: bool = False) -> None:
+        """Show these files and directories. Those that don't exist are left out."""
+        for path in filter(os.path.exists, paths):
+            self._rules[_resolve(path, self._links)] = _WRITE if writable else _READ
+
+    def hide(self, paths: Iterable[str]) -> None:
+        """Hide these files and directories, also if they are in one that is shown."""
+        for path in filter(os.path.exists, paths):
+            self._rules[_resolve(path, {})] = _HIDE
+
+    def has(self, directory: str) -> bool:
+        """Return whether a task can work in this directory."""
+        real = os.path.realpath(directory)
+        return real in ("/", *PRIVATE) or self._rule_for(real) != _HIDE
+
+    def options(self) -> list[str]:
+        """Return the options that build the file system."""
+        # A task of root needs no capability to change most settings of the kernel.
+        options = ["--proc", "/proc", _READ, "/proc/sys", "/proc/sys", "--dev", "/dev", "--dir", "/run"]
+        for path in PRIVATE:
+            options += ["--tmpfs", path]
+        for path, rule in sorted(self._rules.items()):
+            parent = os.path.dirname(path)
+            if path == "/" or rule == self._rule_for(parent) or not self._can_enter(parent):
+                continue
+            if rule != _HIDE:
+                options += [rule, path, path]
+            else:
+                options += ["--tmpfs", path] if os.path.isdir(path) else [_READ, os.devnull, path]
+        for path, target in self._links.items():
+            if self._rule_for(path) == _HIDE and path not in PRIVATE:
+                options += ["--symlink", target, path]
+        return [*options, "--remount-ro", "/"]
+
+    def _rule_for(self, path: str) -> str:
+        while path and path not in self._rules:
+            path = path.rpartition("/")[0]
+        return _HIDE if path in ("", "/") else self._rules[path]
+
+
+def _resolve(path: str, links: dict[str, str]) -> str:
+    """Return the real path, and add the links on the way to `links`."""
+    real, names, followed = "/", os.path.abspath(path).split("/"), 0
+    while names:
+        step = os.path.normpath(os.path.join(real, names.pop(0)))
+        if followed < _MOST_LINKS and os.path.islink(step):
+            target = links[step] = os.readlink(step)
+            real, names, followed = "/" if target.startswith("/") else real, target.split("/") + names, followed + 1
+        else:
+            real = step
+    return real

@@ -1,0 +1,51 @@
+"""Builds DTS_UNTRUSTED and the field `sandbox` into an agent of stage 5, direct or joined. Internal."""
+
+import logging
+from dataclasses import dataclass, replace
+
+from common.contracts import Cancellation, Executor, Output
+from common.domain import versions
+from common.domain.result import Reason, Result, failure
+from common.domain.stage5.trust import REFUSE, RUN, SANDBOX
+from common.domain.task import Task
+from common.executors.spawn import NoSandbox
+from stage1_mvp.agent.process import AgentProcess
+from stage5_ops.agents.sandbox.executors import SandboxExecutors
+from stage5_ops.agents.users.task_users import AgentUsers
+
+log = logging.getLogger("dts.sandbox")
+
+
+def support_sandbox(process: AgentProcess, users: AgentUsers) -> None:
+    """Call it after all else that wraps the executors, so that nothing is done for a task before it was checked."""
+    settings = process.resources.settings
+    policy: str = settings.untrusted
+    try:
+        users.sandboxed = SandboxExecutors(users, settings)
+        process.fields.append(versions.SANDBOX)
+    except NoSandbox as error:
+        if policy == SANDBOX:
+            policy = REFUSE
+            log.warning("no sandbox, so this agent refuses untrusted tasks: %s, then restart the agent", error)
+        else:
+            log.info("this agent takes no tasks with `sandbox`: %s, then restart the agent", error)
+    process.lease_fields["untrusted"] = policy
+    if policy != RUN:
+        process.executors = {type_: TrustCheck(executor, policy) for type_, executor in process.executors.items()}
+
+
+@dataclass(frozen=True, slots=True)
+class TrustCheck:
+    """Wraps the executor of one type, which gets an untrusted task only with `sandbox`. Thread-safe."""
+
+    executor: Executor
+    policy: str
+
+    def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        if not task.trust.trusted:
+            if self.policy != SANDBOX:
+                # The scheduler knows this too, but only the agent decides what runs on its machine.
+                advice = "an admin can submit this one, or store its job or schedule"
+                return failure(Reason.AGENT_ERROR, f"this agent refuses untrusted tasks; {advice}")
+            task = replace(task, spec=task.spec.model_copy(update={"sandbox": True}))
+        return self.executor.run(task, cancelled, output)

@@ -1,0 +1,24 @@
+"""Builds secrets into an agent of stage 5, direct or joined. Internal."""
+
+from functools import partial
+
+from common.domain.task import Task
+from common.domain.versions import SECRET_FILES, SECRETS
+from stage1_mvp.agent.process import AgentProcess
+from stage5_ops.agents.secrets.executor import SecretsExecutor
+from stage5_ops.agents.secrets.files import Owner, remove_abandoned_files
+from stage5_ops.agents.users.task_users import AgentUsers
+
+
+def support_secrets(process: AgentProcess, users: AgentUsers) -> None:
+    """Let this boot run tasks with secrets. Call it before `process.lease` and `process.task_runner`."""
+    remove_abandoned_files()
+    owner, work_dir = partial(owner_of, users), process.workplace.path
+    process.executors = {type_: SecretsExecutor(one, owner, work_dir) for type_, one in process.executors.items()}
+    process.fields += [SECRETS, SECRET_FILES]
+
+
+def owner_of(users: AgentUsers, task: Task) -> Owner | None:
+    """Return who must own the files of a task; None for the agent's user."""
+    entry = users.user_of(task)
+    return (entry.pw_uid, entry.pw_gid) if entry else None

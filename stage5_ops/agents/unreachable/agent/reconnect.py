@@ -1,0 +1,47 @@
+"""Reconnection: after an outage, asks the store which `wait` attempts still count. Internal."""
+
+import logging
+from collections.abc import Callable, Sequence
+
+from common.domain.attempt import Attempt
+from common.domain.status import Answer
+from common.process.service import Service
+from stage5_ops.agents.unreachable.agent.outage import OutageGuard
+
+log = logging.getLogger("dts.outage")
+
+EVERY = 0.5
+"""Seconds between two steps."""
+Confirm = Callable[[Sequence[Attempt], str, str], Sequence[Answer]]
+"""Asks the start gate for running attempts of an agent and a boot. It sends neither tasks nor secrets again."""
+
+
+class Reconnection(Service):
+    """Repeats the request to start for each running attempt. The gate grants it again if the attempt is still current.
+
+    An attempt is not current if its time has passed, an admin has declared the agent lost, or a backup was restored.
+    """
+
+    name = "reconnection"
+
+    def __init__(self, guard: OutageGuard, confirm: Confirm, agent: str, boot: str) -> None:
+        self._guard, self._confirm, self._agent, self._boot = guard, confirm, agent, boot
+        self._fenced = False
+
+    def step(self) -> float:
+        if (found := self._guard.to_confirm()) is None:
+            return EVERY
+        losses, runs = found
+        asked = [Attempt.of(run.task) for run in runs]
+        answers = self._confirm(asked, self._agent, self._boot) if runs else []
+        fenced_before, self._fenced = self._fenced, Answer.FENCED in answers
+        if self._fenced and not fenced_before:
+            # The gate also says this if the lease has ended once more. Ask again after the next renewal.
+            self._guard.survives()
+            return EVERY
+        given_up = [run for run, answer in zip(runs, answers, strict=True) if not answer.done]
+        for run in given_up:
+            about = {"task_id": run.task.task_id, "attempt": run.task.attempt}
+            log.warning("ended, because it was given up while this agent was unreachable", extra=about)
+        self._guard.confirm(losses, given_up)
+        return EVERY

@@ -1,0 +1,91 @@
+"""Adds `onAgentLost: wait` to a boot of an agent. Internal."""
+
+import json
+import logging
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from common.contracts import Report
+from common.domain.versions import WAIT
+from common.process.service import Service
+from stage1_mvp.agent.process import AgentProcess
+from stage2_zk.agent.inbox import AssignedAttempts, Start
+from stage5_ops.agents.unreachable.agent.boots import BootRecords
+from stage5_ops.agents.unreachable.agent.machine import machine_identity, seconds_suspended
+from stage5_ops.agents.unreachable.agent.outage import OutageGuard
+from stage5_ops.agents.unreachable.agent.reconnect import Confirm, Reconnection
+from stage5_ops.agents.unreachable.agent.unused_grants import UnusedGrants
+
+log = logging.getLogger("dts.outage")
+
+
+@dataclass(frozen=True, slots=True)
+class WaitSupport:
+    """What the boot must use from now on."""
+
+    start: Start
+    """For its inbox."""
+    on_deadline: Callable[[float], None]
+    """For `AgentProcess.lease`."""
+    services: Sequence[Service]
+    """To start before all others, so that they stop after the last task."""
+    reporting: Callable[[Report], Sequence[Service]]
+    """Returns the services that need the boot's report."""
+
+
+def support_wait(process: AgentProcess, assigned: AssignedAttempts, start: Start, confirm: Confirm) -> WaitSupport:
+    """Let this boot run `wait` tasks. Call it before `process.lease`. Different threads call `start` and `confirm`.
+
+    Kills what dead boots have left running, which may block for seconds.
+    """
+    resources, settings = process.resources, process.resources.settings
+    guard = OutageGuard(process, start, seconds_suspended)
+    process.survivor, process.runs.on_added, process.runs.on_ended = guard, guard.added, guard.ended
+    records = BootRecords(settings.home / "boots" / resources.member, resources.boot, machine_identity())
+    process.fields.append(WAIT)
+    process.lease_fields["grace"] = str(settings.grace)
+    # Again for each try, because the boot before may be ending just now.
+    process.before_retry = lambda: process.lease_fields.update(_earlier_boots(process, records))
+    process.before_retry()
+    recorder = _Recorder(process, records, guard)
+    process.before_exit = recorder.note_end
+    reconnection = Reconnection(guard, confirm, resources.member, resources.boot)
+    grants = UnusedGrants(guard.start, assigned, process.runs.keys, resources.clock)
+    return WaitSupport(grants.start, guard.on_deadline, [recorder, guard, reconnection], grants.reporting)
+
+
+def _earlier_boots(process: AgentProcess, records: BootRecords) -> dict[str, str]:
+    """Return the fields of the lease that say which boots have ended, and which of their tasks have a result."""
+    ended = records.proofs(process.fence_link.ended)
+    try:
+        # Without this list, the proof could release a finished task before its result arrives, and it would run again.
+        spooled = sorted({end.task.task_id for end in process.spool.unreported()})
+    except OSError as error:
+        log.warning("the results of earlier boots can't be read: %s", error)
+        return {}
+    return {"ended": json.dumps(ended), "spooled": json.dumps(spooled)}
+
+
+class _Recorder(Service):
+    """Writes the record of the boot, which has its lease and its control groups by now."""
+
+    name = "boot-record"
+
+    def __init__(self, process: AgentProcess, records: BootRecords, guard: OutageGuard) -> None:
+        self._process, self._records, self._guard = process, records, guard
+        self._opened = False
+
+    def step(self) -> float:
+        if not self._opened:
+            self._opened = True
+            self._records.open(self._process.enclosures.bases)
+        return 3600.0
+
+    def note_end(self) -> None:
+        """Record that all tasks have ended, if that is certain. Call it when no task can start any more."""
+        if not self._process.runs.busy() and self._guard.all_certain:
+            self._records.ended()
+
+    def close(self) -> None:
+        self.note_end()
+        self._records.leave()

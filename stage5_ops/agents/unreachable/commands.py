@@ -1,0 +1,91 @@
+"""`dts agent lost`. Internal."""
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from dts_tools.cli.errors import NotFound, Refused
+from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.output.console import print_json, print_note, print_table
+from stage5_ops.base.confirmation import confirm
+
+if TYPE_CHECKING:
+    from dts_tools.cli.connection import Connection
+
+EFFECT = (
+    "These tasks will run again, unless they were cancelled or have lost too many agents. If they still run on the "
+    "machine of {agent}, they will run twice at once."
+)
+
+
+@click.command(short_help="Release the tasks that wait for a machine that is off.")
+@click.argument("agent", metavar="ID")
+@click.option("-y", "--yes", is_flag=True, help="Don't ask: the machine is certainly off.")
+@click.option("--dry-run", is_flag=True, help="Only list the tasks that would be released.")
+@json_option
+@tasks_option
+@click.pass_context
+def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None, **given: bool) -> None:
+    """Declare that the machine of an unreachable agent is off.
+
+    Tasks with `onAgentLost: wait` keep running while their agent is unreachable, so dts waits for the agent until their
+    time limit has passed. This command ends the wait. It lists the tasks and asks first. It needs the role admin, and
+    is recorded in the audit log. The agent may start again later.
+
+    \b
+    Examples:
+      dts agent lost db1 --dry-run
+      dts agent lost db1
+
+    \b
+    Exit codes: 0 released, or no task waits · 2 not confirmed · 3 no such agent was ever here
+      4 refused: the agent is connected, or you are not an admin · 5 no server
+    """
+    from dts_tools.cli.connection import open_connection
+
+    with open_connection(ctx, redis_url) as place:
+        found = _ask(place, agent, declare=False)
+        if not as_json:
+            _print_tasks(found)
+        if found["tasks"]:
+            print_note(EFFECT.format(agent=agent))
+        if found["tasks"] and not given["dry_run"]:
+            if not given["yes"]:
+                advice = f"If the machine of {agent} is certainly off, add --yes."
+                confirm(f"Is the machine of {agent} certainly off?", "nothing was released.", advice)
+            found = _ask(place, agent, declare=True)
+            print_note(f"{agent} is declared lost. Released tasks: {len(found['tasks'])}.")
+    if as_json:
+        print_json(found)
+
+
+def _ask(place: "Connection", agent: str, *, declare: bool) -> Mapping[str, Any]:
+    """Preview or declare it. Raises NotFound, and Refused if the agent is connected."""
+    from dts_client.agents import lost_agent
+    from stage5_ops.agents.unreachable.texts import still_connected
+
+    found: Mapping[str, Any] | None
+    if place.api:
+        found = lost_agent(place.api, agent, declare=declare)
+    else:
+        from stage5_ops.agents.unreachable.operations import LostAgents
+
+        service = LostAgents.on(place.service)
+        found = service.declare_agent_lost(agent, "cli") if declare else service.preview_agent_lost(agent)
+    if found is None:
+        raise NotFound(f"there has never been an agent {agent!r}; `dts agent list` shows the names")
+    if found["connected"]:
+        raise Refused(still_connected(agent))
+    return found
+
+
+def _print_tasks(found: Mapping[str, Any]) -> None:
+    if not found["tasks"]:
+        print_note(f"No task waits for {found['agent']}; nothing was changed.")
+        return
+    rows = ([one[name] or "" for name in ("taskId", "name", "unreachableSince", "waitUntil")] for one in found["tasks"])
+    print_table(("task id", "name", "unreachable since", "waits until"), rows)
+
+
+SUBCOMMANDS = {"agent": [lost]}

@@ -1,0 +1,23 @@
+"""The JSON objects that the operations on lost agents return, and the REST API sends. Internal."""
+
+from typing_extensions import TypedDict
+
+
+class WaitingTask(TypedDict):
+    """A running task with `onAgentLost: wait`."""
+
+    taskId: str
+    name: str
+    startedAt: str
+    unreachableSince: str | None
+    waitUntil: str
+    cancelRequested: bool
+
+
+class LostAgent(TypedDict):
+    """An agent and the tasks that wait for it. `declared` says whether this request has released any."""
+
+    agent: str
+    connected: bool
+    declared: bool
+    tasks: list[WaitingTask]

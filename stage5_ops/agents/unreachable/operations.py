@@ -1,0 +1,66 @@
+"""The operations on agents for which tasks with `onAgentLost: wait` are waiting. Internal."""
+
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.process.tokens import Role
+from common.service.audit import Audited
+from common.service.operations import Operations, changes, reads
+from common.store.attempts import EVICTED_FOR
+from common.store.scripts import Scripts
+from stage5_ops.agents.presence.store import Presence
+from stage5_ops.agents.unreachable.documents import LostAgent, WaitingTask
+
+PATH = "/api/v1/agents/{agent}/lost"
+_DECLARED = Audited("agent.lost", lambda agent, result: [agent] if result and result["declared"] else [])
+
+
+class LostAgents(Operations):
+    """Both operations return None if the agent has never run here."""
+
+    @reads(Role.VIEWER, f"GET {PATH}")
+    def preview_agent_lost(self, agent: str) -> LostAgent | None:
+        """List the tasks that would be released if this agent were declared lost."""
+        if agent not in self._store.agents():
+            return None
+        connected = bool(self._store.leases([agent])[agent])
+        return _document(agent, self._waiting(agent), connected=connected, declared=False)
+
+    @changes(_DECLARED, Role.ADMIN, f"POST {PATH}")
+    def declare_agent_lost(self, agent: str, by: str) -> LostAgent | None:
+        """Declare that an agent's machine is off, so that the tasks that wait for it are released. If they still run
+        there, they then run twice at once. An agent that is connected is refused.
+        """
+        store, keys = self._store, self._store.keys
+        if agent not in store.agents():
+            return None
+        # Read first, because the leader may take them back at once.
+        waiting = self._waiting(agent)
+        used = [keys.agent(agent), keys.held_tasks(agent), keys.evicted, keys.task_prefix]
+        scripts = Scripts(store.redis, keys, f"{__package__}.scripts")
+        answer, *task_ids = scripts.call("declare_lost", by, used, [agent, EVICTED_FOR * 1000])
+        released = [task for task in waiting if task.task_id in task_ids]
+        for boot in {task.boot for task in released}:
+            # After an outage of the server, a joined agent would otherwise get time to come back.
+            Presence(store.redis, keys).left(agent, boot)
+        return _document(agent, released, connected=answer == Answer.STALE_STATE, declared=answer == Answer.OK)
+
+    def _waiting(self, agent: str) -> list[Task]:
+        return [task for task in self._store.with_agent(agent) if task.wait_until]
+
+
+def _document(agent: str, tasks: list[Task], *, connected: bool, declared: bool) -> LostAgent:
+    listed: list[WaitingTask] = [
+        {
+            "taskId": task.task_id,
+            "name": task.spec.name,
+            "startedAt": task.started_at,
+            "unreachableSince": task.unreachable_since or None,
+            "waitUntil": task.wait_until,
+            "cancelRequested": task.cancel_requested,
+        }
+        for task in tasks
+    ]
+    return {"agent": agent, "connected": connected, "declared": declared, "tasks": listed}
+
+
+OPERATIONS = [LostAgents]

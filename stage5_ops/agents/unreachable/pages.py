@@ -1,0 +1,44 @@
+"""The page of the console on which an admin declares an agent lost. Internal."""
+
+from flask import Response
+
+from common.domain.phrases import phrase
+from common.service.operations import retry_once, role_of
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.requests import parse_path
+from stage5_ops.agents.unreachable.documents import LostAgent
+from stage5_ops.agents.unreachable.operations import LostAgents
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+
+
+def show_waiting(visit: PageRequest) -> Response:
+    """Show the tasks that wait for an agent, and what declaring it lost would do."""
+    agent = _agent(visit)
+    found = _known(agent, LostAgents.on(visit.context.service).preview_agent_lost(agent))
+    return visit.page("agent-lost.html", live=True, found=found)
+
+
+def declare_lost(visit: PageRequest) -> Response:
+    """Release the tasks that wait for an agent."""
+    agent, service = _agent(visit), LostAgents.on(visit.context.service)
+    found = _known(agent, retry_once(lambda: service.declare_agent_lost(agent, visit.by)))
+    if found["connected"]:
+        return visit.then(f"/agents/{agent}/lost", FlashMessage("lost.refused", "note", {"agent": agent}))
+    values = {"agent": agent, "n": str(len(found["tasks"]))}
+    return visit.then(f"/agents/{agent}", FlashMessage("lost.done", values=values))
+
+
+def _agent(visit: PageRequest) -> str:
+    return parse_path({"agent": visit.path["agent"]})["agent"]
+
+
+def _known(agent: str, found: LostAgent | None) -> LostAgent:
+    if found is None:
+        raise Problem(NOT_FOUND, phrase("page.no-agent", "there has never been an agent {}", repr(agent)))
+    return found
+
+
+PAGES = [
+    PageRoute("GET", "/agents/<agent>/lost", role_of(LostAgents.preview_agent_lost), show_waiting),
+    PageRoute("POST", "/agents/<agent>/lost", role_of(LostAgents.declare_agent_lost), declare_lost),
+]

@@ -1,0 +1,29 @@
+"""Declaring an agent lost, in the REST API. Internal."""
+
+from stage4_api.api.operation_routes import plain_route
+from stage4_api.api.problems import AGENT_CONNECTED, NOT_FOUND, Problem
+from stage4_api.api.routes import ResponseSpec
+from stage5_ops.agents.unreachable.documents import LostAgent
+from stage5_ops.agents.unreachable.operations import LostAgents
+from stage5_ops.agents.unreachable.texts import still_connected
+
+
+def _declared(result: LostAgent, agent: str) -> LostAgent:
+    if result["connected"]:
+        raise Problem(AGENT_CONNECTED, still_connected(agent))
+    return result
+
+
+ROUTES = [
+    plain_route(
+        LostAgents.preview_agent_lost,
+        ResponseSpec("The tasks that would be released.", LostAgent),
+        problems=(NOT_FOUND,),
+    ),
+    plain_route(
+        LostAgents.declare_agent_lost,
+        ResponseSpec("The tasks that are released.", LostAgent),
+        _declared,
+        problems=(NOT_FOUND, AGENT_CONNECTED),
+    ),
+]

@@ -1,0 +1,57 @@
+"""The guards of stage 5 in the one admission (common.service.admission). Internal."""
+
+from functools import cache
+
+from common.domain.errors import NeedsAdmin
+from common.domain.phrases import phrase
+from common.domain.task import Submission, TaskSpec
+from common.domain.tracing import caller
+from common.domain.work import Way, Work
+from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.service import stage5
+from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated
+from stage5_ops.automation.jobs.changes import JobChange
+from stage5_ops.automation.jobs.inputs import decide_inputs
+from stage5_ops.automation.jobs.protection import Protection
+
+
+class Admission(stage5.Admission):
+    """Secrets are checked again when they are used: at the start gate, and when a notification is sent."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store = store
+
+    def check(self, work: Work) -> None:
+        if not caller.get().trusted and (why := self._why_only_admins(work)):
+            raise NeedsAdmin(why)
+        # Nobody waits for the answer at a schedule's time. Its run fails at the start gate, and so sends notifications.
+        if work.way not in (Way.TIME, Way.DRAFT):
+            check_secrets(self._store, [(task, _job_of(task, work)) for task in work.tasks], work.refusal)
+        # A receiver that was removed later must not keep the work from running.
+        if work.way in (Way.SUBMIT, Way.DEFINE):
+            check_receivers(self._store, work.notify, work.job, work.refusal)
+
+    def decide_inputs(self, workflow: Workflow) -> Workflow:
+        if not any(task.job_run for task in workflow.tasks.values()):
+            return workflow
+        protection = Protection(self._store)
+        return decide_inputs(workflow, cache(lambda job_id: bool(protection.why(job_id, None))))
+
+    def _why_only_admins(self, work: Work) -> str:
+        if isinstance(work, JobChange):
+            return work.protection.why(work.job, work.new)
+        if work.way is Way.DEFINE and work.job and (secret := Protection(self._store).receiver(work.notify)):
+            english = "notify: only an admin may store a schedule that sends to the secret {}"
+            return phrase("secret.schedule", english, secret)
+        for task in work.tasks if work.way is Way.RETRY else ():
+            if isinstance(task, Submission) and (
+                why := why_outdated(self._store, task.task_id or "", task, task.job_run)
+            ):
+                return why
+        return ""
+
+
+def _job_of(task: TaskSpec, work: Work) -> str:
+    run = task.job_run if isinstance(task, Submission | WorkflowTaskSpec) else None
+    return run.job_id if run else work.job

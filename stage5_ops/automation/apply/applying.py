@@ -1,0 +1,174 @@
+"""One apply from start to end, in a task-api: read, lock, plan, check, change. Internal."""
+
+import hashlib
+import json
+import re
+import uuid
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import asdict
+
+from common.domain.batches import batches
+from common.domain.errors import DtsError, Unanswered, Unavailable
+from stage4_api.api.problems import APPLY_CONFLICT, INVALID_FILES, Problem
+from stage4_api.api.routes import Context
+from stage5_ops.access.secrets.advice import with_one_command
+from stage5_ops.automation.apply.calendar_uses import check_calendar_uses
+from stage5_ops.automation.apply.kinds import KINDS, Key, Stored
+from stage5_ops.automation.apply.models import ApplyRequest, ApplyResult
+from stage5_ops.automation.apply.operations import LOCK_SECONDS, StoreApply
+from stage5_ops.automation.apply.plan import Plan, make_plan
+from stage5_ops.automation.apply.reader import Definition, FileError, read_files
+from stage5_ops.automation.apply.sources import Source
+from stage5_ops.automation.jobs.references.checks import BrokenReference
+
+BATCH = 200
+WAIT_SECONDS = 2 * LOCK_SECONDS
+"""How long to wait for another apply; longer than the lock of a killed one lasts."""
+_AGAIN = "Run it again"
+
+
+class Applying:
+    """Carries out one request. It goes on if the caller disconnects."""
+
+    def __init__(self, context: Context, request: ApplyRequest, by: str, *, admin: bool) -> None:
+        self._context, self._request, self._by, self._admin = context, request, by, admin
+        self._service, self._source, self._id = StoreApply.on(context.service), Source.of(request), uuid.uuid4().hex
+        contents = sorted((self._source.mark(file), file.text or file.base64 or "") for file in request.files)
+        self._digest = hashlib.blake2b(json.dumps(contents).encode(), digest_size=16).hexdigest()
+
+    def run(self) -> ApplyResult:
+        """Return the result. Raises Problem, Unavailable and Unanswered."""
+        request = self._request
+        self._refuse_rival()
+        wanted, errors = read_files(request.files)
+        with self._locked(needed=not (request.dry_run or errors)):
+            plan = self._checked_plan(wanted, errors)
+            if plan.changes and request.plan_id not in ("", plan.digest()):
+                detail = f"the stored objects have changed since the dry run; nothing was changed. {_AGAIN}"
+                raise Problem(APPLY_CONFLICT, detail, done=0)
+            if not request.dry_run:
+                self._carry_out(plan)
+        return {
+            "source": str(self._source),
+            "dryRun": request.dry_run,
+            "planId": plan.digest(),
+            "changes": [change.document() for change in plan.changes],
+            "unchanged": plan.unchanged,
+            "leftovers": plan.leftovers,
+            "warnings": plan.warnings,
+        }
+
+    def _checked_plan(self, wanted: Mapping[Key, Definition], errors: list[FileError]) -> Plan:
+        """Return the plan. Raises Problem with all errors."""
+        # Files with errors may define these. Taking them for missing would cause errors that are none.
+        wrong = {error.file for error in errors}
+        texts = (file.text or "" for file in self._request.files if file.name in wrong)
+        doubtful = {
+            word for text in texts for word in re.findall(r"(?:[Ii]d\W+|^\s+(?=\S+:\s*$))([\w.-]+)", text, re.MULTILINE)
+        }
+        doubtful |= {one.id for one in wanted.values()}
+        doubtful -= {one.id for one in wanted.values() if one.model}
+        stored = self._stored() if wanted else {}
+        plan = make_plan(self._request, wanted, stored, doubtful)
+        check_calendar_uses(plan, wanted, stored, doubtful, self._context.clock.time())
+        plan.errors += self._refusals(plan)
+        plan.errors += self._reference_errors(plan, wanted, doubtful)
+        if found := sorted({*errors, *plan.errors}, key=lambda one: (one.file or "", one.line or 0, one.message)):
+            places = (":".join(map(str, filter(None, (one.file, one.line)))) for one in found)
+            lines = (f"{place}: {one.message}".removeprefix(": ") for place, one in zip(places, found, strict=True))
+            raise Problem(INVALID_FILES, "\n".join(["nothing was changed:", *lines]), errors=list(map(asdict, found)))
+        return plan
+
+    def _refusals(self, plan: Plan) -> Iterator[FileError]:
+        steps, problems = [change.step for change in plan.changes], list[str]()
+        for batch in batches(steps, BATCH):
+            self._service.renew_apply(self._id)
+            problems += self._service.apply_problems(list(batch), self._admin, self._request.dry_run)
+        jobs = {step["id"]: step["definition"] for step in steps if step["kind"] == "job"}
+        for change, problem in zip(plan.changes, with_one_command(problems, jobs), strict=True):
+            if problem:
+                deleting = f"{change.step['kind']} {change.step['id']} can't be deleted: {problem}"
+                yield change.definition.error(problem) if change.definition else FileError(None, None, deleting)
+
+    def _reference_errors(
+        self, plan: Plan, wanted: Mapping[Key, Definition], doubtful: set[str]
+    ) -> Iterator[FileError]:
+        for steps in plan.related_steps(BATCH):
+            self._service.renew_apply(self._id)
+            for problem in self._service.apply_references(steps):
+                if doubtful.isdisjoint([problem.id, *problem.jobs]):
+                    prunable = f"{problem.kind} {problem.id}" in plan.leftovers
+                    yield _placed(problem, ", for example with --prune" if prunable else "", wanted)
+
+    def _stored(self) -> dict[Key, Stored]:
+        found: dict[Key, Stored] = {}
+        for kind in KINDS:
+            cursor: str | None = ""
+            while cursor is not None:
+                page = self._service.apply_inventory(kind, cursor)
+                found |= {(kind, one["id"]): one for one in page["objects"]}
+                self._service.renew_apply(self._id)
+                cursor = page["cursor"] or None
+        return found
+
+    def _carry_out(self, plan: Plan) -> None:
+        steps, done = plan.steps, 0
+        while done < len(steps):
+            batch, progress = steps[done : done + BATCH], [done, len(steps)]
+            try:
+                result = self._service.apply_steps(self._id, batch, progress, self._by, self._admin)
+            except Unavailable as error:
+                raise Unanswered(f"the apply stopped after at least {done} of {len(steps)} changes: {error}") from error
+            done += result["done"]
+            if result["problem"]:
+                detail = f"{result['problem']}. {done} of {len(steps)} changes were made. {_AGAIN} for the rest"
+                raise Problem(APPLY_CONFLICT, detail, done=done)
+
+    def _refuse_rival(self) -> Mapping[str, str] | None:
+        """Return the apply that is under way. Raises Problem if it has other files for the same objects.
+
+        Waiting for that one would undo or prune what it has just made, and nobody knows whose files are newer.
+        """
+        other = self._service.running_apply()
+        if other and other["digest"] != self._digest and self._source.overlaps(_source_of(other)):
+            detail = f"{other['by']} is applying other files of this source now; nothing was changed. {_AGAIN} later"
+            raise Problem(APPLY_CONFLICT, detail, done=0)
+        return other
+
+    @contextmanager
+    def _locked(self, *, needed: bool) -> Iterator[None]:
+        if needed:
+            self._take_lock()
+        try:
+            yield
+        finally:
+            # Otherwise it expires.
+            with suppress(DtsError):
+                self._service.unlock_apply(self._id)
+
+    def _take_lock(self) -> None:
+        source, context = self._source, self._context
+        paths = json.dumps(source.paths and sorted(source.paths))
+        fields = {"source": source.name, "paths": paths, "digest": self._digest, "by": self._by}
+        end = context.clock.time() + WAIT_SECONDS
+        while not self._service.lock_apply(self._id, fields):
+            other = self._refuse_rival()
+            with context.resting() as may_wait:
+                if other and (not may_wait or context.clock.time() > end or context.stopping.is_set()):
+                    detail = f"{other['by']} is still applying {other['source']}; nothing was changed. {_AGAIN} later"
+                    raise Problem(APPLY_CONFLICT, detail, done=0)
+                context.clock.wait(context.stopping, 0.2)
+
+
+def _source_of(lock: Mapping[str, str]) -> Source:
+    paths = json.loads(lock["paths"])
+    return Source(lock["source"], paths and frozenset(paths))
+
+
+def _placed(problem: BrokenReference, advice: str, wanted: Mapping[Key, Definition]) -> FileError:
+    """Return the error at the object that could not run or, if the files don't have that, at a job that it names."""
+    for kind, name in ((problem.kind, problem.id), *(("job", one) for one in problem.jobs)):
+        if definition := wanted.get((kind, name)):
+            return definition.error(problem.message.removeprefix(f"{kind} {name!r}: ") + advice)
+    return FileError(None, None, problem.message + advice)

@@ -1,0 +1,130 @@
+"""`dts apply`. Internal."""
+
+from collections.abc import Sequence
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from dts_client.errors import Rejected, Unanswered
+from dts_tools.cli.errors import Unreachable
+from dts_tools.cli.options import json_option
+from dts_tools.output.console import print_json, print_note
+from dts_tools.output.exit_codes import ExitCode
+
+if TYPE_CHECKING:
+    from dts_client.http import Document, Http
+
+
+def _print_schema(ctx: click.Context, _: click.Parameter, wanted: bool) -> None:
+    if wanted:
+        from dts_tools.output.console import print_json
+        from stage5_ops.automation.apply.schema import file_schema
+
+        print_json(file_schema())
+        ctx.exit()
+
+
+@click.command(short_help="Create, change and delete jobs and schedules from files.")
+@click.argument("paths", metavar="PATH...", nargs=-1, required=True)
+@click.option("--dry-run", is_flag=True, help="Check the files and print the changes, but make none.")
+@click.option("--check", is_flag=True, help="Like --dry-run, but exit with 1 if anything would change.")
+@click.option("--prune", is_flag=True, help="Delete what this source made and is no longer in its files.")
+@click.option("--source", metavar="NAME", help="Who owns the objects.  [default: these paths of their git repository]")
+@click.option("--take-over", is_flag=True, help="Also change objects of other sources, and those made by hand.")
+@click.option("--offline", is_flag=True, help="Only check the files themselves; needs no server.")
+@click.option(
+    "--schema", is_flag=True, expose_value=False, callback=_print_schema, help="Print the JSON Schema for editors."
+)
+@json_option
+@click.pass_context
+def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_json: bool, **given: bool) -> None:
+    """Make the server's jobs, schedules and calendars equal to those in YAML and JSON files.
+
+    A PATH is a file, a folder with its subfolders, or `-` for standard input. All files are checked before anything is
+    changed. Applying them again changes nothing, and a paused schedule stays paused. `dts docs apply` has the details.
+
+    \b
+    Examples:
+      dts apply jobs/ --dry-run
+      dts apply jobs/ --prune
+      dts apply jobs/ --prune --check
+      dts apply --schema > dts.schema.json
+
+    \b
+    Exit codes: 0 done, or nothing to do · 1 --check found changes · 2 the files have errors; nothing was changed
+      4 refused, or somebody else changed the same objects · 5 no server. After 4 or 5, run it again
+    """
+    from dts_client.apply_files import files_document
+    from stage5_ops.automation.apply.views import print_errors
+
+    if given["offline"] and given["check"]:
+        raise click.UsageError("--check compares the files with the server, so it can't be used with --offline.")
+    body = files_document(paths, "offline" if given["offline"] else source)
+    body |= {"prune": given["prune"], "takeOver": given["take_over"]}
+    if given["offline"]:
+        result = _check_offline(body, quiet=as_json)
+    else:
+        result = _apply(ctx, body, dry_run=given["dry_run"] or given["check"], quiet=as_json)
+    if as_json:
+        print_json(result)
+    if result.get("errors"):
+        print_errors(result["errors"])
+        ctx.exit(ExitCode.USAGE)
+    ctx.exit(ExitCode.FAILED if given["check"] and result["changes"] else ExitCode.OK)
+
+
+def _apply(ctx: click.Context, body: "Document", *, dry_run: bool, quiet: bool) -> "Document":
+    """Print the changes, then make exactly these."""
+    from stage5_ops.automation.apply.views import print_changes, print_summary
+    from stage5_ops.automation.job_commands.connection import open_jobs
+
+    with open_jobs(ctx) as jobs:
+        result = _send(jobs.http, body | {"dryRun": True})
+        if not quiet:
+            print_changes(result.get("changes", ()))
+        if result.get("changes") and not dry_run:
+            try:
+                result = _send(jobs.http, body | {"planId": result["planId"]})
+            except KeyboardInterrupt:
+                print_note("The server goes on with the changes. Run the command again to see that they are complete.")
+                raise
+    if "errors" not in result:
+        result["dryRun"] = dry_run
+        print_summary(result)
+    return result
+
+
+def _send(api: "Http", body: dict[str, Any]) -> "Document":
+    from dts_client.apply import PATH
+    from dts_client.http import Refused
+    from stage5_ops.automation.apply.views import showing_progress
+
+    with showing_progress(lambda: api.ask("GET", PATH)["running"]):
+        try:
+            return api.ask("POST", PATH, body, again="dryRun" in body)
+        except Refused as error:
+            if error.code == "NOT_FOUND":
+                raise Rejected("this server has no `apply`; it needs stage 5 of version 0.4.0 or newer") from None
+            if error.code != "INVALID_FILES":
+                raise
+            return {"errors": error.problem["errors"]}
+        except Unanswered as error:
+            done = "Nothing was changed" if "dryRun" in body else "Run the command again to complete the changes"
+            raise Unreachable(f"{error}. {done}") from None
+
+
+def _check_offline(body: "Document", *, quiet: bool) -> "Document":
+    from stage5_ops.automation.apply.models import AppliedFile
+    from stage5_ops.automation.apply.reader import read_files
+
+    found, errors = read_files([AppliedFile.model_validate(file) for file in body["files"]])
+    warnings = [text for one in found.values() if one.model for text in one.warnings({})]
+    for warning in warnings:
+        print_note(f"warning: {warning}")
+    if not errors and not quiet:
+        print_note(f"Valid definitions: {len(found)}. Rights, secrets and references were not checked.")
+    return {"valid": len(found), "errors": [asdict(error) for error in errors], "warnings": warnings}
+
+
+COMMANDS = [apply]

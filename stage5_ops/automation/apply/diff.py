@@ -1,0 +1,50 @@
+"""Compares two definitions field by field, without showing their secrets. Internal."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from common.domain.notify import HIDDEN
+from common.domain.notify_headers import hide_headers
+from common.domain.notify_urls import hide_urls
+from common.domain.passwords import hide_passwords, is_password
+from stage5_ops.automation.apply.models import FieldChange
+
+Path = tuple[str, ...]
+
+
+def changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[FieldChange]:
+    """Return each field that differs. Its two values are equal if only a hidden part differs."""
+    before, after = dict(_leaves(old)), dict(_leaves(new))
+    paths = [path for path in after | before if _differs(before.get(path), after.get(path))]
+    if not paths:
+        return []
+    before, after = (dict(_leaves(hide_urls(hide_headers(one)))) for one in (old, new))
+    return [
+        {"field": ".".join(path), "old": _shown(path, before.get(path)), "new": _shown(path, after.get(path))}
+        for path in paths
+    ]
+
+
+def _differs(old: Any, new: Any) -> bool:
+    # For Python, True equals 1.
+    return bool(old != new) or isinstance(old, bool) != isinstance(new, bool)
+
+
+def _leaves(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
+    if isinstance(value, list) and any(isinstance(one, Mapping) for one in value):
+        value = {str(index): one for index, one in enumerate(value)}
+    if isinstance(value, Mapping) and (value or not path):
+        for name, one in value.items():
+            yield from _leaves(one, (*path, name))
+    else:
+        yield path, value
+
+
+def _shown(path: Path, value: Any) -> Any:
+    """Diffs end up in the logs of CI systems, which more people read than the server's jobs."""
+    if isinstance(value, list):
+        return [_shown(path, one) for one in value]
+    if not isinstance(value, str):
+        return int(value) if isinstance(value, float) and value.is_integer() else value
+    hidden = hide_passwords(value)
+    return HIDDEN if path[-2:-1] == ("env",) and hidden == value and is_password(path[-1], value) else hidden

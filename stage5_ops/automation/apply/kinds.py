@@ -1,0 +1,304 @@
+"""The kinds of objects that files can define. A new kind is one class here, and its entry in KINDS. Internal."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, ClassVar, NotRequired, TypedDict
+
+from pydantic import BaseModel
+
+from common.domain.errors import Rejected
+from common.domain.notify_headers import restore_headers
+from common.domain.phrases import phrase
+from common.domain.schedules import files, schedule
+from common.domain.schedules.cron_syntax import dialect_warning
+from common.domain.schedules.decision import initial_decision
+from common.domain.schedules.schedule import Schedule, Timetable
+from common.domain.status import Answer
+from common.domain.tracing import acting_as
+from common.domain.work import Way
+from common.service.operations import Document
+from common.service.schedules import check_schedule
+from common.service.stage5 import stored_calendars
+from common.store.scheduling import ScheduleWrite
+from common.store.tasks import TaskStore
+from stage5_ops.automation.calendars import model as calendar
+from stage5_ops.automation.calendars.model import Calendar
+from stage5_ops.automation.calendars.operations import check_calendar
+from stage5_ops.automation.calendars.store import CalendarStore
+from stage5_ops.automation.jobs import model
+from stage5_ops.automation.jobs.changes import admit_job
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.protection import Protection
+from stage5_ops.automation.jobs.references.checks import BrokenReference, problems_after
+from stage5_ops.automation.jobs.store import JobStore, Writer
+from stage5_ops.automation.webhooks.hook_secret import why_unusable
+
+Key = tuple[str, str]
+"""The name of a kind, and an id."""
+
+
+class Stored(TypedDict):
+    """An object in the store. Its `source` is '' if it was made by hand, and its `definition` {} if it is damaged."""
+
+    kind: str
+    id: str
+    revision: str
+    source: str
+    definition: Document
+    trusted: NotRequired[bool]
+    """Whether an admin has stored it. Calendars and task-managers of 0.5.0 leave it out."""
+
+
+class Step(TypedDict):
+    """A change of an object that has this `revision` now. Without a `definition`, it is deleted."""
+
+    kind: str
+    id: str
+    revision: str
+    source: str
+    definition: Document | None
+    rank: int
+    """Lower ranks are first. Steps of one rank don't depend on each other."""
+
+
+@dataclass(frozen=True)
+class Caller:
+    """Who makes a change, and where."""
+
+    store: TaskStore
+    by: str
+    admin: bool
+
+    @cached_property
+    def protection(self) -> Protection:
+        return Protection(self.store)
+
+
+class Kind(ABC):
+    """How to read, check and store the objects of a kind. Methods raise Rejected with a message for the user."""
+
+    name: ClassVar[str]
+    model: ClassVar[type[BaseModel]]
+    response_fields: ClassVar[frozenset[str]]
+    """The fields that the API adds. They are ignored, so that its answers can be applied."""
+    one_of: ClassVar[Sequence[Sequence[str]]] = ()
+    """Groups of fields of which one is required; for the JSON Schema."""
+
+    @property
+    def id_field(self) -> str:
+        return f"{self.name}Id"
+
+    @property
+    def plural(self) -> str:
+        return f"{self.name}s"
+
+    @abstractmethod
+    def parse(self, object_id: str, values: Mapping[str, Any]) -> Any:
+        """Return the model for the fields in a file."""
+
+    def document(self, parsed: Any, old: Document) -> Document:
+        """Return the definition to store in place of `old`."""
+        try:
+            return restore_headers(parsed.document(), old)
+        except ValueError as error:
+            raise Rejected(str(error)) from None
+
+    def compared(self, definition: Document, other: Document) -> Document:
+        """Return the definition as the diff with `other` shows it."""
+        return definition
+
+    def warnings(self, parsed: Any, old: Document) -> list[str]:
+        return []
+
+    @abstractmethod
+    def ranks(self, definition: Document) -> tuple[int, int]:
+        """Return when it is stored, and when it is deleted. Lower numbers are first, so that no reference breaks."""
+
+    @abstractmethod
+    def ids(self, store: TaskStore) -> list[str]: ...
+
+    @abstractmethod
+    def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]: ...
+
+    @abstractmethod
+    def check(self, caller: Caller, step: Step) -> None:
+        """Raise Rejected if the step would be refused. It changes no object."""
+
+    @abstractmethod
+    def write(self, caller: Caller, step: Step) -> Answer: ...
+
+    def _stored(self, object_id: str, revision: object, source: str, parsed: Any) -> Stored:
+        definition = parsed.document() if parsed else {}
+        return Stored(kind=self.name, id=object_id, revision=str(revision), source=source, definition=definition)
+
+
+class Jobs(Kind):
+    """Jobs, with their own schedules."""
+
+    name, model, response_fields = "job", Job, model.RESPONSE_FIELDS
+    one_of = (("task", "workflow"),)
+
+    def parse(self, object_id: str, values: Mapping[str, Any]) -> Job:
+        model.check_id(object_id)
+        job = Job.of(values)
+        job.check_size()
+        return job
+
+    def compared(self, definition: Document, other: Document) -> Document:
+        # The order of the parameters is that of the form.
+        names, others = list(definition.get("params", ())), list(other.get("params", ()))
+        moved = [name for name in names if name in others] != [name for name in others if name in names]
+        return definition | {"order of params": names} if moved else definition
+
+    def warnings(self, parsed: Job, old: Document) -> list[str]:
+        return _about_days(parsed.schedule) if parsed.schedule else []
+
+    def ranks(self, definition: Document) -> tuple[int, int]:
+        # The tasks of a workflow may name other jobs.
+        return (2, 4) if "workflow" in definition else (1, 5)
+
+    def ids(self, store: TaskStore) -> list[str]:
+        return JobStore(store).ids()
+
+    def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
+        found = filter(None, JobStore(store).read(ids))
+        return [
+            {**self._stored(one.job_id, one.revision, one.source, _readable(one, "job")), "trusted": one.trusted}
+            for one in found
+        ]
+
+    def check(self, caller: Caller, step: Step) -> None:
+        job = Job.of(step["definition"]) if step["definition"] else None
+        admit_job(caller.store, step["id"], job, Way.DEFINE, caller.protection)
+        if job and job.hook and (why := why_unusable(caller.store, step["id"], job.hook.secret)):
+            raise Rejected(phrase("in-field", "{}: {}", "hook", why))
+
+    def write(self, caller: Caller, step: Step) -> Answer:
+        jobs, writer = JobStore(caller.store), Writer(caller.by, caller.admin, step["revision"])
+        if step["definition"] is None:
+            return jobs.delete(step["id"], writer)
+        return jobs.put(step["id"], Job.of(step["definition"]), writer, step["source"])[0]
+
+
+class Schedules(Kind):
+    """Schedules, except those that are a part of a job."""
+
+    name, model, response_fields = "schedule", Schedule, files.RESPONSE_FIELDS
+    one_of = (("task", "workflow", "job"), ("cron", "every"))
+
+    def parse(self, object_id: str, values: Mapping[str, Any]) -> Schedule:
+        schedule.check_id(object_id)
+        found = Schedule.of(values)
+        found.check_size()
+        return found
+
+    def document(self, parsed: Schedule, old: Document) -> Document:
+        kept = {"paused": old["paused"]} if "paused" in old and "paused" not in parsed.model_fields_set else {}
+        return super().document(parsed, old) | kept
+
+    def warnings(self, parsed: Schedule, old: Document) -> list[str]:
+        paused = old.get("paused") is True and "paused" not in parsed.model_fields_set
+        return [*_about_days(parsed), *(["it stays paused; `dts schedule resume` ends that"] if paused else [])]
+
+    def ranks(self, definition: Document) -> tuple[int, int]:
+        # Deleted before all else, so that a renamed schedule never runs twice.
+        return 3, 0
+
+    def ids(self, store: TaskStore) -> list[str]:
+        return store.schedule_ids()
+
+    def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
+        found = [one for one in store.schedules(ids) if one and not one.owned_by_job]
+        return [
+            {
+                **self._stored(
+                    one.due.schedule_id, one.due.revision, one.fields.get("source", ""), _readable(one, "schedule")
+                ),
+                "trusted": one.trusted,
+            }
+            for one in found
+        ]
+
+    def check(self, caller: Caller, step: Step) -> None:
+        if step["definition"]:
+            check_schedule(caller.store, step["id"], Schedule.of(step["definition"]))
+
+    def write(self, caller: Caller, step: Step) -> Answer:
+        if step["definition"] is None:
+            return caller.store.delete_schedules([step["id"]], caller.by, step["revision"])[0]
+        return put_schedules(caller, [step])[0]
+
+
+class Calendars(Kind):
+    """Calendars. calendar_uses.py checks that they fit their schedules."""
+
+    name, model, response_fields = "calendar", Calendar, calendar.RESPONSE_FIELDS
+
+    def parse(self, object_id: str, values: Mapping[str, Any]) -> Calendar:
+        calendar.check_name(object_id)
+        return Calendar.of(values)
+
+    def compared(self, definition: Document, other: Document) -> Document:
+        # By day, so that a diff has only the days that change.
+        lists = {name: days for name in ("holidays", "workdays") if isinstance(days := definition.get(name), list)}
+        return definition | {name: dict.fromkeys(days, True) for name, days in lists.items()}
+
+    def ranks(self, definition: Document) -> tuple[int, int]:
+        return 0, 6
+
+    def ids(self, store: TaskStore) -> list[str]:
+        return CalendarStore(store).names()
+
+    def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
+        return [
+            self._stored(one.name, one.fields["revision"], one.fields.get("source", ""), _readable(one, "calendar"))
+            for one in CalendarStore(store).read(ids)
+        ]
+
+    def check(self, caller: Caller, step: Step) -> None:
+        if step["definition"] is not None:
+            check_calendar(caller.store, step["id"], step["definition"])
+
+    def write(self, caller: Caller, step: Step) -> Answer:
+        calendars, name, revision = CalendarStore(caller.store), step["id"], step["revision"]
+        if step["definition"] is None:
+            return calendars.delete(name, caller.by, revision)[0]
+        return calendars.put(name, Calendar.of(step["definition"]), caller.by, revision, step["source"])[0]
+
+
+def put_schedules(caller: Caller, steps: Sequence[Step]) -> list[Answer]:
+    """Store the schedules of these steps in one script. The answers end with the first that was not stored."""
+    now, writes = caller.store.now(), []
+    calendars = stored_calendars(caller.store.redis, caller.store.keys)
+    for step in steps:
+        wanted = Schedule.of(step["definition"] or {}).loaded(calendars)
+        times = initial_decision(wanted, step["id"], now)
+        writes.append(ScheduleWrite(step["id"], wanted, times, step["revision"], step["source"]))
+    with acting_as(admin=caller.admin):
+        return caller.store.put_schedules(writes, caller.by)
+
+
+KINDS: Mapping[str, Kind] = {kind.name: kind for kind in (Jobs(), Schedules(), Calendars())}
+
+
+def reference_problems(store: TaskStore, steps: Sequence[Step]) -> list[BrokenReference]:
+    """Return the references to jobs that would be wrong after all these steps."""
+    after: dict[str, dict[str, Any]] = {name: {} for name in KINDS}
+    for step in steps:
+        definition = step["definition"]
+        after[step["kind"]][step["id"]] = definition and KINDS[step["kind"]].parse(step["id"], definition)
+    return problems_after(store, after["job"], after["schedule"])
+
+
+def _readable(record: object, attribute: str) -> Any:
+    """Return the definition of a stored object; None if it is missing or damaged. A file then replaces it."""
+    with suppress(Rejected):
+        return getattr(record, attribute, None)
+    return None
+
+
+def _about_days(timetable: Timetable) -> list[str]:
+    return list(filter(None, map(dialect_warning, timetable.expressions)))

@@ -1,0 +1,176 @@
+"""The operations with which a task-api applies files. Each is short, however many files there are. Internal."""
+
+import json
+import re
+import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
+from dataclasses import astuple
+from functools import partial
+from itertools import takewhile
+from typing import TypedDict
+
+from common.domain.audit import AuditEntry
+from common.domain.errors import Rejected
+from common.domain.phrases import Phrase, values_of
+from common.domain.status import Answer
+from common.domain.tracing import acting_as
+from common.process.failpoints import failpoint
+from common.process.tokens import Role
+from common.service.audit import audit_entry
+from common.service.codecs import Codec, many
+from common.service.operations import Operations, changes, reads
+from common.store.features import only_checking
+from common.store.scripts import Scripts
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.apply.keys import lock_key
+from stage5_ops.automation.apply.kinds import KINDS, Caller, Step, Stored, put_schedules, reference_problems
+from stage5_ops.automation.jobs.references.checks import BrokenReference
+
+LOCK_SECONDS = 15
+"""How long the lock outlasts a task-api that was killed."""
+PAGE = 500
+AT_ONCE = 16
+"""How many changes are made at once. Each waits for the disk, and Redis syncs it once for all that arrive together."""
+WORK_SECONDS = 0.5
+"""How long one call goes on with changes; far less than the time limit of RPC."""
+
+
+def _reference(message: str) -> BrokenReference:
+    if fields := values_of(message):
+        return BrokenReference(*json.loads(*fields))
+    # From 0.5.0, whose messages name each object by its kind and its quoted id, the broken one first.
+    (kind, own_id), *others = re.findall(r"\b(job|schedule) '([^']+)'", message)
+    return BrokenReference(message, kind, own_id, [name for _, name in others])
+
+
+REFERENCE = Codec(lambda one: Phrase(one.message, "", json.dumps(astuple(one))), _reference)
+"""Version 0.5.0 sends and reads only the message, so the fields are sent as the value of a phrase."""
+
+
+class Inventory(TypedDict):
+    """A page of stored objects, and the next cursor or ''."""
+
+    objects: list[Stored]
+    cursor: str
+
+
+class StepsDone(TypedDict):
+    """How many changes were made, and what stopped the next one or ''."""
+
+    done: int
+    problem: str
+
+
+class StoreApply(Operations):
+    """A lock lets one apply change objects at a time. Each change also checks the revision that it replaces."""
+
+    @reads(Role.OPERATOR)
+    def apply_inventory(self, kind: str, cursor: str) -> Inventory:
+        """Return the stored objects of a kind, with nothing hidden."""
+        ids = sorted(one for one in KINDS[kind].ids(self._store) if one > cursor)
+        return {"objects": KINDS[kind].read(self._store, ids[:PAGE]), "cursor": ids[PAGE - 1] if ids[PAGE:] else ""}
+
+    @reads(Role.OPERATOR)
+    def apply_problems(self, steps: Sequence[Step], admin: bool, dry_run: bool = False) -> list[str]:
+        """Return for each step why it would be refused, or ''. References are left to `apply_references`."""
+        caller = Caller(self._store, "", admin)
+        with only_checking() if dry_run else nullcontext(), acting_as(admin=admin):
+            return [self._problem(step, caller) for step in steps]
+
+    @reads(Role.OPERATOR, result=many(REFERENCE))
+    def apply_references(self, steps: Sequence[Step]) -> list[BrokenReference]:
+        """Return the references that would be wrong after all these steps."""
+        return reference_problems(self._store, steps)
+
+    @reads(Role.VIEWER)
+    def running_apply(self) -> dict[str, str] | None:
+        """Return the fields of the lock; None if no apply is under way."""
+        with redis_errors():
+            return dict(self._store.redis.hgetall(lock_key(self._store.keys))) or None  # type: ignore[arg-type]
+
+    @changes(None, Role.OPERATOR)
+    def lock_apply(self, apply_id: str, fields: dict[str, str]) -> bool:
+        """Take or renew the lock, and store `fields` in it. Returns False if another apply has it."""
+        return self._lock("take", apply_id, *(text for pair in fields.items() for text in pair))
+
+    @changes(None, Role.OPERATOR)
+    def renew_apply(self, apply_id: str) -> bool:
+        """Renew the lock. Returns False if it has expired."""
+        return self._lock("renew", apply_id)
+
+    @changes(None, Role.OPERATOR)
+    def unlock_apply(self, apply_id: str) -> None:
+        """Release the lock, if this apply has it."""
+        self._lock("release", apply_id)
+
+    # A second call would take the changes of the first for somebody else's.
+    @changes(None, Role.OPERATOR, repeatable=False)
+    def apply_steps(
+        self, apply_id: str, steps: Sequence[Step], progress: Sequence[int], by: str, admin: bool
+    ) -> StepsDone:
+        """Make the first of these changes.
+
+        `progress` is how many changes of the whole apply are done, and their total.
+        """
+        if not self._lock("renew", apply_id, "done", progress[0], "total", progress[1]):
+            return {"done": 0, "problem": "this apply stalled for so long that its lock expired"}
+        end, done, problems = time.monotonic() + WORK_SECONDS, 0, list[str]()
+        entries = [] if progress[0] else [audit_entry("apply", [steps[0]["source"].partition("//")[0]], by)]
+        caller = Caller(self._store, by, admin)
+        group: list[Step] = []
+        try:
+            with ThreadPoolExecutor(AT_ONCE, "apply") as threads:
+                while steps[done:] and not problems and (not done or time.monotonic() < end):
+                    if group := list(takewhile(_puts_schedule, steps[done:])):
+                        results = list(map(_problem_of, group, put_schedules(caller, group)))
+                    else:
+                        group = [step for step in steps[done : done + AT_ONCE] if step["rank"] == steps[done]["rank"]]
+                        results = list(threads.map(partial(self._carry_out, caller=caller), group))
+                    problems = list(filter(None, results))
+                    made, group = [step for step, problem in zip(group, results, strict=False) if not problem], []
+                    entries += [_entry(step, by) for step in made]
+                    done += len(made)
+                    failpoint("apply-step-done")
+        finally:
+            if self._recorder:
+                # After an error, the changes of the last group may have been made.
+                self._recorder.record([*entries, *(_entry(step, by) for step in group)])
+        return {"done": done, "problem": next(iter(problems), "")}
+
+    def _problem(self, step: Step, caller: Caller) -> str:
+        try:
+            KINDS[step["kind"]].check(caller, step)
+        except Rejected as error:
+            return str(error)
+        return ""
+
+    def _carry_out(self, step: Step, caller: Caller) -> str:
+        kind = KINDS[step["kind"]]
+        try:
+            answer = kind.write(caller, step)
+        except Rejected as error:
+            return f"{kind.name} {step['id']}: {error}"
+        return _problem_of(step, answer)
+
+    def _lock(self, verb: str, apply_id: str, *fields: str | int) -> bool:
+        keys = self._store.keys
+        scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
+        return bool(scripts.call("lock", "", [lock_key(keys)], [verb, apply_id, LOCK_SECONDS * 1000, *fields]))
+
+
+def _puts_schedule(step: Step) -> bool:
+    return step["kind"] == "schedule" and step["definition"] is not None
+
+
+def _problem_of(step: Step, answer: Answer) -> str:
+    gone = step["definition"] is None and answer is Answer.NOT_FOUND
+    return "" if answer.done or gone else f"{step['kind']} {step['id']} was changed by somebody else meanwhile"
+
+
+def _entry(step: Step, by: str) -> AuditEntry:
+    return audit_entry(f"{step['kind']}.{'delete' if step['definition'] is None else 'put'}", [step["id"]], by)
+
+
+OPERATIONS = [StoreApply]

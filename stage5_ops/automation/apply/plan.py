@@ -1,0 +1,143 @@
+"""Compares the files with the stored objects, and decides what to change in which order. Internal."""
+
+import hashlib
+import json
+import re
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from common.domain.errors import Rejected
+from common.domain.tracing import caller
+from common.service.operations import Document
+from stage5_ops.automation.apply.diff import changed_fields
+from stage5_ops.automation.apply.kinds import KINDS, Key, Step, Stored
+from stage5_ops.automation.apply.models import Action, AppliedChange, ApplyRequest, FieldChange
+from stage5_ops.automation.apply.reader import Definition, FileError
+from stage5_ops.automation.apply.sources import Source
+
+NEW = "0"
+"""The revision of an object that must not exist yet."""
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A step, and how to show it."""
+
+    step: Step
+    action: Action
+    fields: list[FieldChange]
+    related: frozenset[str]
+    """Its own id, and those of the jobs that it names before or after the change."""
+    definition: Definition | None = None
+
+    def document(self) -> AppliedChange:
+        file, line = (self.definition.file.name, self.definition.line) if self.definition else (None, None)
+        kind, object_id = self.step["kind"], self.step["id"]
+        return AppliedChange(kind=kind, id=object_id, action=self.action, file=file, line=line, fields=self.fields)
+
+
+@dataclass
+class Plan:
+    """The changes that make the store equal to the files. With `errors`, none may be made."""
+
+    changes: list[Change] = field(default_factory=list)
+    unchanged: int = 0
+    leftovers: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    errors: list[FileError] = field(default_factory=list)
+
+    @property
+    def steps(self) -> list[Step]:
+        return [change.step for change in self.changes]
+
+    def related_steps(self, size: int) -> Iterator[list[Step]]:
+        """Yield all steps in batches of about `size`. Steps that refer to the same job are in the same batch."""
+        by_id: dict[str, list[Change]] = {}
+        for change in self.changes:
+            for name in change.related:
+                by_id.setdefault(name, []).append(change)
+        batch: dict[Key, Step] = {}
+        while by_id:
+            names = [next(iter(by_id))]
+            while names:
+                for change in by_id.pop(names.pop(), ()):
+                    batch[change.step["kind"], change.step["id"]] = change.step
+                    names += change.related
+            if len(batch) >= size or not by_id:
+                yield list(batch.values())
+                batch = {}
+
+    def digest(self) -> str:
+        """Return a hash that is the same as long as the changes and the revisions that they replace are."""
+        return hashlib.blake2b(json.dumps(self.steps).encode(), digest_size=16).hexdigest()
+
+
+def make_plan(
+    request: ApplyRequest, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored], doubtful: Collection[str]
+) -> Plan:
+    """Return the plan. `doubtful` are the ids that a file with errors may define."""
+    plan, source = Plan(), Source.of(request)
+    for key, definition in wanted.items():
+        if definition.model is None:
+            continue
+        old = stored.get(key)
+        if old and not source.owns(old["source"]) and not request.take_over:
+            plan.errors.append(definition.error(_foreign(old), definition.line))
+        try:
+            _compare(plan, definition, old, source.mark(definition.file))
+        except Rejected as error:
+            plan.errors.append(definition.error(str(error)))
+    gone = [
+        old
+        for key, old in stored.items()
+        if key not in wanted and key[1] not in doubtful and source.owns(old["source"])
+    ]
+    if request.prune:
+        plan.changes += map(_deletion, gone)
+    else:
+        plan.leftovers = [f"{old['kind']} {old['id']}" for old in gone]
+    plan.changes.sort(key=lambda change: (change.step["rank"], change.step["kind"], change.step["id"]))
+    return plan
+
+
+def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) -> None:
+    kind = definition.kind
+    before = old["definition"] if old else {}
+    after = kind.document(definition.model, before)
+    plan.warnings += definition.warnings(before)
+    fields = changed_fields(kind.compared(before, after), kind.compared(after, before))
+    if old and old["source"] != mark:
+        fields.append({"field": "source", "old": old["source"] or None, "new": mark})
+    if old and not fields and not old.get("trusted", True) and caller.get().admin:
+        fields.append({"field": "trusted", "old": False, "new": True})
+    # A new calendar may have nothing but defaults.
+    if old and not fields:
+        plan.unchanged += 1
+        return
+    step = Step(
+        kind=kind.name,
+        id=definition.id,
+        revision=old["revision"] if old else NEW,
+        source=mark,
+        definition=after,
+        rank=kind.ranks(after)[0],
+    )
+    related = _related(definition.id, before, after)
+    plan.changes.append(Change(step, "change" if old else "create", fields, related, definition))
+
+
+def _deletion(old: Stored) -> Change:
+    _, rank = KINDS[old["kind"]].ranks(old["definition"])
+    step = Step(
+        kind=old["kind"], id=old["id"], revision=old["revision"], source=old["source"], definition=None, rank=rank
+    )
+    return Change(step, "delete", [], _related(old["id"], old["definition"]))
+
+
+def _related(object_id: str, *definitions: Document) -> frozenset[str]:
+    return frozenset({object_id, *re.findall(r'"job": "([^"]+)"', json.dumps(definitions))})
+
+
+def _foreign(old: Stored) -> str:
+    owner = f"belongs to the source {old['source']}" if old["source"] else "was not made by `dts apply`"
+    return f"it exists already, and {owner}. Choose another id or, to manage it from this file, add --take-over"

@@ -1,0 +1,142 @@
+"""The operations on approvals. Internal."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from unicodedata import category
+
+from common.domain.audit import REFUSED
+from common.domain.errors import InvalidTask
+from common.domain.phrases import phrase
+from common.domain.stage5.approval import APPROVED, REJECTED
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.process.tokens import Role
+from common.service.audit import Audited, AuditRecorder, audit_entry
+from common.service.operations import Document, Operations, changes, reads
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from stage5_ops.automation.approvals import refusals
+from stage5_ops.automation.approvals.keys import waiting_key
+from stage5_ops.automation.approvals.refusals import Refusal
+from stage5_ops.automation.approvals.requests import RequestReader
+
+PATH = "/api/v1/tasks/{taskId}"
+LONGEST_COMMENT = 500
+
+
+def _audited(verb: str) -> Audited:
+    return Audited(verb, lambda _, done: [done["request"]["taskId"]] if done["answer"] == Answer.OK else [])
+
+
+def _names_request(arguments: Document) -> bool:
+    # Otherwise a repeated call could decide on the next request, after a retry or in a workflow.
+    return bool(arguments["asked_at"])
+
+
+class StoreApprovals(Operations):
+    """The operations on approvals. `by` is the caller, and `admin` says whether it has that role.
+
+    Each request has a `refusal`: None if this caller may decide on it now, otherwise the `code` and `detail`.
+    """
+
+    def __init__(self, store: TaskStore, recorder: AuditRecorder | None = None) -> None:
+        super().__init__(store, recorder)
+        self._requests = RequestReader(store)
+        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    @reads(Role.VIEWER, "GET /api/v1/approvals", fresh=1.0)
+    def approvals(self, limit: int, cursor: str = "", by: str = "", admin: bool = False) -> Document:
+        """List the requests that wait for approval, oldest first.
+
+        Returns up to `limit` `approvals`, their `total`, and the next `cursor` or ''.
+        """
+        waiting = self._requests.waiting()
+        rest = [one for one in waiting if ",".join(one) > cursor]
+        found = self._requests.summaries([task_id for _, task_id in rest[:limit]])
+        return {
+            "approvals": [_for_caller(one, by, admin=admin) for one in found],
+            "total": len(waiting),
+            "cursor": ",".join(rest[limit - 1]) if 0 < limit < len(rest) else "",
+        }
+
+    @reads(Role.VIEWER, f"GET {PATH}/approval")
+    def approval(self, task_id: str, by: str = "", admin: bool = False) -> Document:
+        """Get the request of a task, with the commands that it is for. The id can also be that of a workflow.
+
+        The `answer` is OK with the `request`, CONFLICT with a `refusal` if the id names no single one, or NOT_FOUND.
+        """
+        tasks = self._requests.candidates(task_id)
+        if tasks is None or len(tasks) != 1:
+            return _without_request(tasks)
+        return {"answer": Answer.OK, "request": _for_caller(self._requests.details(tasks[0]), by, admin=admin)}
+
+    @changes(_audited("task.approve"), Role.OPERATOR, f"POST {PATH}/approve", repeatable=_names_request)
+    def approve_task(
+        self, task_id: str, by: str, comment: str = "", asked_at: str = "", admin: bool = False
+    ) -> Document:
+        """Approve a waiting task, and those that share its request. With `asked_at`, only the request of that time.
+
+        The `answer` is OK or SAME with the `request`, CONFLICT with a `refusal`, or NOT_FOUND. Raises InvalidTask.
+        """
+        return self._decide(task_id, by, [APPROVED, checked_comment(comment), asked_at], admin=admin)
+
+    @changes(_audited("task.reject"), Role.OPERATOR, f"POST {PATH}/reject", repeatable=_names_request)
+    def reject_task(
+        self, task_id: str, by: str, comment: str = "", asked_at: str = "", admin: bool = False
+    ) -> Document:
+        """Like `approve_task`, but the tasks are CANCELLED."""
+        return self._decide(task_id, by, [REJECTED, checked_comment(comment), asked_at], admin=admin)
+
+    def _decide(self, run_id: str, by: str, args: Sequence[str], *, admin: bool) -> Document:
+        decision, comment, asked_at = args
+        tasks = self._requests.candidates(run_id)
+        if tasks is None or len(tasks) != 1:
+            return self._noted(_without_request(tasks), run_id, by, decision)
+        task_id, keys = tasks[0].task_id, self._store.keys
+        before = self._requests.details(tasks[0])
+        used = [keys.task(task_id), keys.delayed, keys.pending, keys.bell, keys.expiring, waiting_key(keys)]
+        seen = asked_at or before["askedAt"] or ""
+        answer = self._scripts.call("decide", by, used, [task_id, decision, comment, seen, int(admin)])
+        # Not the script's NOT_FOUND: a task that has left Redis can be in the archive.
+        task = self._store.get(task_id)
+        if task is None:
+            return {"answer": Answer.NOT_FOUND}
+        request = _for_caller(self._requests.details(task), by, admin=admin)
+        if answer in (Answer.OK, Answer.SAME):
+            return {"answer": Answer(answer), "request": request}
+        return self._noted(_refused(refusals.BY_ANSWER.get(answer) or refusals.closed(request)), task_id, by, decision)
+
+    def _noted(self, outcome: Document, task_id: str, by: str, decision: str) -> Document:
+        """Record a refusal in the audit log, and return the outcome."""
+        if self._recorder and "refusal" in outcome:
+            tried = f"POST {PATH}/{'approve' if decision == APPROVED else 'reject'}"
+            entry = replace(audit_entry(REFUSED, [task_id], by), problem=outcome["refusal"]["code"], tried=tried)
+            self._recorder.record([entry])
+        return outcome
+
+
+OPERATIONS = [StoreApprovals]
+
+
+def checked_comment(comment: str) -> str:
+    """Return a comment as one line. Raises InvalidTask."""
+    line = " ".join(comment.split())
+    if len(line) > LONGEST_COMMENT or any(category(one) in ("Cc", "Cs") for one in line):
+        english = "comment: must be text of at most {} characters, without control characters"
+        raise InvalidTask(phrase("approval.comment", english, LONGEST_COMMENT))
+    return line
+
+
+def _for_caller(request: Document, by: str, *, admin: bool) -> Document:
+    refusal = refusals.refusal_for(request, by, admin=admin)
+    return request | {"refusal": refusal and _refused(refusal)["refusal"]}
+
+
+def _refused(refusal: Refusal) -> Document:
+    return {"answer": Answer.CONFLICT, "refusal": {"code": refusal.code, "detail": refusal.detail}}
+
+
+def _without_request(tasks: Sequence[Task] | None) -> Document:
+    if tasks is None:
+        return {"answer": Answer.NOT_FOUND}
+    return _refused(refusals.several([task.task_id for task in tasks]) if tasks else refusals.NOT_NEEDED)

@@ -1,0 +1,91 @@
+"""The pages of the console on which people approve and reject runs. Internal.
+
+They are not live: a live page can't depend on the user, and must not change while somebody decides on it.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from flask import Response, request
+
+from common.domain.errors import DtsError, InvalidTask
+from common.service.operations import Document, retry_once, role_of
+from stage4_api.api.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not_found
+from stage4_api.api.requests import parse_path
+from stage5_ops.automation.approvals.operations import LONGEST_COMMENT, StoreApprovals
+from stage5_ops.automation.approvals.routes import request_of
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.translation import translated
+
+SHOWN = 200
+"""How many requests a page lists."""
+
+
+def list_approvals(visit: PageRequest) -> Response:
+    """List what waits: first for this user, then for others."""
+    cursor = request.args.get("cursor", "")[:200]
+    found = StoreApprovals.on(visit.context.service).approvals(SHOWN, cursor, visit.by, visit.may("admin"))
+    mine = [one for one in found["approvals"] if visit.may("operator") and not one["refusal"]]
+    others = [one for one in found["approvals"] if one not in mine]
+    return visit.page("approvals.html", mine=mine, others=others, following=found["cursor"])
+
+
+def show_approval(visit: PageRequest) -> Response:
+    """Show all that a decision is for."""
+    task_id = _id(visit)
+    found = StoreApprovals.on(visit.context.service).approval(task_id, visit.by, visit.may("admin"))
+    return visit.page("approval.html", asked=request_of(found, task_id), longest=LONGEST_COMMENT)
+
+
+def approve(visit: PageRequest) -> Response:
+    """Approve the request that the page showed."""
+    return _decide(visit, StoreApprovals.on(visit.context.service).approve_task)
+
+
+def reject(visit: PageRequest) -> Response:
+    """Reject the request that the page showed."""
+    return _decide(visit, StoreApprovals.on(visit.context.service).reject_task)
+
+
+def waiting_for_role(visit: PageRequest) -> int:
+    """Return how many requests wait for the role of this user. It is for live pages, which all of a role share."""
+    with suppress(DtsError):
+        if visit.may("operator"):
+            found = StoreApprovals.on(visit.context.service).approvals(SHOWN)
+            return sum(visit.may(one["role"]) for one in found["approvals"])
+    return 0
+
+
+def _decide(visit: PageRequest, decide: Callable[..., Document]) -> Response:
+    task_id, asked_at = _id(visit), request.form.get("askedAt", "")[:30]
+    if not asked_at:
+        raise Problem(BAD_REQUEST, "the form does not say which request it is for; open its page again")
+    try:
+        done = retry_once(
+            partial(decide, task_id, visit.by, request.form.get("comment", ""), asked_at, visit.may("admin"))
+        )
+    except InvalidTask as error:
+        raise Problem(INVALID_BODY, str(error)) from error
+    if "request" in done:
+        message = FlashMessage(f"approvals.done.{done['request']['state']}")
+    elif "refusal" in done:
+        message = FlashMessage("approvals.refused", "note", {"why": translated(done["refusal"]["detail"], visit.words)})
+    else:
+        raise task_not_found(task_id)
+    return visit.then(f"/approvals/{task_id}", message)
+
+
+def _id(visit: PageRequest) -> str:
+    return parse_path({"taskId": visit.path["task_id"]})["taskId"]
+
+
+TEMPLATE_GLOBALS = {"waiting_for_role": waiting_for_role}
+PAGES = [
+    PageRoute(
+        "GET", "/approvals", role_of(StoreApprovals.approvals), list_approvals, menu="approvals", menu_group="daily"
+    ),
+    PageRoute("GET", "/approvals/<task_id>", role_of(StoreApprovals.approval), show_approval),
+    PageRoute("POST", "/approvals/<task_id>/approve", role_of(StoreApprovals.approve_task), approve),
+    PageRoute("POST", "/approvals/<task_id>/reject", role_of(StoreApprovals.reject_task), reject),
+]

@@ -1,0 +1,175 @@
+"""Reads requests for approval from the store: which wait, and what each would run. Internal."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+from common.domain.stage5.approval import LATER, WAITING, WITHDRAWN, decode_approval
+from common.domain.stage5.job_run import JobRun
+from common.domain.task import Task
+from common.domain.workflows.expansion import AGENT_LABEL, SHARD, SHARDS, name_of
+from common.service.operations import Document
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.approvals.keys import waiting_key
+from stage5_ops.automation.jobs.values import variable_of
+
+MOST_WAITING = 10_000
+"""How many waiting tasks are read for a list: those that expire first."""
+_SHOWN = (
+    "type",
+    "content",
+    "args",
+    "kwargs",
+    "env",
+    "cwd",
+    "user",
+    "labels",
+    "secrets",
+    "secret_files",
+    "needs",
+    "when",
+)
+"""The fields that say what a task does, and where."""
+
+
+class RequestReader:
+    """A request is named by any of its waiting tasks. Thread-safe; raises Unavailable and CorruptTask."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store = store
+
+    def waiting(self) -> list[tuple[str, str]]:
+        """Return when each open request was made, and one of its tasks; the oldest first."""
+        redis, keys = self._store.redis, self._store.keys
+        with redis_errors(), redis.pipeline(transaction=False) as pipe:
+            ids = list(map(str, redis.zrange(waiting_key(keys), 0, MOST_WAITING - 1)))
+            for task_id in ids:
+                pipe.hmget(keys.task(task_id), "status", "approval", "workflow")
+            rows = pipe.execute(raise_on_error=False)
+        found: dict[tuple[str, str], tuple[str, str]] = {}
+        for task_id, row in zip(ids, rows, strict=True):
+            # The index is only a hint, and one damaged task must not hide the others.
+            with suppress(ValueError, TypeError, KeyError):
+                status, text, workflow = row
+                if (approval := decode_approval(text, status))["state"] == WAITING:
+                    found.setdefault(_group(task_id, workflow, approval["scope"]), (approval["askedAt"], task_id))
+        return sorted(found.values())
+
+    def summaries(self, task_ids: Sequence[str]) -> list[Document]:
+        """Return the requests of these tasks, without what they run."""
+        tasks = (task for task in self._store.each(task_ids) if isinstance(task, Task) and _approval(task))
+        return [self._summary(task, [task]) for task in tasks]
+
+    def candidates(self, run_id: str) -> list[Task] | None:
+        """Return the task with this id if it needs an approval; None if the id is unknown.
+
+        For a workflow, or a task that waits for others under the workflow's approval, return one task of each open
+        request. If none is open, return one that shows how the workflow's approval stands.
+        """
+        task = self._store.get(run_id)
+        if task and _approval(task).get("state") == WITHDRAWN:
+            return [self._still_waiting(task) or task]
+        if task and (_approval(task).get("state"), _approval(task).get("scope")) != (LATER, "workflow"):
+            return [task] if _approval(task) else []
+        members = self._members(task.workflow if task else run_id)
+        if members is None:
+            return [task] if task else None
+        if task:
+            members = [one for one in members if _group_of(one) == _group_of(task)]
+        waiting = {_group_of(one): one for one in reversed(members) if _approval(one)["state"] == WAITING}
+        newest = sorted(members, key=lambda one: _approval(one)["askedAt"] or "", reverse=True)
+        return list(reversed(waiting.values())) or newest[:1]
+
+    def details(self, task: Task) -> Document:
+        """Return the request of a task, with all that a decision on it is for."""
+        members = [task]
+        if (approval := _approval(task))["scope"] != "task":
+            members = [one for one in self._members(task.workflow) or members if _group_of(one) == _group_of(task)]
+            if approval["state"] == WAITING:
+                members = [one for one in members if not one.status.final and _approval(one)["state"] != "approved"]
+            else:
+                members = [one for one in members if _approval(one)["askedAt"] in (approval["askedAt"], None)]
+        steps: dict[str, list[Task]] = {}
+        for one in members:
+            steps.setdefault(_name(one), []).append(one)
+        return self._summary(task, members) | {"tasks": list(map(_what, steps.values()))}
+
+    def _still_waiting(self, cancelled: Task) -> Task | None:
+        """Return a task that waits for the same request. Notifications link to it by the id of its first task."""
+        asked_at, group = _approval(cancelled)["askedAt"], _group_of(cancelled)
+        members = self._members(cancelled.workflow) if cancelled.workflow else None
+        waiting = (one for one in members or () if _approval(one)["state"] == WAITING)
+        return next((one for one in waiting if (_approval(one)["askedAt"], _group_of(one)) == (asked_at, group)), None)
+
+    def _members(self, workflow_id: str) -> list[Task] | None:
+        (stored,) = self._store.workflows([workflow_id])
+        return [one for one in self._store.get_many(stored.task_ids) if one and _approval(one)] if stored else None
+
+    def _summary(self, task: Task, members: Sequence[Task]) -> Document:
+        approval = dict(_approval(task))
+        run = _run(task)
+        if approval["scope"] == "workflow" and (stored := self._store.workflows([task.workflow])[0]):
+            # The task itself can be the run of another job.
+            run = stored.job or run
+        others = [
+            one for member in members for one in (*_approval(member)["scheduledBy"], _approval(member)["retriedBy"])
+        ]
+        return {
+            "taskId": task.task_id,
+            "workflowId": task.workflow or None,
+            "name": run.job_id if approval["scope"] == "workflow" else _name(task),
+            "jobId": run.job_id,
+            "revision": run.revision,
+            "params": dict(run.params),
+            "startedBy": run.started_by,
+            **approval,
+            "writtenBy": list(dict.fromkeys(who for one in (task, *members) for who in _approval(one)["writtenBy"])),
+            "requestedBy": list(dict.fromkeys(filter(None, [run.started_by, *others]))),
+        }
+
+
+def _run(task: Task) -> JobRun:
+    return task.job or JobRun("", 0, {}, "")
+
+
+def _approval(task: Task) -> Any:
+    return _run(task).approval or {}
+
+
+def _group(task_id: str, workflow_id: str, scope: str) -> tuple[str, str]:
+    """Return what the tasks of one request have in common."""
+    return scope, {"workflow": workflow_id, "shards": task_id.rpartition(".")[0]}.get(scope, task_id)
+
+
+def _group_of(task: Task) -> tuple[str, str]:
+    return _group(task.task_id, task.workflow, _approval(task)["scope"])
+
+
+def _name(task: Task) -> str:
+    """Return its name in its workflow; shards have the same one."""
+    return name_of(task.task_id, task.workflow).partition(".")[0] if task.workflow else task.spec.name
+
+
+def _what(alike: Sequence[Task]) -> Document:
+    """Return what the tasks of one step would run."""
+    task, count = alike[0], len(alike)
+    agents = list(dict.fromkeys(one.spec.labels[AGENT_LABEL] for one in alike if AGENT_LABEL in one.spec.labels))
+    fields = task.spec.model_dump(by_alias=True, include=set(_SHOWN))
+    parameters = set(map(variable_of, _run(task).params))
+    hidden = {SHARD, SHARDS} if count > 1 else set()
+    return fields | {
+        "name": _name(task),
+        "taskId": task.task_id,
+        "jobId": _run(task).job_id,
+        "revision": _run(task).revision,
+        "params": dict(_run(task).params),
+        "count": count,
+        "agents": agents,
+        "labels": {name: value for name, value in fields["labels"].items() if name != AGENT_LABEL or not agents[1:]},
+        "env": {name: value for name, value in fields["env"].items() if name not in parameters | hidden},
+        "needs": list(dict.fromkeys(name_of(one, task.workflow).partition(".")[0] for one in fields["needs"])),
+        "attempts": task.spec.retries + 1,
+        "onAgentLost": task.spec.on_agent_lost,
+        "maxLost": task.spec.max_lost,
+    }

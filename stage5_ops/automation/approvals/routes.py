@@ -1,0 +1,192 @@
+"""Approvals in the REST API. Internal."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Literal
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from common.domain.errors import InvalidTask
+from common.domain.status import Answer
+from common.process.tokens import Role
+from common.service.operations import Document, retry_once
+from stage4_api.api import problems
+from stage4_api.api.models import TaskApproval
+from stage4_api.api.operation_routes import route_for
+from stage4_api.api.problems import Problem
+from stage4_api.api.requests import json_body
+from stage4_api.api.routes import ApiModel, Context, Handler, Reply, Request, ResponseSpec, Route, hides_urls
+from stage5_ops.automation.approvals.operations import LONGEST_COMMENT, StoreApprovals
+
+
+class ApprovalRefusal(ApiModel):
+    """Why the caller can't decide: the code and detail of the problem that it would get."""
+
+    code: str
+    detail: str
+
+
+class ApprovalSummary(TaskApproval):
+    """A request for approval. Those in `requestedBy` can't decide on it, and those in `writtenBy` only as admins.
+
+    `refusal` is null if the caller can.
+    """
+
+    task_id: str
+    workflow_id: str | None
+    name: str
+    job_id: str
+    revision: int
+    params: dict[str, str | int | bool]
+    started_by: str
+    requested_by: list[str]
+    refusal: ApprovalRefusal | None
+
+
+class ApprovedCommand(ApiModel):
+    """What a task would run, with up to `attempts` attempts. `count` is the number of its shards or agents."""
+
+    name: str
+    task_id: str
+    job_id: str
+    revision: int
+    params: dict[str, str | int | bool]
+    count: int
+    agents: list[str] = Field(default=[], description="the machines that it is for, as with `onEach`")
+    type: str
+    content: str | list[str]
+    args: list[Any]
+    kwargs: dict[str, Any]
+    env: dict[str, str]
+    cwd: str | None
+    user: str
+    labels: dict[str, str]
+    secrets: dict[str, str]
+    secret_files: dict[str, str]
+    needs: list[str]
+    when: Literal["success", "failure", "always"]
+    attempts: int
+    on_agent_lost: Literal["requeue", "fail", "wait"]
+    max_lost: int | None = None
+
+
+class ApprovalRequest(ApprovalSummary):
+    """A request for approval, with the tasks that a decision is for."""
+
+    tasks: list[ApprovedCommand]
+
+
+class ApprovalPage(ApiModel):
+    """A page of the requests that wait."""
+
+    approvals: list[ApprovalSummary]
+    total: int
+    next_cursor: str | None
+
+
+class ApprovalListing(BaseModel):
+    """Which page."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    limit: int = Field(50, ge=1, le=200, description="at most so many")
+    cursor: str = Field("", max_length=200, description="nextCursor of the page before")
+
+
+class ApprovalDecision(ApiModel):
+    """What goes with a decision."""
+
+    comment: str = Field("", max_length=LONGEST_COMMENT, description="kept in the history of the task")
+    asked_at: str = Field("", max_length=30, description="that of the request that you saw; a newer one is refused")
+
+
+def list_approvals(context: Context, request: Request) -> Reply:
+    """List the requests that wait for approval, oldest first."""
+    query = request.query
+    page = StoreApprovals.on(context.service).approvals(query.limit, query.cursor, request.by, request.admin)
+    shown = list(map(_for_role, page["approvals"]))
+    return Reply({"approvals": shown, "total": page["total"], "nextCursor": page["cursor"] or None})
+
+
+def get_approval(context: Context, request: Request) -> Reply:
+    """Get the request of a task: job, revision, parameters, commands, who started it, and how it stands. The id can
+    also be that of a workflow with one open request.
+    """
+    task_id = request.path["taskId"]
+    found = StoreApprovals.on(context.service).approval(task_id, request.by, request.admin)
+    return Reply(_for_role(request_of(found, task_id)))
+
+
+def approve_task(context: Context, request: Request) -> Reply:
+    """Approve a task that waits for it, and all that share its request. Who started, scheduled or retried the run
+    can't, even as an admin. Repeating it changes nothing.
+    """
+    return _decide(context, request, StoreApprovals.on(context.service).approve_task)
+
+
+def reject_task(context: Context, request: Request) -> Reply:
+    """Reject a task that waits for approval, and all that share its request. They are CANCELLED."""
+    return _decide(context, request, StoreApprovals.on(context.service).reject_task)
+
+
+def request_of(outcome: Document, task_id: str) -> Document:
+    """Return the request in the answer of an operation. Raises Problem."""
+    if outcome["answer"] == Answer.NOT_FOUND:
+        raise problems.task_not_found(task_id)
+    if refusal := outcome.get("refusal"):
+        raise Problem(problems.KINDS[refusal["code"]], refusal["detail"])
+    request: Document = outcome["request"]
+    return request
+
+
+def _decide(context: Context, request: Request, decide: Callable[..., Document]) -> Reply:
+    task_id, asked_at = request.path["taskId"], request.body.asked_at
+    if not asked_at and (seen := StoreApprovals.on(context.service).approval(task_id).get("request")):
+        # So that the call can be repeated.
+        task_id, asked_at = seen["taskId"], seen["askedAt"] or ""
+    call = partial(decide, task_id, request.by, request.body.comment, asked_at, request.admin)
+    try:
+        return Reply(request_of(retry_once(call) if asked_at else call(), task_id))
+    except InvalidTask as error:
+        raise Problem(problems.INVALID_BODY, str(error)) from error
+
+
+def _for_role(request: Document) -> Document:
+    """Task-managers are not told who is only a viewer."""
+    if request["refusal"] or not hides_urls.get():
+        return request
+    return request | {"refusal": {"code": problems.FORBIDDEN.code, "detail": f"this needs the role {Role.OPERATOR}"}}
+
+
+def _decision_route(method: Callable[..., Document], handler: Handler) -> Route:
+    return route_for(
+        method,
+        handler,
+        {200: ResponseSpec("The request, with the decision.", ApprovalRequest)},
+        body=json_body(ApprovalDecision, 8192, optional=True),
+        problems=(
+            *(problems.NOT_FOUND, problems.INVALID_BODY, problems.CORRUPT_TASK),
+            *(problems.OWN_APPROVAL, problems.APPROVAL_EXPIRED, problems.NOT_WAITING),
+        ),
+        tag="approvals",
+    )
+
+
+ROUTES = [
+    route_for(
+        StoreApprovals.approvals,
+        list_approvals,
+        {200: ResponseSpec("A page of requests.", ApprovalPage)},
+        query=ApprovalListing,
+        tag="approvals",
+    ),
+    route_for(
+        StoreApprovals.approval,
+        get_approval,
+        {200: ResponseSpec("The request.", ApprovalRequest)},
+        problems=(problems.NOT_FOUND, problems.NOT_WAITING, problems.CORRUPT_TASK),
+        tag="approvals",
+    ),
+    _decision_route(StoreApprovals.approve_task, approve_task),
+    _decision_route(StoreApprovals.reject_task, reject_task),
+]

@@ -1,0 +1,83 @@
+-- decide: approves or rejects the request of a waiting task, for all tasks that share it.
+-- KEYS    8 the task's hash  9 queue:delayed  10 queue:pending  11 bell:pending  12 tasks:expiring  13 approvals:waiting
+--         The other tasks are found in the store, so the script builds their keys.
+-- ARGV    3 id  4 'approved' or 'rejected'  5 a comment or ''  6 when the request was made, as the caller saw it
+--         7 '1' if the caller is an admin
+-- Returns OK; SAME: this caller has decided so before; NOT_FOUND; CLOSED: no request is open, or it has just expired;
+--         RENEWED: another request is open; ANONYMOUS: the caller has no token; OWN: the caller asked for the run;
+--         AUTHOR: the caller wrote a part of it, and is not an admin; ROLE: it needs an admin
+local id, decision, comment, seen, admin = unpack(ARGV, 3, 7)
+
+-- Returns the person or token in a `by`, or nil; see stage5_ops/access/login/identity.py.
+local function identity(text)
+  return string.match(text, '/.*(~%x+)$') or string.match(text, '/(.+)$')
+end
+
+local caller = identity(by)
+
+local function has_caller(people)
+  for _, one in ipairs(people) do
+    if identity(one) == caller then
+      return true
+    end
+  end
+end
+
+local function approve(member)
+  local approval, task = member.approval, member.task
+  approval.state, approval.askedAt, approval.decidedBy, approval.decidedAt = 'approved', seen, by, stamp
+  approval.comment = comment ~= '' and comment or nil
+  redis.call('HDEL', task, 'unapproved', 'waiting', 'waitingIds')
+  redis.call('ZREM', KEYS[13], member.id)
+  note_approval(member.id, task, approval, 'approve', (admin ~= '1' and ',"byOperator":true' or '')
+    .. (comment ~= '' and ',"comment":' .. cjson.encode(comment) or ''))
+  if not member.needs then
+    if fields(task, 'startWithin')[1] then
+      set_deadline(KEYS[12], task, member.id)
+    end
+    redis.call('ZREM', KEYS[9], member.id)
+    redis.call('ZREM', KEYS[10], member.id)
+    wait_in_turn(KEYS[9], KEYS[10], KEYS[11], member.id, turn(task))
+  end
+end
+
+local status, unapproved, text = unpack(fields(KEYS[8], 'status', 'unapproved', 'approval'), 1, 3)
+local approval = decoded(text)
+if not status then
+  return 'NOT_FOUND'
+elseif approval.state == decision and approval.askedAt == seen and caller
+  and identity(approval.decidedBy or '') == caller then
+  return 'SAME'
+elseif status ~= 'PENDING' or not unapproved or approval.state ~= 'waiting' then
+  return 'CLOSED'
+elseif (instant(approval['until'] or '') or now) <= now then
+  await_approval(id, KEYS[8])
+  return 'CLOSED'
+elseif approval.askedAt ~= seen then
+  return 'RENEWED'
+elseif not caller then
+  return 'ANONYMOUS'
+end
+
+local members = approval_members(id, approval.scope)
+for _, member in ipairs(members) do
+  local rule = member.approval
+  if has_caller({ fields(member.task, 'jobStartedBy')[1] or '', rule.retriedBy or '', unpack(rule.scheduledBy or {}) }) then
+    return 'OWN'
+  elseif admin ~= '1' and rule.role ~= 'operator' then
+    return 'ROLE'
+  elseif admin ~= '1' and has_caller(rule.writtenBy or {}) then
+    return 'AUTHOR'
+  end
+end
+
+if decision == 'approved' then
+  for _, member in ipairs(members) do
+    approve(member)
+  end
+else
+  close_request(members, { state = 'rejected', askedAt = seen, decidedBy = by, decidedAt = stamp,
+    comment = comment ~= '' and comment or nil })
+  notable({ event = 'rejected', taskId = id, data = { decidedBy = by, comment = comment, scope = approval.scope } })
+end
+return 'OK'

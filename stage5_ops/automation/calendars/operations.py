@@ -1,0 +1,130 @@
+"""The operations on calendars. Internal."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import date
+from typing import Any, cast
+
+from common.domain.errors import InvalidCalendar, InvalidSchedule
+from common.domain.phrases import phrase
+from common.domain.responses import ChangeResult
+from common.domain.schedules.schedule import Timetable
+from common.domain.status import Answer
+from common.domain.versions import CALENDAR
+from common.process.tokens import Role
+from common.service.codecs import CHANGED
+from common.service.operations import Document, Operations, changes, reads
+from common.service.schedule_documents import preview_document
+from common.service.stage5 import with_calendar
+from common.store.tasks import TaskStore
+from stage5_ops.automation.calendars.documents import CalendarListed, CalendarShown
+from stage5_ops.automation.calendars.expiry import expiry_warning, utc_day
+from stage5_ops.automation.calendars.model import Calendar, check_name
+from stage5_ops.automation.calendars.moved_runs import MovedRuns
+from stage5_ops.automation.calendars.store import CalendarStore, StoredCalendar
+
+PATH = "/api/v1/calendars"
+NAMED = 5
+"""How many schedules an error names."""
+
+
+def check_calendar(store: TaskStore, name: str, fields: Mapping[str, Any], *_: object) -> None:
+    """Raise InvalidCalendar unless the calendar can be stored under this name, and all processes know calendars."""
+    check_name(name)
+    if (other := Calendar.of(fields).calendar_id) not in (None, name):
+        raise InvalidCalendar(f"calendarId: it is {other!r} in the calendar, but {name!r} in the request; use one name")
+    store.require([CALENDAR], InvalidCalendar)
+
+
+def still_used(schedules: Sequence[str]) -> str:
+    """Return why a calendar can't be deleted."""
+    names = ", ".join(schedules[:NAMED]) + (f" + {len(schedules) - NAMED}" if schedules[NAMED:] else "")
+    text = "these schedules use it: {}. Remove their field `calendar`, or delete them first"
+    return phrase("calendar.used", text, names)
+
+
+class StoreCalendars(Operations):
+    """The operations on calendars."""
+
+    @reads(Role.VIEWER, f"GET {PATH}", fresh=1.0)
+    def calendars(self) -> list[CalendarListed]:
+        """List the calendars, sorted by name, without their days."""
+        calendars, today = CalendarStore(self._store), utc_day(self._store.now())
+        return [_without_days(self._calendar_document(one, today)) for one in calendars.read(calendars.names())]
+
+    @reads(Role.VIEWER, f"GET {PATH}/{{calendarId}}")
+    def calendar(self, name: str) -> CalendarShown | None:
+        """Get a calendar, the schedules that use it, and warnings."""
+        found = CalendarStore(self._store).read([name])
+        return self._calendar_document(found[0], utc_day(self._store.now())) if found else None
+
+    @changes("calendar.put", Role.OPERATOR, f"PUT {PATH}/{{calendarId}}", check=check_calendar, result=CHANGED)
+    def put_calendar(self, name: str, fields: Mapping[str, Any], by: str, revision: str = "") -> ChangeResult:
+        """Create or replace a calendar. Its schedules follow it at once.
+
+        With `revision`, it is changed only if it still has that one; "0" means that it must not exist.
+        """
+        calendar = Calendar.of(fields)
+        warnings = list(_change_warnings(self._store, name, calendar))
+        answer, created = CalendarStore(self._store).put(name, calendar, by, revision)
+        if (found := self.calendar(name)) and answer is Answer.OK:
+            found["warnings"] += warnings
+        return ChangeResult(answer, dict(found) if found else None, created)
+
+    @changes("calendar.delete", Role.OPERATOR, f"DELETE {PATH}/{{calendarId}}", result=CHANGED)
+    def delete_calendar(self, name: str, by: str) -> ChangeResult:
+        """Delete a calendar that no schedule uses.
+
+        Returns OK, NOT_FOUND, or FENCED with the `schedules` that use it.
+        """
+        answer, users = CalendarStore(self._store).delete(name, by)
+        return ChangeResult(answer, {"schedules": users} if answer is Answer.FENCED else None)
+
+    @reads(Role.VIEWER)
+    def calendar_preview(self, fields: Mapping[str, Any], after: int, count: int) -> Document:
+        """Return when a schedule with these fields would run, and which days its calendar skips."""
+        return preview_document(with_calendar(self._store, Timetable.of(fields)), after, count)
+
+    def _calendar_document(self, stored: StoredCalendar, today: date) -> CalendarShown:
+        try:
+            calendar = stored.calendar
+            warning = expiry_warning(stored.name, calendar.last_valid_day, today) or _ends_unnoticed(calendar)
+        except InvalidCalendar as error:
+            calendar, warning = Calendar.of({}), str(error)
+        document = {
+            **calendar.model_dump(mode="json", by_alias=True),
+            "calendarId": stored.name,
+            **{name: stored.fields.get(name, "") for name in ("revision", "createdAt", "updatedAt", "updatedBy")},
+            "source": stored.fields.get("source") or None,
+            "schedules": CalendarStore(self._store).schedules(stored.name),
+            "warnings": [warning] if warning else [],
+        }
+        return cast(CalendarShown, document)
+
+
+OPERATIONS = [StoreCalendars]
+
+
+def _change_warnings(store: TaskStore, name: str, new: Calendar) -> Iterator[str]:
+    """Yield a warning for each schedule that would repeat or lose a moved run with the `new` calendar."""
+    calendars = CalendarStore(store)
+    users = filter(None, store.schedules(calendars.schedules(name)))
+    # Reading all definitions would be slow.
+    moving = [user for user in users if '"onDayOff"' in user.fields.get("spec", "") and user.fields.get("next")]
+    # A damaged calendar must stay replaceable.
+    with suppress(InvalidCalendar, InvalidSchedule):
+        if moving and (stored := calendars.read([name])):
+            old, now = stored[0].calendar, int(store.now())
+            for user in moving:
+                if warning := MovedRuns(old, user.schedule.timing).change_warning(new, now):
+                    yield phrase("calendar.of-schedule", "schedule {}: {}", user.fields["scheduleId"], warning)
+
+
+def _without_days(shown: CalendarShown) -> CalendarListed:
+    return cast(CalendarListed, {name: value for name, value in shown.items() if name not in ("holidays", "workdays")})
+
+
+def _ends_unnoticed(calendar: Calendar) -> str:
+    if calendar.valid_until or not (calendar.holidays or calendar.workdays):
+        return ""
+    return phrase("calendar.no-end", "it has no validUntil, so dts can't warn you before its list of days runs out")

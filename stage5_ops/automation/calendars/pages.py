@@ -1,0 +1,129 @@
+"""Calendars in the console: a list, and each with the months of a year. Internal."""
+
+from calendar import monthrange
+from datetime import date
+from typing import cast, get_args
+
+from flask import Response, request
+
+from common.domain.errors import InvalidCalendar
+from common.domain.phrases import find_phrase, phrase
+from common.domain.status import Answer
+from common.domain.text import trimmed
+from common.service.operations import role_of
+from stage4_api.api.problems import BAD_QUERY, Problem
+from stage4_api.api.routes import retry_once
+from stage5_ops.automation.calendars.documents import CalendarShown
+from stage5_ops.automation.calendars.editing import Mark, changed, marked, parse_days
+from stage5_ops.automation.calendars.expiry import utc_day
+from stage5_ops.automation.calendars.model import Calendar, check_name
+from stage5_ops.automation.calendars.operations import StoreCalendars, still_used
+from stage5_ops.automation.calendars.routes import unknown
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.sources import refuse_if_from_git
+
+YEARS = range(1970, 2200)
+FORM = ("first", "last", "mark", "name", "validUntil", "revision")
+
+
+def list_calendars(visit: PageRequest, wrong: str = "") -> Response:
+    """Show all calendars."""
+    found = StoreCalendars.on(visit.context.service).calendars()
+    name = request.form.get("name", "")
+    return visit.page("calendars.html", 422 if wrong else 200, calendars=found, wrong=wrong, name=name)
+
+
+def create(visit: PageRequest) -> Response:
+    """Create a calendar with only a weekend, and show it."""
+    fields = {"weekend": request.form.getlist("weekend")}
+    try:
+        name = check_name(trimmed(request.form.get("name", "")))
+        done = retry_once(lambda: StoreCalendars.on(visit.context.service).put_calendar(name, fields, visit.by, "0"))
+        if not done.answer.done:
+            raise InvalidCalendar(phrase("calendar.exists", "a calendar {} already exists", repr(name)))
+    except InvalidCalendar as error:
+        return list_calendars(visit, str(error))
+    return visit.then(f"/calendars/{name}", FlashMessage("calendars.saved"))
+
+
+def show(visit: PageRequest) -> Response:
+    """Show the months of a year; by default of this one."""
+    return _page(visit, _found(visit), _year(visit))
+
+
+def change(visit: PageRequest) -> Response:
+    """Mark a day or a range, or move validUntil."""
+    found, year = _found(visit), _year(visit)
+    refuse_if_from_git(visit, found)
+    name, given = found["calendarId"], {field: trimmed(request.form.get(field, "")) for field in FORM}
+    try:
+        wanted = changed(Calendar.of_document(found), validUntil=given["validUntil"] or None)
+        if given["first"] or given["last"]:
+            if given["mark"] not in get_args(Mark):
+                raise InvalidCalendar(phrase("calendar.mark", "choose what these days are"))
+            days = parse_days("/".join(filter(None, (given["first"], given["last"]))))
+            wanted, year = marked(wanted, days, cast(Mark, given["mark"]), given["name"]), days[0].year
+        put, seen = StoreCalendars.on(visit.context.service).put_calendar, given["revision"] or found["revision"]
+        done = retry_once(lambda: put(name, wanted.document(), visit.by, seen))
+    except InvalidCalendar as error:
+        return _page(visit, found, year, str(error))
+    message = FlashMessage("calendars.saved") if done.answer.done else FlashMessage("calendars.conflict", "note")
+    if any(find_phrase(text, "calendar.of-schedule") for text in (done.document or {}).get("warnings", ())):
+        message = FlashMessage("calendars.moved-run", "note")
+    return visit.then(f"/calendars/{name}?year={min(max(year, YEARS[0]), YEARS[-1])}", message)
+
+
+def delete(visit: PageRequest) -> Response:
+    """Delete a calendar that no schedule uses."""
+    found = _found(visit)
+    refuse_if_from_git(visit, found)
+    name = found["calendarId"]
+    done = retry_once(lambda: StoreCalendars.on(visit.context.service).delete_calendar(name, visit.by))
+    if done.answer is Answer.FENCED:
+        return _page(visit, found, _year(visit), still_used((done.document or {})["schedules"]))
+    return visit.then("/calendars", FlashMessage("calendars.deleted", values={"name": name}))
+
+
+def _found(visit: PageRequest) -> CalendarShown:
+    name = visit.path["calendar_id"]
+    try:
+        found = StoreCalendars.on(visit.context.service).calendar(check_name(name))
+    except InvalidCalendar:
+        found = None
+    if found is None:
+        raise unknown(name)
+    return found
+
+
+def _year(visit: PageRequest) -> int:
+    text = request.args.get("year") or str(utc_day(visit.context.clock.time()).year)
+    if text not in map(str, YEARS):
+        raise Problem(BAD_QUERY, f"year: write one from {YEARS[0]} to {YEARS[-1]}")
+    return int(text)
+
+
+def _page(visit: PageRequest, found: CalendarShown, year: int, wrong: str = "") -> Response:
+    calendar = Calendar.of_document(found)
+    months = [[date(year, month, day + 1) for day in range(monthrange(year, month)[1])] for month in range(1, 13)]
+    return visit.page(
+        "calendar.html",
+        422 if wrong else 200,
+        found=found,
+        calendar=calendar,
+        year=year,
+        years=YEARS,
+        months=months,
+        listed=[day for month in months for day in month if calendar.kind_of(day) in ("holiday", "workday")],
+        today=utc_day(visit.context.clock.time()),
+        wrong=wrong,
+        given=request.form,
+    )
+
+
+PAGES = [
+    PageRoute("GET", "/calendars", role_of(StoreCalendars.calendars), list_calendars, menu="calendars"),
+    PageRoute("POST", "/calendars", role_of(StoreCalendars.put_calendar), create),
+    PageRoute("GET", "/calendars/<calendar_id>", role_of(StoreCalendars.calendar), show),
+    PageRoute("POST", "/calendars/<calendar_id>", role_of(StoreCalendars.put_calendar), change),
+    PageRoute("POST", "/calendars/<calendar_id>/delete", role_of(StoreCalendars.delete_calendar), delete),
+]

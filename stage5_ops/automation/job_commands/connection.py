@@ -1,0 +1,103 @@
+"""Opens the API for the commands on jobs, and turns its refusals into messages and exit codes. Internal."""
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from difflib import get_close_matches
+from itertools import islice
+from typing import cast
+
+import click
+
+from common.domain.stage5.job_patterns import PATTERN
+from dts_client import errors, http
+from dts_client.http import Document, Http
+from dts_client.jobs import PAGE, PATH, Jobs
+from dts_client.resources import item_path, read_all
+from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.errors import NotFound
+from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.base.refusals import HOW_TO_GET_ONE, WrongInput, open_api
+from stage5_ops.base.runs import Run
+
+COMPARED = 2000
+"""How many jobs are searched for an id like a misspelt one."""
+
+
+class JobApi(Jobs):
+    """The client's requests for jobs, on the connection of a command."""
+
+    def __init__(self, place: TaskConnection, api: Http) -> None:
+        self.place = place
+        self.http = self._http = api
+
+    def jobs(self, search: str = "") -> Iterator[Document]:
+        """Yield the jobs. Raises WrongInput if the API does not know this route."""
+        try:
+            yield from super().jobs(search)
+        except http.Refused as refused:
+            if refused.code != "NOT_FOUND":
+                raise
+            raise WrongInput(
+                "this API has no jobs: they need `dts server` or stage 5, from version 0.4 on"
+            ) from refused
+
+    def require(self, job_id: str, revision: int | None = None) -> JobDocument:
+        """Return the job. Raises NotFound, which suggests a similar id."""
+        if is_id(job_id) and (found := self.job(job_id, revision)):
+            return cast(JobDocument, found)
+        if revision is not None:
+            self.require(job_id)
+            raise NotFound(f"{job_id} has no revision {revision}. `dts job history {job_id} --revisions` lists them")
+        raise self._not_found(job_id)
+
+    def runs(self, job_id: str) -> Iterator[Run]:
+        """Yield the runs of a job, newest first."""
+        entries = read_all(self._http, f"{item_path(PATH, job_id)}/runs", PAGE)
+        return (Run.of({**entry, "jobId": job_id}) for entry in entries)
+
+    def remove(self, job_id: str, revision: int) -> None:
+        """Delete a job that was just read. If it is gone, a try whose answer was lost may have deleted it."""
+        try:
+            self.delete_job(job_id, if_revision=revision)
+        except http.Refused as refused:
+            if refused.code != "NOT_FOUND":
+                raise
+
+    @contextmanager
+    def suggesting(self, job_id: str) -> Iterator[None]:
+        """If the API does not find the job in this block, raise NotFound with a similar id."""
+        if not is_id(job_id):
+            raise self._not_found(job_id)
+        try:
+            yield
+        except http.Refused as refused:
+            if refused.code != "NOT_FOUND":
+                raise
+            raise self._not_found(job_id) from refused
+
+    def _not_found(self, job_id: str) -> NotFound:
+        known = {one["jobId"].lower(): one["jobId"] for one in islice(self.jobs(), COMPARED)}
+        typed = job_id.lower()
+        near = get_close_matches(typed, known, n=1) or [one for one in known if typed and typed in one]
+        hint = f" Did you mean {known[near[0]]!r}?" if near else ""
+        return NotFound(f"there is no job {job_id!r}.{hint} `dts job list` shows the jobs that you may use")
+
+
+def is_id(text: str) -> bool:
+    """Return whether a job can have this id. Other text could change the path of a request."""
+    return "*" not in text and bool(re.fullmatch(PATTERN, text))
+
+
+@contextmanager
+def open_jobs(ctx: click.Context) -> Iterator[JobApi]:
+    """Yield the jobs of the API that this command uses. Raises a CommandError if there is no API with jobs."""
+    connected = False
+    try:
+        with open_api(ctx, "jobs need the API of a server") as (place, api):
+            connected = True
+            yield JobApi(place, api)
+    except errors.Unavailable as error:
+        if connected:
+            raise
+        raise errors.Unready(f"{error}. {HOW_TO_GET_ONE}") from error

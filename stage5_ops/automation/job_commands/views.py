@@ -1,0 +1,125 @@
+"""Formats jobs, their parameters and their runs for the terminal and for pipes. Internal."""
+
+import json
+import shlex
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from common.domain.stage5.parameter_values import as_text
+from dts_tools.cli.views.times import ago, format_duration
+from dts_tools.output.console import Cell, on_terminal, print_table, status_cell
+from stage5_ops.base.runs import Run
+
+if TYPE_CHECKING:
+    from stage5_ops.automation.jobs.parameters import Parameter
+
+Row = Sequence[Cell | str]
+JOB_COLUMNS = ("job", "last run", "when", "next", "revision", "source", "description")
+RUN_COLUMNS = ("run", "status", "created", "took", "by", "revision", "parameters")
+NARROW_RUN_COLUMNS = ("run", "status", "created", "parameters")
+WIDE = 110
+"""A narrower terminal has no room for the parameters beside all other columns."""
+REVISION_COLUMNS = ("revision", "when", "by")
+
+
+def job_row(job: Mapping[str, Any], now: float) -> Row:
+    """Return a job as a row under JOB_COLUMNS."""
+    last = job["runs"][0] if job["runs"] else {"status": "", "createdAt": ""}
+    status = status_cell(last["status"], last.get("warnings"))
+    return (
+        job["jobId"],
+        Cell("stuck", "bold red", plain=last["status"]) if "stuck" in job else status,
+        _time(last["createdAt"], now),
+        _next(job, now),
+        str(job["revision"]),
+        job.get("source") or "",
+        job["description"],
+    )
+
+
+def job_details(job: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:
+    """Yield the names and values of a job, without empty ones and without its definition."""
+    details: dict[str, Cell | str | None] = {
+        "jobId": job["jobId"],
+        "description": job["description"],
+        "kind": job["kind"],
+        "revision": str(job["revision"]),
+        "updatedAt": job.get("updatedAt") and _time(job["updatedAt"], now),
+        "updatedBy": job.get("updatedBy"),
+        "source": job.get("source"),
+        "approval": _approval(job),
+        "next": _next(job, now),
+        "stuck": job.get("stuck") and Cell(job["stuck"], "bold red"),
+        "trouble": job.get("trouble") and Cell(job["trouble"], "red"),
+    }
+    return ((name, value) for name, value in details.items() if value)
+
+
+def _approval(job: Mapping[str, Any]) -> str:
+    """Return what needs an approval in a run of the job."""
+    tasks = (job.get("workflow") or {}).get("tasks", {})
+    parts = {"each run": job, **tasks}
+    rules = {name: part["approval"] for name, part in parts.items() if part.get("approval") is not None}
+    return "; ".join(f"{name} by another {rule.get('role', 'operator')}" for name, rule in rules.items())
+
+
+def parameter_row(name: str, parameter: "Parameter") -> Row:
+    """Return a parameter as a row for a pipe. Only a required one has nothing as its default."""
+    default = "" if parameter.required else shlex.quote(as_text(parameter.default))
+    return "param", name, default, takes(parameter), parameter.description
+
+
+def parameter_text(parameter: "Parameter") -> str:
+    """Return the description of a parameter, what it takes, and its default."""
+    default = "required" if parameter.required else f"default: {shlex.quote(as_text(parameter.default))}"
+    return f"{parameter.description}\n{takes(parameter)}; {default}".lstrip()
+
+
+def takes(parameter: "Parameter") -> str:
+    """Return the values that a parameter takes, in words, with all of its choices."""
+    return f"one of {', '.join(parameter.choices)}" if parameter.choices else parameter.takes
+
+
+def print_runs(runs: Sequence[Run], now: float) -> None:
+    """Print runs as a table."""
+    columns = NARROW_RUN_COLUMNS if on_terminal() and shutil.get_terminal_size().columns < WIDE else RUN_COLUMNS
+    rows = (dict(zip(RUN_COLUMNS, _run_row(run, now), strict=True)) for run in runs)
+    print_table(columns, ([row[name] for name in columns] for row in rows), elastic=["parameters"])
+
+
+def _run_row(run: Run, now: float) -> Row:
+    """Return a run as a row under RUN_COLUMNS."""
+    seconds, status = run.seconds, status_cell(run.status, run.warnings)
+    values = " ".join(f"{name}={shlex.quote(as_text(value))}" for name, value in run.params.items())
+    return (
+        run.ref.id,
+        Cell(f"{status.text} (late)", "yellow", plain=run.status) if run.late else status,
+        _time(run.created_at, now),
+        "" if seconds is None else Cell(format_duration(seconds), plain=f"{seconds:.3f}"),
+        run.started_by,
+        str(run.revision or ""),
+        Cell("(no longer stored)" if run.deleted else values, plain=json.dumps(run.params, ensure_ascii=False)),
+    )
+
+
+def run_document(run: Run) -> dict[str, Any]:
+    """Return a run as JSON, with the names of the API. `runId` is there for tasks and workflows alike."""
+    job = {"jobId": run.job_id, "revision": run.revision, "params": run.params, "startedBy": run.started_by}
+    head = {"runId": run.ref.id, **run.ref.document(), "status": run.status, "job": job}
+    return {**head, **run.brief(), "createdAt": run.created_at}
+
+
+def revision_row(revision: Mapping[str, Any], now: float) -> Row:
+    """Return a revision as a row under REVISION_COLUMNS."""
+    return str(revision["revision"]), _time(revision["updatedAt"], now), revision.get("updatedBy") or ""
+
+
+def _next(job: Mapping[str, Any], now: float) -> Cell | str:
+    if job.get("paused"):
+        return Cell("paused", "yellow")
+    return _time(job["next"]["utc"], now) if job.get("next") else ""
+
+
+def _time(stamp: str, now: float) -> Cell:
+    return Cell(ago(stamp, now), plain=stamp)

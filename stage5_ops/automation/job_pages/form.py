@@ -1,0 +1,119 @@
+"""The form that runs a job: one field for each parameter, and the values that a browser sends for them. Internal."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import date, timedelta
+from typing import Any
+
+from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text
+from common.domain.text import with_unix_lines
+from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.automation.jobs.parameters import Parameter
+from stage5_ops.base.runs import RunRef
+from stage5_ops.console.catalogue import Catalogue
+
+
+@dataclass(frozen=True, slots=True)
+class Field:
+    """A parameter with what the form shows for it."""
+
+    name: str
+    param: Parameter
+    text: str = ""
+    day: str = ""
+    """For a date: "today" or "yesterday", if one of them is chosen."""
+    error: str = ""
+
+    @property
+    def key(self) -> str:
+        """Its name in the form. The prefix keeps it apart from the form's own fields."""
+        return f"param-{self.name}"
+
+    @property
+    def day_key(self) -> str:
+        return f"day-{self.name}"
+
+    @property
+    def required(self) -> bool:
+        return self.param.required and not self.param.allow_empty
+
+    @property
+    def multiline(self) -> bool:
+        """Whether it needs a text area, because a browser removes line breaks from other fields."""
+        return "\n" in self.text or "\r" in self.text
+
+    @property
+    def value(self) -> Value:
+        return self.param.from_text(self.day or self.text)
+
+
+@dataclass(frozen=True, slots=True)
+class RunForm:
+    """The state of the form."""
+
+    fields: Sequence[Field]
+    opened: str = ""
+    """When the form was first shown. It stays the same if the form is shown again."""
+    error: str = ""
+    """Why the run was refused, if no single field is wrong."""
+    note: str = ""
+    """The id of a text above the form."""
+    earlier: RunRef | None = None
+    """The run whose parameters it has."""
+    dates: Mapping[str, str] | None = None
+    """The dates that the sent form showed beside "today" and "yesterday"."""
+
+    @property
+    def focus(self) -> Field | None:
+        """The first wrong field."""
+        return next((one for one in self.fields if one.error), None)
+
+    @property
+    def values(self) -> dict[str, Value]:
+        return {one.name: (self.dates or {}).get(one.day) or one.value for one in self.fields}
+
+    def with_errors(self, problems: Mapping[str, str]) -> "RunForm":
+        """Return the form with these messages at the fields that have none yet."""
+        fields = [replace(one, error=one.error or problems.get(one.name, "")) for one in self.fields]
+        return replace(self, fields=fields)
+
+
+def relative_dates(today: str) -> dict[str, str]:
+    """Return the dates of "today" and "yesterday"."""
+    return {word: str(date.fromisoformat(today) + timedelta(days)) for word, days in RELATIVE_DAYS.items()}
+
+
+def filled_fields(job: JobDocument, values: Mapping[str, Any]) -> list[Field]:
+    """Return the job's fields with these values, and the defaults for the others."""
+    fields = []
+    for name, param in _parameters(job).items():
+        value = values.get(name, param.default)
+        text = "" if value is None else as_text(value)
+        relative = param.type == "date" and text in RELATIVE_DAYS
+        fields.append(Field(name, param, day=text) if relative else Field(name, param, text))
+    return fields
+
+
+def sent_fields(job: JobDocument, sent: Mapping[str, str], words: Catalogue) -> list[Field]:
+    """Return the job's fields as a browser sent them. A field that was emptied is empty, and not its default."""
+    return [_sent_field(Field(name, param), sent, words) for name, param in _parameters(job).items()]
+
+
+def _sent_field(field: Field, sent: Mapping[str, str], words: Catalogue) -> Field:
+    param, text = field.param, with_unix_lines(sent.get(field.key, ""))
+    if param.type == "boolean":
+        # Browsers send nothing for a box that is not ticked.
+        return replace(field, text=text or "false")
+    if param.type == "choice":
+        # Browsers change line breaks, also in the values of options.
+        text = next((one for one in param.choices if with_unix_lines(one) == text), text)
+    day = sent.get(field.day_key, "") if param.type == "date" else ""
+    error = (
+        words("jobs.two-days") if day and text else "" if day or text or param.may_be_empty else words("jobs.missing")
+    )
+    field = replace(field, text=text, day=day)
+    return replace(field, error=error or param.problem(field.value))
+
+
+def _parameters(job: JobDocument) -> dict[str, Parameter]:
+    return {name: Parameter.model_validate(one) for name, one in job["params"].items()}

@@ -1,0 +1,53 @@
+"""The start page of the console: all jobs with their last runs. Internal."""
+
+from urllib.parse import urlencode
+
+from flask import Response, request
+
+from common.domain.errors import Rejected
+from common.domain.text import trimmed
+from stage5_ops.automation.job_pages.editor import EXAMPLE
+from stage5_ops.automation.job_pages.job import MARKS, show_job
+from stage5_ops.automation.job_pages.lookup import jobs_of
+from stage5_ops.base.runs import Run
+from stage5_ops.console.page_request import PageRequest, redirect_to
+
+LISTED = 50
+FEW = 5
+"""Up to so many jobs need no search."""
+
+
+def list_jobs(visit: PageRequest) -> Response:
+    """Show a page of the jobs that match the search, sorted by id. Without jobs, show how to make the first."""
+    # These two addresses are older than jobs.
+    if "name" in request.args:
+        return show_job(visit)
+    if "hours" in request.args:
+        return redirect_to(f"/overview?{urlencode({'hours': request.args['hours']})}")
+    search, cursor = (trimmed(request.args.get(name, ""))[:200] for name in ("search", "cursor"))
+    failing = bool(request.args.get("failing"))
+    try:
+        found, too_old = jobs_of(visit).jobs(LISTED, cursor, search, failing), False
+    except Rejected:
+        # Task-managers of an earlier version don't know jobs.
+        found, too_old = {"jobs": [], "cursor": "", "total": 0, "failing": 0}, True
+
+    def link(**changed: object) -> str:
+        asked = {"search": search, "failing": int(failing)} | changed
+        return f"/jobs?{urlencode({name: value for name, value in asked.items() if value})}".rstrip("?")
+
+    return visit.page(
+        "jobs.html",
+        live=True,
+        found=found,
+        too_old=too_old,
+        runs_of={job["jobId"]: list(map(Run.of, job["runs"])) for job in found["jobs"]},
+        search=search,
+        failing=failing,
+        cursor=cursor,
+        link=link,
+        few=FEW,
+        marks=MARKS,
+        example=EXAMPLE,
+        counts=visit.overview()["counts"] if not found["total"] and visit.may("viewer") else {},
+    )

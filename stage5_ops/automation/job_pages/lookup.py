@@ -1,0 +1,47 @@
+"""Finds the job that a page is about, and says who may edit it. Internal."""
+
+import re
+from contextlib import suppress
+
+from common.domain.phrases import phrase
+from common.domain.schedules.schedule import ID
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.console.page_request import PageRequest
+
+
+def jobs_of(visit: PageRequest) -> StoreJobs:
+    """Return the operations on jobs. For a runner, they know only its own jobs."""
+    return StoreJobs.on(visit.context.service)
+
+
+def id_of(visit: PageRequest) -> str:
+    """Return the job's id from the path. Raises Problem if no job can have it."""
+    if not re.fullmatch(ID, job_id := visit.path["job_id"]):
+        raise unknown(job_id)
+    return job_id
+
+
+def find_job(visit: PageRequest) -> JobDocument:
+    """Return the job in the path. Raises Problem if there is none."""
+    found = jobs_of(visit).job(id_of(visit))
+    if found is None:
+        raise unknown(id_of(visit))
+    return found
+
+
+def unknown(job_id: str) -> Problem:
+    """Return the error for an unknown job."""
+    return Problem(NOT_FOUND, phrase("page.no-job", "there is no job {}", repr(job_id[:100])))
+
+
+def is_editable(visit: PageRequest, job: JobDocument) -> bool:
+    """Return whether to offer the user to edit and delete this job."""
+    if job.get("source") or not visit.may("operator"):
+        return False
+    with suppress(InvalidJob):
+        return visit.may("admin") or not Job.of_document(job).needs_admin
+    return False

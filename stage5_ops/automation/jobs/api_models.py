@@ -1,0 +1,184 @@
+"""The query parameters and bodies of requests and responses about jobs. Internal."""
+
+from typing import Annotated, Any, Literal
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from common.domain.names import RequestId, TaskId
+from common.domain.schedules.schedule import ID
+from common.domain.status import Status
+from common.domain.workflows.workflow import WorkflowId
+from stage4_api.api.models import RunWarning
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.requests import IN_DIGITS
+from stage4_api.api.routes import ApiModel
+from stage4_api.api.workflow_models import EachAgent
+from stage5_ops.automation.jobs.model import JobId
+
+IDS = {"jobId": (f"^{ID}$", "job")}
+LOCATION = {"Location": "its address"}
+_QUERY = ConfigDict(extra="forbid", frozen=True)
+
+
+def no_job(job_id: str) -> Problem:
+    """Return the problem for a job that does not exist."""
+    return Problem(NOT_FOUND, f"there is no job {job_id!r}")
+
+
+class JobListing(BaseModel):
+    """Selects a page of the jobs."""
+
+    model_config = _QUERY
+
+    search: str = Field("", max_length=200, description="with these words in their id or description, in any case")
+    failing: Literal["true", "false"] = Field("false", description="only those whose last run failed or is stuck")
+    limit: Annotated[int, IN_DIGITS] = Field(100, ge=1, le=1000, description="the most jobs to return")
+    cursor: str = Field("", max_length=100, description="nextCursor of the previous page")
+
+
+class JobRunListing(BaseModel):
+    """Selects a page of a job's runs."""
+
+    model_config = _QUERY
+
+    limit: Annotated[int, IN_DIGITS] = Field(50, ge=1, le=200, description="the most runs to return")
+    cursor: str = Field("", max_length=200, description="nextCursor of the previous page")
+
+
+class JobRevisionAsked(BaseModel):
+    """Selects a revision to read."""
+
+    model_config = _QUERY
+
+    revision: Annotated[int, IN_DIGITS] = Field(0, ge=0, description="an earlier revision; 0: the current one")
+
+
+class JobRevisionSeen(BaseModel):
+    """Selects which revision may be changed."""
+
+    model_config = _QUERY
+
+    revision: Annotated[int, IN_DIGITS] | None = Field(
+        None, ge=0, description="change it only if it still has this revision; 0: only if it does not exist"
+    )
+
+
+class JobRunRequest(ApiModel):
+    """A run to start."""
+
+    params: dict[str, Any] = Field(default_factory=dict, description="name -> value; see the job's schema")
+    request_id: RequestId | None = Field(None, description="makes it safe to repeat the request")
+
+
+class JobRunStarted(ApiModel):
+    """A run that is stored: a task or a workflow."""
+
+    task_id: TaskId | None = None
+    workflow_id: WorkflowId | None = None
+    status: Status
+    warning: str | None = None
+    """Why no agent can run the task now."""
+    each: dict[str, EachAgent] | None = None
+    """For tasks of a workflow with `onEach`."""
+    existed: bool | None = None
+    """True if the requestId has started it before. Then nothing was changed."""
+
+
+class JobRunBrief(ApiModel):
+    """A run: a task or a workflow. If it was `deleted` after its retention, only its status and end are known."""
+
+    task_id: TaskId | None = None
+    workflow_id: WorkflowId | None = None
+    status: Status
+    created_at: str | None
+    started_at: str | None
+    finished_at: str | None
+    deleted: bool
+    late: bool = False
+    warnings: list[RunWarning] = Field(default_factory=list)
+
+
+class JobRunShown(JobRunBrief):
+    """A run, and how it was started. For a workflow, `reason` and `exitCode` are those of a task that failed."""
+
+    reason: str | None
+    exit_code: int | None
+    revision: int | None
+    params: dict[str, Any]
+    started_by: str | None
+
+
+class JobRunPage(ApiModel):
+    """Runs, newest first; `nextCursor` is null after the last."""
+
+    runs: list[JobRunShown]
+    next_cursor: str | None
+
+
+class JobRevision(ApiModel):
+    """Who wrote a revision, and when."""
+
+    revision: int
+    updated_at: str
+    updated_by: str
+
+
+class JobRevisions(ApiModel):
+    """The revisions that are kept, newest first."""
+
+    revisions: list[JobRevision]
+
+
+class JobFields(JobRevision):
+    """What all answers show of a job. `next`, `paused` and `trouble` are about its own schedule."""
+
+    job_id: JobId
+    kind: Literal["task", "workflow"]
+    description: str
+    source: str | None
+    created_at: str
+    next: dict[str, str] | None
+    paused: bool | str
+    trouble: str | None
+
+
+class JobSummary(JobFields):
+    """A job in a list, with its last runs."""
+
+    has_params: bool
+    runs: list[JobRunBrief]
+
+
+class JobShown(JobFields):
+    """A job with its definition and its last runs. Runners don't get what it runs."""
+
+    params: dict[str, dict[str, Any]]
+    task: dict[str, Any] | None = None
+    workflow: dict[str, Any] | None = None
+    schedule: dict[str, Any] | None = None
+    approval: dict[str, Any] | None = None
+    hook: dict[str, Any] | None = None
+    any_input: bool = False
+    keep: str | None = None
+    runs: list[JobRunShown]
+
+
+class JobPage(ApiModel):
+    """Jobs, sorted by id. `total` is how many match the search, and `failing` how many of those failed last."""
+
+    jobs: list[JobSummary]
+    next_cursor: str | None
+    total: int
+    failing: int
+
+
+class JobDeleted(ApiModel):
+    """The job that was deleted."""
+
+    job_id: JobId
+
+
+class JobParamsSchema(BaseModel):
+    """A JSON Schema (2020-12) of a run's `params`."""
+
+    model_config = ConfigDict(extra="allow")

@@ -1,0 +1,40 @@
+"""The admission of a job's definition. Internal."""
+
+from dataclasses import dataclass
+
+from common.domain.versions import ALLOW_EMPTY, APPROVAL, HOOK, JOBS, features_used
+from common.domain.work import Way, Work
+from common.service.admission import admit
+from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.model import Job, check_id
+from stage5_ops.automation.jobs.protection import Protection, current_job
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobChange(Work):
+    """A job that somebody wants to store, or to delete if `new` is None."""
+
+    new: Job | None
+    protection: Protection
+
+
+def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protection: Protection | None = None) -> None:
+    """Raise Rejected unless the caller may store this job, or delete it for None. Stores no job."""
+    # Before the change, which would hide that the old revision has protected the jobs that it names.
+    current_job(store, job_id)
+    protection = protection or Protection(store)
+    if job is None:
+        admit(store, JobChange(Way.DELETE, InvalidJob, (), (), job_id, [JOBS], new=None, protection=protection))
+        return
+    check_id(job_id)
+    if job.job_id not in (None, job_id):
+        raise InvalidJob(f"jobId: it is {job.job_id!r} in the job, but {job_id!r} in the request; use one id")
+    job.check_size()
+    own = [name for name, used in ((JOBS, True), (APPROVAL, job.approvals), (HOOK, job.hook)) if used]
+    own += [ALLOW_EMPTY] if any(one.allow_empty is not None for one in job.params.values()) else []
+    own += features_used((), (), [job])
+    around = [part for part in (job.workflow, job.schedule) if part]
+    admit(
+        store, JobChange(way, InvalidJob, list(job.tasks.values()), around, job_id, own, new=job, protection=protection)
+    )

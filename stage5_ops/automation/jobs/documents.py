@@ -1,0 +1,75 @@
+"""The JSON that the operations on jobs return. api_models.py describes the fields. Internal."""
+
+from collections.abc import Mapping
+from typing import Any, NotRequired, TypedDict
+
+from stage5_ops.base.runs import BriefRunDocument, Kind, RunDocument, RunId
+
+
+class Timetable(TypedDict):
+    """How a job's own schedule stands."""
+
+    next: dict[str, str] | None
+    paused: bool | str
+    trouble: str | None
+
+
+class RevisionDocument(TypedDict):
+    """Who wrote a revision, and when."""
+
+    revision: int
+    updatedAt: str
+    updatedBy: str
+
+
+class Origin(RevisionDocument):
+    """Where a job comes from."""
+
+    source: str | None
+    createdAt: str
+
+
+class _Job(Origin, Timetable):
+    jobId: str
+    kind: Kind
+    description: str
+
+
+class BriefJobDocument(_Job):
+    """A job in a list."""
+
+    hasParams: bool
+    runs: list[BriefRunDocument]
+
+
+class JobDocument(_Job):
+    """One job. It also has the other fields of its definition; `Job.of_document` reads them."""
+
+    params: dict[str, dict[str, Any]]
+    schedule: dict[str, Any] | None
+    runs: list[RunDocument]
+
+
+class JobList(TypedDict):
+    """A page of jobs."""
+
+    jobs: list[BriefJobDocument]
+    cursor: str
+    total: int
+    failing: int
+
+
+class RunList(TypedDict):
+    """A page of a job's runs."""
+
+    runs: list[RunDocument]
+    cursor: str
+
+
+class Started(RunId):
+    """The answer to a request for a run; see StoreJobs.run_job."""
+
+    answer: str
+    problems: NotRequired[Mapping[str, str]]
+    warning: NotRequired[str]
+    each: NotRequired[Mapping[str, Any]]

@@ -1,0 +1,40 @@
+"""Decides which steps of a workflow are trusted, and whose results they get. It reads no store. Internal."""
+
+from collections.abc import Callable, Sequence
+
+from common.domain.stage5.trust import FROM_TRUSTED, NOTHING, UNTRUSTED, Trust, callers_trust
+from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+
+SHOWN = 5
+"""How many names a message lists."""
+
+
+def decide_inputs(workflow: Workflow, is_protected: Callable[[str], bool]) -> Workflow:
+    """Return a workflow whose jobs are resolved, with the final trust of each step and with all its authors."""
+    whole = workflow.trust or callers_trust()
+    own_job = workflow.job_run.job_id if workflow.job_run else ""
+
+    def is_guarded(task: WorkflowTaskSpec) -> bool:
+        job = task.job_run.job_id if task.job_run else ""
+        return bool(job) and (whole.trusted or job != own_job) and is_protected(job)
+
+    decided: dict[str, Trust] = {}
+    for name in workflow.in_order():
+        task = workflow.tasks[name]
+        own = task.trust or whole
+        untrusted = [need for need in task.needs if not decided[need].trusted]
+        # Whoever writes the workflow chooses what a step gets, even from trusted steps.
+        withheld = untrusted if whole.trusted else task.needs
+        if own.input and withheld and is_guarded(task):
+            own = Trust(own.trusted, FROM_TRUSTED if whole.trusted else NOTHING, listed(withheld))
+        elif not own.trusted or (own.input and untrusted):
+            own = UNTRUSTED
+        decided[name] = own
+    authors = [who for task in workflow.tasks.values() if task.trust for who in task.trust.written_by]
+    tasks = {name: task.with_trust(decided[name]) for name, task in workflow.tasks.items()}
+    return workflow.model_copy(update={"tasks": tasks}).with_trust(whole.also_by(authors))
+
+
+def listed(names: Sequence[str]) -> str:
+    """Return the first names, and how many more there are."""
+    return ", ".join(names[:SHOWN]) + (f" and {len(names) - SHOWN} more" if names[SHOWN:] else "")

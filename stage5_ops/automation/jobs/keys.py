@@ -1,0 +1,16 @@
+"""The Redis keys of jobs. The scripts that create and delete tasks also build `job:<id>` and `job:<id>:runs`."""
+
+from stage5_ops.base.job_keys import JobKeys
+
+__all__ = ["KEYS", "JobKeys"]
+
+KEYS = {
+    "job:<id>": ("hash", "a job: its definition (spec, JSON), its revision, and who changed it when"),
+    "job:<id>:revisions": ("hash", "number -> an earlier or the current definition; `<number>:about` -> who and when"),
+    "job:<id>:runs": ("zset", "`task:<id>` or `workflow:<id>` of the job's runs, by when they were created (ms)"),
+    "jobs:all": ("set", "ids of all jobs"),
+    "jobs:approvals": ("hash", "id of a deleted job -> its last approval (JSON), which its earlier runs still need"),
+    "jobs:deleted": ("hash", "id of a deleted job -> its last revision, so that no number is used twice"),
+    "jobs:keep": ("hash", "id of a deleted job -> its last `keep` (s), which still applies to its runs"),
+}
+"""The type and content of each key, for `dts doctor` and the documentation."""

@@ -1,0 +1,137 @@
+"""Finds likely mistakes in a valid job: places where a task would not get the value that its author meant. Internal."""
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from difflib import get_close_matches
+from itertools import islice
+from typing import Any
+
+from common.domain.function_names import function_warning, tasks_by_path
+from common.domain.phrases import phrase
+from common.domain.schedules.schedule import Schedule
+from common.domain.syntax.values import line_of
+from common.domain.task import TaskSpec
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.values import variable_of
+
+MOST = 20
+Path = tuple[str, ...]
+_REFERENCE = re.compile(r"\$[{(]?(PARAMS?_\w{1,70})[})]?", re.IGNORECASE | re.ASCII)
+_IN_SHELL = re.compile(r"(?<!\\)\$\{?(\w{1,80}+)(?![*@]\})", re.ASCII)
+_IN_PYTHON = re.compile(r"""(?:environ\[|environ\.get\(|getenv\()["'](\w{1,80})["']""")
+_TEMPLATE = re.compile(r"\$?\{\{ ?(?:(?:params|inputs)\.)?(\w{1,70}) ?\}\}|\$\{params\.(\w{1,70})\}")
+_ASSIGNED = re.compile(r"(?<![\w-])(\w++):?=|\b(?:for|read|local|getopts|mapfile) ([\w :-]++)")
+_QUOTED = re.compile(r"""\\.|"(?:\\.|[^"\\])*+"?|'[^']*+'?""", re.DOTALL)
+_COMMENT = re.compile(r"^[ \t]*+#.*", re.MULTILINE)
+_SHELL = re.compile(r"(?:.*/)?(?:(?:ba|da|a|z|k)?sh|su|runuser|flock)")
+_OF_THE_SYSTEM = frozenset({"HOME", "HOSTNAME", "LANG", "PATH", "PWD", "RANDOM", "SECONDS", "SHELL", "TZ", "USER"})
+_LITERAL_FIELDS = ("name", "env", "args", "kwargs", "cwd", "labels", "tags", "limits", "params")
+
+
+@dataclass(frozen=True, slots=True)
+class Mistake:
+    """A warning about the field at `path`, which contains the text `written`."""
+
+    path: Path
+    written: str
+    why: str
+
+    @property
+    def message(self) -> str:
+        return phrase("in-field", "{}: {}", ".".join(self.path)[:200], self.why)
+
+    def line(self, values: Mapping[str, Any], text: str) -> int:
+        """Return its line in the text that `values` were read from, also inside a script; 0 if that is unknown."""
+        first, written = line_of(values, self.path), re.compile(rf"{re.escape(self.written)}(?!\w)", re.ASCII)
+        lines = enumerate(text.split("\n")[max(first - 1, 0) :], max(first, 1))
+        return next((number for number, line in lines if written.search(line) and not _COMMENT.match(line)), first)
+
+
+def mistakes_in(definition: Job | Schedule) -> list[Mistake]:
+    """Return the first likely mistakes."""
+    return list(dict.fromkeys(islice(_mistakes(definition), MOST)))
+
+
+def _mistakes(definition: Job | Schedule) -> Iterator[Mistake]:
+    for path, task in tasks_by_path(definition.task, definition.workflow).items():
+        if warning := function_warning(task):
+            yield Mistake((*path, "content"), str(task.content).strip(), warning)
+        if isinstance(definition, Job):
+            yield from _of_task(path, task, [variable_of(name) for name in definition.params])
+
+
+def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
+    script, words = _script_and_words(task)
+    for field, value in {"content": words, **{name: getattr(task, name, None) for name in _LITERAL_FIELDS}}.items():
+        for place, text in _texts((*path, field), value):
+            for written in (*(one[0] for one in _REFERENCE.finditer(text)), *_templates(text, variables)):
+                yield Mistake(place, written, _not_replaced(written, field))
+    place, script = (*path, "content"), _COMMENT.sub("", script)
+    if task.type == "SHELL":
+        yield from (Mistake(place, one, _not_replaced(one, "content")) for one in _templates(script, variables))
+        yield from _single_quoted(place, script)
+    if task.type in ("SHELL", "PYTHON"):
+        yield from _unset(place, script, task, variables)
+
+
+def _script_and_words(task: TaskSpec) -> tuple[str, list[str]]:
+    """Split the content into the part that an interpreter reads, and the words that a program gets as they are."""
+    if isinstance(task.content, str):
+        return task.content, []
+    words, in_shell = task.content, False
+    for number, word in enumerate(words[:-1]):
+        if in_shell and re.fullmatch("-[a-z]{0,5}c[a-z]{0,5}", word):
+            return words[number + 1], words[:number] + words[number + 2 :]
+        in_shell = in_shell or bool(_SHELL.fullmatch(word))
+    return "", words
+
+
+def _texts(path: Path, value: object) -> Iterator[tuple[Path, str]]:
+    if isinstance(value, str):
+        yield path, value
+    elif isinstance(value, dict):
+        for key, one in value.items():
+            yield from _texts((*path, key), [key, one])
+    elif isinstance(value, list):
+        for one in value:
+            yield from _texts(path, one)
+
+
+def _templates(text: str, variables: Collection[str]) -> Iterator[str]:
+    """Yield the placeholders of other tools that name a parameter."""
+    return (one[0] for one in _TEMPLATE.finditer(text) if variable_of(one[1] or one[2]) in variables)
+
+
+def _not_replaced(written: str, field: str) -> str:
+    if field == "params":
+        return phrase(
+            "job.literal-step", "{} is passed as plain text. To pass a parameter on, write {{from: NAME}}", written
+        )
+    english = (
+        '{} is passed as plain text. Write "$PARAM_NAME" in a shell command in `content`, as one text and not a list; '
+        "a function gets parameters as keyword arguments"
+    )
+    return phrase("job.literal", english, written)
+
+
+def _single_quoted(path: Path, script: str) -> Iterator[Mistake]:
+    # In a here-document, quotes are plain characters. A longer text in quotes may be a script for another shell.
+    for quoted in _QUOTED.findall(script.partition("<<")[0]):
+        if quoted[0] == "'" and _REFERENCE.fullmatch(quoted[1:-1]):
+            yield Mistake(path, quoted, phrase("job.quoted", "{} is passed as plain text; use double quotes", quoted))
+
+
+def _unset(path: Path, script: str, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
+    used = {one[1]: one[0] for one in (_IN_SHELL if task.type == "SHELL" else _IN_PYTHON).finditer(script)}
+    known = {*variables, *task.env, *task.secrets, *task.secret_files, *_OF_THE_SYSTEM}
+    known.update(name for one in _ASSIGNED.finditer(script) for name in (one[1] or one[2]).split())
+    for name, written in used.items():
+        lacks_prefix = variable_of(name) in variables and variable_of(name) not in used
+        if name in known or not (lacks_prefix or _REFERENCE.fullmatch(f"${name}")):
+            continue
+        if near := get_close_matches(variable_of(name) if lacks_prefix else name.upper(), variables, n=1, cutoff=0.75):
+            why = phrase("job.unset-near", "the job does not set {}; did you mean {}?", name, near[0])
+        else:
+            why = phrase("job.unset", "the job does not set {}; correct the name, or add it to `params`", name)
+        yield Mistake(path, written, why)

@@ -1,0 +1,317 @@
+"""A job as people write it: a task or workflow with a name and parameters. Internal."""
+
+import hashlib
+import json
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Annotated, Any, Literal, Self
+
+from pydantic import BaseModel, Field, StringConstraints, field_validator, model_validator
+from pydantic_core import to_json
+
+from common.domain.coercion import coerce_parameter
+from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
+from common.domain.durations import parse_duration
+from common.domain.notify import NotifyField, NotifyValue
+from common.domain.phrases import Phrase, in_sequence, phrase
+from common.domain.schedules.schedule import ID, LARGEST, Timetable
+from common.domain.stage5.fields import LATE_AFTER, LateAfter
+from common.domain.syntax.json_reader import load_json
+from common.domain.syntax.values import BadSyntax, DuplicateKey, without_keys
+from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, TaskSpec
+from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.automation.jobs.approval import Approval, ApprovalField
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.hook import Hook
+from stage5_ops.automation.jobs.parameters import Parameter
+from stage5_ops.automation.jobs.patterns import MAX_SIZE, size_of
+from stage5_ops.automation.jobs.values import MAX_BYTES, problems_of, variable_of
+
+MAX_PARAMETERS = 50
+MAX_TASK_BYTES = MAX_CONTENT - 3 * MAX_BYTES
+"""The largest task of a job with parameters. Their values and names must fit beside it, for a function twice."""
+MAX_VARIABLES = 900
+MIN_KEEP = 3600
+"""In seconds. It also refuses `6m`, which is meant as months."""
+JobId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
+"""Like the id of a schedule, because a job's own schedule has the job's id."""
+RESPONSE_FIELDS = frozenset(
+    {"kind", "revision", "source", "createdAt", "updatedAt", "updatedBy", "next", "paused", "trouble", "runs"}
+)
+"""The fields that answers have beside the definition."""
+_PARAMETER_NAME = "[A-Za-z][A-Za-z0-9_]{0,62}"
+_NOT_IN_TASKS = {
+    "taskId": phrase("job.own-id", "each run gets its own id"),
+    "requestId": phrase("job.request-id", "give it when you start a run"),
+    "startAt": phrase("job.start-at", "it would fit only one run; give the job a `schedule`"),
+    "startBy": phrase("job.start-by", "it would fit only one run; write startWithin"),
+    "needs": phrase("job.needs", "it would fit only one run; write a `workflow` instead of `task`"),
+    "approval": phrase("job.approval", "write it beside `task`, not inside it"),
+}
+
+
+class JobTask(TaskSpec):
+    """The task of a job. By default it keeps running while its agent is unreachable."""
+
+    on_agent_lost: Literal["requeue", "fail", "wait"] = "wait"
+
+
+class JobWorkflowTask(WorkflowTaskSpec):
+    """A task in the workflow of a job. By default it keeps running while its agent is unreachable."""
+
+    on_agent_lost: Literal["requeue", "fail", "wait"] = "wait"
+    approval: ApprovalField = Field(None, description="a second person must approve it, once its needs are met")
+
+
+class JobWorkflow(Workflow):
+    """The workflow of a job."""
+
+    tasks: dict[str, JobWorkflowTask] = Field(description="name -> task; up to 1,000")  # type: ignore[assignment]
+
+
+class JobSchedule(Timetable):
+    """When a job runs by itself, and with which parameters."""
+
+    params: dict[str, Any] = Field(default_factory=dict, description="the values for each run")
+    notify: NotifyField | None = Field(None, description="who is notified when runs fail or are missed")
+    late_after: LateAfter | None = Field(None, description=LATE_AFTER)
+
+
+class Job(BaseModel):
+    """A task or workflow with parameters. Unknown fields and wrong types are refused."""
+
+    model_config = DOCUMENT_CONFIG
+
+    job_id: JobId | None = Field(None, description="its name; in the API, the path has it")
+    description: str = Field("", max_length=2000, description="what it does, for those who run it")
+    params: dict[str, Parameter] = Field(
+        default_factory=dict, max_length=MAX_PARAMETERS, description="name -> parameter, in the order of the form"
+    )
+    task: JobTask | None = Field(None, description="the task of each run")
+    workflow: JobWorkflow | None = Field(None, description="instead of task: the workflow of each run")
+    schedule: JobSchedule | None = Field(None, description="when it runs by itself")
+    late_after: LateAfter | None = Field(None, description=LATE_AFTER)
+    approval: ApprovalField = Field(None, description="a second person must approve each run")
+    hook: Hook | None = Field(None, description="lets signed requests of GitHub, GitLab and others start it")
+    any_input: bool = Field(False, description="as a step, it takes the results of any task, also of untrusted ones")
+    keep: str | None = Field(
+        None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
+    )
+
+    @field_validator("keep", mode="before")
+    @classmethod
+    def _a_duration(cls, keep: Any) -> Any:
+        # A bare number is refused: who writes `keep: 30` may mean days or runs, and would lose both.
+        if keep is not None and not (isinstance(keep, str) and (parse_duration(keep) or 0) >= MIN_KEEP):
+            raise ValueError(phrase("job.keep", "must be a duration of at least one hour, like 12h, 30d or 520w"))
+        return keep
+
+    @field_validator("params")
+    @classmethod
+    def _named(cls, params: dict[str, Parameter]) -> dict[str, Parameter]:
+        seen: dict[str, str] = {}
+        for name in params:
+            if not re.fullmatch(_PARAMETER_NAME, name):
+                raise ValueError(
+                    Phrase(
+                        f"{name[:70]!r} can't be the name of a parameter: use up to 63 letters (A to Z), "
+                        "digits and '_', with a letter first",
+                        "job.param-name",
+                        name[:70],
+                    )
+                )
+            if (other := seen.setdefault(variable_of(name), name)) != name:
+                raise ValueError(
+                    Phrase(
+                        f"{other!r} and {name!r} would both be {variable_of(name)}: rename one",
+                        "job.param-twice",
+                        other,
+                        name,
+                    )
+                )
+        if sum(size_of(one.pattern) for one in params.values() if one.pattern) > 2 * MAX_SIZE:
+            raise ValueError(
+                Phrase("their patterns are too large together; write + or * instead of {n,m}", "job.patterns")
+            )
+        return params
+
+    @field_validator("task", mode="before")
+    @classmethod
+    def _for_many_runs(cls, task: Any) -> Any:
+        for name, instead in _NOT_IN_TASKS.items():
+            if isinstance(task, dict) and task.get(name):
+                raise ValueError(phrase("in-field", "{}: {}", name, instead))
+        return task
+
+    @model_validator(mode="after")
+    def _consistent(self) -> Self:
+        if (self.task is None) == (self.workflow is None):
+            raise ValueError(
+                Phrase('say what it runs: either `task`, like {"content": "./report"}, or `workflow`', "job.what")
+            )
+        if self.workflow and self.workflow.workflow_id:
+            raise ValueError(phrase("job.workflow-id", "workflow.workflowId: each run gets its own id"))
+        for place, task in self.tasks.items():
+            self._check_collisions(place, task)
+            if self.params:
+                _check_room(place, task)
+        if self.hook:
+            self.hook.check_params(self.params)
+        if self.schedule and (problems := problems_of(self.params, self.schedule.params, stored=self.params)):
+            each = (phrase("in-field", "{}: {}", f"schedule.params.{name}", why) for name, why in problems.items())
+            raise ValueError(in_sequence(each))
+        return self
+
+    def _check_collisions(self, place: str, task: TaskSpec) -> None:
+        variables = {"env": task.env, **_secrets_of(task)}
+        for name in self.params:
+            for field, used in variables.items():
+                if variable_of(name) in used:
+                    raise ValueError(
+                        Phrase(
+                            f"{place}.{field}: {variable_of(name)} is the parameter {name!r}; rename one",
+                            "job.variable",
+                            place,
+                            field,
+                            name,
+                        )
+                    )
+            if name in task.kwargs:
+                raise ValueError(
+                    Phrase(
+                        f"{place}.kwargs: {name!r} is also a parameter; give the parameter a default instead",
+                        "job.kwargs",
+                        place,
+                        name,
+                    )
+                )
+
+    @property
+    def tasks(self) -> dict[str, TaskSpec]:
+        """Its tasks by their places in the document: `task`, or `workflow.tasks.NAME`."""
+        if self.workflow:
+            return {f"workflow.tasks.{name}": task for name, task in self.workflow.tasks.items()}
+        return {"task": self.task} if self.task else {}
+
+    @property
+    def has_secrets(self) -> bool:
+        """Whether one of its tasks gets a secret."""
+        return any(names for task in self.tasks.values() for names in _secrets_of(task).values())
+
+    @property
+    def approvals(self) -> list[Approval]:
+        """Its own approval, and those of its tasks."""
+        return [
+            part.approval for part in (self, *(self.workflow.tasks.values() if self.workflow else ())) if part.approval
+        ]
+
+    @property
+    def notify(self) -> list[NotifyValue]:
+        """All its `notify` fields."""
+        return [part.notify for part in (*self.tasks.values(), self.workflow, self.schedule) if part and part.notify]
+
+    @property
+    def needs_admin(self) -> bool:
+        """Whether only admins may write or delete it, whatever else is stored (see protection.py)."""
+        return self.has_secrets or bool(self.approvals) or self.hook is not None
+
+    @property
+    def timezone(self) -> str:
+        """The time zone of `today` in runs that people start."""
+        return self.schedule.timezone if self.schedule else "UTC"
+
+    @classmethod
+    def parse(cls, raw: bytes | str) -> Self:
+        """Read untrusted JSON. Raises InvalidJob, which names each invalid field."""
+        return _READER.parse(cls, raw)
+
+    @classmethod
+    def of(cls, values: Mapping[str, Any]) -> Self:
+        """Like `parse`, for an object instead of JSON text."""
+        return _READER.of(cls, _with_typed_schedule(values))
+
+    @classmethod
+    def of_document(cls, document: Mapping[str, Any]) -> Self:
+        """Like `of`, for an answer of the API: fields that only answers have are ignored."""
+        return cls.of({name: value for name, value in document.items() if name not in RESPONSE_FIELDS})
+
+    @classmethod
+    def parse_document(cls, raw: bytes | str) -> Self:
+        """Like `parse`, but an answer of the API can be sent back: fields that only answers have are ignored."""
+        try:
+            return cls.parse(raw)
+        except InvalidJob:
+            with suppress(BadSyntax, DuplicateKey, UnicodeError, RecursionError):
+                if isinstance(values := load_json(raw), dict) and "revision" in values:
+                    return cls.of_document(values)
+            raise
+
+    def document(self) -> dict[str, Any]:
+        """Return it as JSON values, without its id and without defaults. Parameters always have their type."""
+        fields = self.model_dump(mode="json", by_alias=True, exclude_defaults=True, exclude={"job_id"})
+        if self.params:
+            fields["params"] = {name: {"type": one.type} | fields["params"][name] for name, one in self.params.items()}
+        if self.workflow:
+            fields["workflow"] = self.workflow.document()
+        if self.schedule and "paused" in self.schedule.model_fields_set:
+            # `paused: false` resumes the schedule; without the field, a pause stays.
+            fields["schedule"]["paused"] = self.schedule.paused
+        return fields
+
+    def check_size(self) -> None:
+        """Raise InvalidJob if it is too large to be stored."""
+        _READER.check_size(self.document())
+
+    def digest(self) -> str:
+        """Return a short hash that is equal for jobs that say the same, with their parameters in the same order."""
+        text = json.dumps([self.document(), list(self.params)], sort_keys=True)
+        return hashlib.blake2b(text.encode(), digest_size=12).hexdigest()
+
+
+_PARTS: dict[str, type[BaseModel]] = {"params": Parameter, "schedule": JobSchedule, "approval": Approval, "hook": Hook}
+_READER = DocumentReader("job", InvalidJob, TaskSpec, LARGEST, _PARTS)
+
+
+def check_id(job_id: str) -> str:
+    """Return the id if it is valid. Raises InvalidJob."""
+    if not re.fullmatch(ID, job_id):
+        raise InvalidJob(
+            f"{job_id[:100]!r} is not a valid job id: use up to 63 letters, digits, '.', '_' and '-', "
+            "with a letter or digit first"
+        )
+    return job_id
+
+
+def _with_typed_schedule(values: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Convert the values in a job's own schedule like defaults. The copy keeps the lines of a file."""
+    match values:
+        case {"params": dict(declared), "schedule": {"params": dict(given)}}:
+            job, schedule, typed = (without_keys(one, frozenset()) for one in (values, values["schedule"], given))
+            for name, value in given.items():
+                if isinstance(declared.get(name), dict):
+                    typed[name] = coerce_parameter(value, declared[name])
+            job["schedule"], schedule["params"] = schedule, typed
+            return job
+    return values
+
+
+def _check_room(place: str, task: TaskSpec) -> None:
+    """Raise ValueError if a run could exceed the limits of a task. Runs are not validated again."""
+    size = len(to_json([task.content, task.args, task.kwargs, task.env]))
+    if size > MAX_TASK_BYTES or max(len(task.env), len(task.kwargs)) > MAX_VARIABLES:
+        raise ValueError(
+            Phrase(
+                f"{place}: it leaves no room for the parameters; content, args and env can have "
+                f"{MAX_TASK_BYTES:,} bytes "
+                f"and {MAX_VARIABLES} variables. {TOO_LARGE_HINT}",
+                "job.no-room",
+                place,
+                MAX_TASK_BYTES,
+                MAX_VARIABLES,
+            )
+        )
+
+
+def _secrets_of(task: TaskSpec) -> dict[str, Mapping[str, str]]:
+    return {"secrets": task.secrets, "secretFiles": task.secret_files}

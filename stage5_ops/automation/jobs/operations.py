@@ -1,0 +1,204 @@
+"""The operations on jobs."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Any, cast
+
+from common.domain.notify_headers import hide_headers, restore_headers
+from common.domain.responses import ChangeResult
+from common.domain.stage5.job_patterns import matches
+from common.domain.status import Answer
+from common.domain.tracing import acting_as
+from common.domain.work import Way
+from common.process.tokens import Role
+from common.service.audit import Audited, AuditRecorder
+from common.service.codecs import ANSWER, CHANGED, Codec
+from common.service.operations import Document, Operations, changes, reads
+from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs import documents
+from stage5_ops.automation.jobs.changes import admit_job
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.references.checks import check_job_change
+from stage5_ops.automation.jobs.starting import JobStarter, Start
+from stage5_ops.automation.jobs.store import JobStore, StoredJob, Writer, summary_of
+from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.history.runs.reader import RunReader
+
+PATH = "/api/v1/jobs/{jobId}"
+JOB = Codec(Job.document, Job.of)
+_RUNS = Audited(
+    "job.run",
+    changed=lambda job_id, run: [job_id, RunRef.of(run).id] if run["answer"] == Answer.OK else [],
+)
+
+
+def check_job(store: TaskStore, job_id: str, job: Job, *_: object) -> None:
+    """Raise Rejected unless the caller may store the job under this id, and all processes can run it. Stores no job."""
+    admit_job(store, job_id, job, Way.DRAFT)
+
+
+def _has_id(arguments: Document) -> bool:
+    return bool(arguments["request_id"] or arguments["run_id"])
+
+
+class StoreJobs(Operations):
+    """The operations on jobs."""
+
+    def __init__(self, store: TaskStore, recorder: AuditRecorder | None = None) -> None:
+        super().__init__(store, recorder)
+        self._jobs, self._runs = JobStore(store), RunReader(store)
+        self._starter = JobStarter(store)
+
+    @reads(Role.VIEWER, "GET /api/v1/jobs", fresh=0.5)
+    def jobs(
+        self,
+        limit: int,
+        cursor: str = "",
+        search: str = "",
+        failing: bool = False,
+        patterns: Sequence[str] | None = None,
+    ) -> documents.JobList:
+        """List the jobs, sorted by id, each with its last runs and its next time.
+
+        Returns a page of `jobs` whose id or description has the words in `search`, and the next `cursor` or ''. `total`
+        is how many match, and `failing` how many of those failed last, are stuck, or can't start a scheduled run.
+        With the argument `failing`, only these are listed. With `patterns`, other jobs are treated as missing.
+        """
+        ids = [one for one in self._jobs.ids() if patterns is None or matches(patterns, one)]
+        if words := search.casefold().split():
+            ids = [one.job_id for one in self._jobs.summaries(ids) if _has_words(one, words)]
+        bad = self._runs.failing(ids)
+        rest = [one for one in (bad if failing else ids) if one > cursor]
+        page = self._jobs.summaries(rest[:limit])
+        runs = self._runs.newest([one.job_id for one in page], whole=False)
+        return {
+            "jobs": list(map(_brief, page, self._jobs.timetables(page), runs)),
+            "cursor": rest[limit - 1] if len(rest) > limit else "",
+            "total": len(ids),
+            "failing": len(bad),
+        }
+
+    @reads(Role.VIEWER, f"GET {PATH}")
+    def job(self, job_id: str, revision: int = 0) -> documents.JobDocument | None:
+        """Get a job, its next time and its last runs; with `revision`, its definition as it was then.
+
+        Returns None if the job does not exist, or the revision is not kept.
+        """
+        current = self._jobs.get(job_id)
+        stored = self._jobs.earlier(current, revision) if current and revision else current
+        if current is None or stored is None:
+            return None
+        (timetable,) = self._jobs.timetables([current])
+        runs = [run.document() for run in self._runs.newest([job_id], whole=True)[0]]
+        found = {"jobId": job_id, **_definition(stored.job), **_origin(stored), **timetable, "runs": runs}
+        return cast(documents.JobDocument, found)
+
+    @reads(Role.VIEWER, f"GET {PATH}/revisions")
+    def job_revisions(self, job_id: str) -> list[documents.RevisionDocument] | None:
+        """List the last 50 revisions of a job, newest first: who wrote each, and when.
+
+        Returns None if the job does not exist.
+        """
+        stored = self._jobs.get(job_id)
+        return self._jobs.revisions(stored) if stored else None
+
+    @changes("job.put", Role.OPERATOR, f"PUT {PATH}", forms={"job": JOB}, result=CHANGED)
+    def put_job(  # noqa: PLR0917 - the arguments of a call
+        self, job_id: str, job: Job, by: str, revision: str = "", source: str | None = None, admin: bool = False
+    ) -> ChangeResult:
+        """Create or replace a job. If it has changed, it gets a new revision.
+
+        With `revision`, the job is changed only if it still has that one; "0" means that it must not exist. Without
+        `source`, that stays as it is. Raises InvalidJob; and NeedsAdmin if the job is protected, or would be.
+        """
+        stored = self._jobs.get(job_id)
+        job = _with_stored_headers(job, stored)
+        # Repeating a request is no change, even if the job has become protected since.
+        same = stored is not None and stored.fields.get("digest") == job.digest() and source in (None, stored.source)
+        with acting_as(admin=admin or same):
+            check_job(self._store, job_id, job)
+        check_job_change(self._store, job_id, job)
+        answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)
+        return ChangeResult(answer, dict(found) if (found := self.job(job_id)) else None, created)
+
+    @changes("job.delete", Role.OPERATOR, f"DELETE {PATH}", result=ANSWER)
+    def delete_job(self, job_id: str, by: str, revision: str = "", admin: bool = False) -> Answer:
+        """Delete a job. Its runs stay, and running ones continue.
+
+        Returns OK, NOT_FOUND, or CONFLICT if it has another `revision`. Raises NeedsAdmin, and
+        InvalidJob if a schedule or another job names it.
+        """
+        with acting_as(admin=admin):
+            admit_job(self._store, job_id, None, Way.DELETE)
+        check_job_change(self._store, job_id, None)
+        return self._jobs.delete(job_id, Writer(by, admin, revision))
+
+    @changes(_RUNS, Role.OPERATOR, f"POST {PATH}/runs", repeatable=_has_id)
+    def run_job(
+        self, job_id: str, params: Mapping[str, Any], by: str, request_id: str = "", run_id: str = ""
+    ) -> documents.Started:
+        """Start a run of the job's current revision. A task-api passes `run_id`, so that it can repeat the call.
+
+        The `answer` is OK or SAME, with `taskId` or `workflowId`; INVALID, with the `problems` by parameter; CONFLICT
+        if the `request_id` was used with other values; FULL; or NOT_FOUND. Raises InvalidTask and InvalidWorkflow, for
+        example if a secret is missing.
+        """
+        return self._starter.start(Start(job_id, params, by, request_id, run_id))
+
+    @reads(Role.VIEWER, f"GET {PATH}/runs")
+    def job_runs(self, job_id: str, limit: int, cursor: str = "") -> documents.RunList | None:
+        """List the runs of a job, newest first. A workflow is one run.
+
+        Returns `runs` and the next `cursor` or ''; None if there is neither such a job nor a run of a deleted one.
+        Raises InvalidTask for an invalid cursor.
+        """
+        page = self._runs.page(job_id, limit, cursor)
+        runs = [run.document() for run in page.runs]
+        return {"runs": runs, "cursor": page.cursor} if runs or self._jobs.summaries([job_id]) else None
+
+
+OPERATIONS = [StoreJobs]
+
+
+def _has_words(stored: StoredJob, words: Sequence[str]) -> bool:
+    text = f"{stored.job_id}\n{stored.summary.get('description', '')}".casefold()
+    return all(word in text for word in words)
+
+
+def _origin(stored: StoredJob) -> documents.Origin:
+    created, updated, by = (stored.fields.get(name, "") for name in ("createdAt", "updatedAt", "updatedBy"))
+    source = stored.source or None
+    return {"revision": stored.revision, "source": source, "createdAt": created, "updatedAt": updated, "updatedBy": by}
+
+
+def _brief(stored: StoredJob, timetable: documents.Timetable, runs: Sequence[Run]) -> documents.BriefJobDocument:
+    summary = stored.summary
+    return {
+        "jobId": stored.job_id,
+        "kind": summary.get("kind", "task"),
+        "description": summary.get("description", ""),
+        "hasParams": summary.get("hasParams", False),
+        **_origin(stored),
+        **timetable,
+        "runs": [run.brief() for run in runs],
+    }
+
+
+def _definition(job: Job) -> Document:
+    """Return the job as it was written, so that the document can be sent back."""
+    empty: Document = {"description": "", "params": {}, "task": None, "workflow": None, "schedule": None}
+    return {"kind": summary_of(job)["kind"]} | empty | hide_headers(job.document())
+
+
+def _with_stored_headers(job: Job, stored: StoredJob | None) -> Job:
+    """Return the job with the stored value for each header that an answer showed as ***."""
+    known: Document = {}
+    with suppress(InvalidJob):
+        known = stored.job.document() if stored else {}
+    given = job.document()
+    try:
+        restored = restore_headers(given, known)
+    except ValueError as error:
+        raise InvalidJob(str(error)) from None
+    return job if restored == given else Job.of(restored)

@@ -1,0 +1,70 @@
+"""A job's own schedule. It has the job's id, and the script that stores the job stores it, too. Internal."""
+
+import json
+from datetime import datetime
+
+from common.domain.errors import InvalidJob, InvalidSchedule
+from common.domain.phrases import decode_phrases, with_phrases
+from common.domain.schedules.decision import initial_decision
+from common.domain.schedules.schedule import Schedule, load_zone
+from common.domain.schedules.timing import format_time, parse_time
+from common.service.stage5 import with_calendar
+from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.documents import Timetable
+from stage5_ops.automation.jobs.model import Job
+
+UNSCHEDULED: Timetable = {"next": None, "paused": False, "trouble": None}
+
+
+def own_schedule(job_id: str, job: Job | None) -> Schedule | None:
+    """Return the job's `schedule` as a schedule that names the job."""
+    if job is None or job.schedule is None:
+        return None
+    return Schedule.of(job.schedule.model_dump(mode="json", by_alias=True, exclude_defaults=True) | {"job": job_id})
+
+
+def why_id_is_taken(store: TaskStore, job_id: str, job: Job) -> str:
+    """Return why the job can't have its schedule, or ''."""
+    (stored,) = store.schedules([job_id]) if job.schedule else (None,)
+    if stored is None or stored.owned_by_job:
+        return ""
+    return (
+        f"job {job_id!r}: schedule: it would get the job's id, but another schedule has that. "
+        f"Delete that one (`dts schedule delete {job_id}`), or rename the job"
+    )
+
+
+def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> list[str]:
+    """Return the arguments with which a job's script stores its schedule; none if it has no schedule.
+
+    A pause by hand stays, unless the job's own `paused` changes. Raises InvalidJob if its calendar is missing.
+    """
+    schedule = own_schedule(job_id, new)
+    if schedule is None:
+        return []
+    (stored,) = store.schedules([job_id])
+    before, after = _paused(old), _paused(new)
+    if stored and (before == after or (after is None and not before)):
+        schedule = schedule.model_copy(update={"paused": stored.paused})
+    try:
+        schedule = with_calendar(store, schedule)
+    except InvalidSchedule as error:
+        raise InvalidJob(f"schedule.{error}") from None
+    decision = initial_decision(schedule, job_id, store.now())
+    return store.schedule_args(job_id, schedule, decision, stored.due.revision if stored else "0")
+
+
+def timetable(zone: str, following: str | None, paused: str | None, trouble: str | None, ids: str | None) -> Timetable:
+    """Return how a schedule stands, given its time zone and its fields `next`, `paused`, `trouble` and `troubleId`."""
+    trouble = with_phrases(trouble, decode_phrases(ids))
+    found: Timetable = {"next": None, "paused": json.loads(paused or "false"), "trouble": trouble or None}
+    if following:
+        time = parse_time(following)
+        local = datetime.fromtimestamp(time, load_zone(zone).info).isoformat()
+        found["next"] = {"utc": format_time(time), "local": local}
+    return found
+
+
+def _paused(job: Job | None) -> bool | str | None:
+    """Return None if the job does not set `paused`."""
+    return job.schedule.paused if job and job.schedule and "paused" in job.schedule.model_fields_set else None

@@ -1,0 +1,87 @@
+"""Which jobs only admins may change, and which jobs of earlier releases are trusted. Internal."""
+
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import cached_property
+
+from common.domain.notify import NotifyValue, secrets_of_receivers
+from common.domain.phrases import phrase
+from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.checks import why_refused
+from stage5_ops.access.secrets.store import SecretStore
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.store import JobStore, StoredJob, needs_admin_text
+from stage5_ops.base.job_keys import field_of_jobs
+
+NAMED = re.compile(r'"job": ?"([^"]+)"')
+"""Finds the jobs that a stored definition may name. Validating thousands of definitions would take seconds."""
+
+
+class Protection:
+    """Reads only once which jobs name others, so use it for one request. Raises Unavailable."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store, self._jobs = store, JobStore(store)
+
+    def why(self, job_id: str, job: Job | None) -> str:
+        """Return why only an admin may store this job, or delete it for None; '' if an operator may."""
+        stored = current_job(self._store, job_id)
+        for one in (job, _readable(stored)):
+            if one and one.needs_admin:
+                return needs_admin_text(job_id)
+            if one and (secret := self.receiver(one.notify)):
+                english = "the job {} sends to the secret {}, or would do so: only an admin may write or delete it"
+                return phrase("job.receiver", english, repr(job_id), secret)
+        for user in self._users.get(job_id, ()):
+            outer = _readable(self._jobs.get(user))
+            if outer and outer.workflow and job_id in outer.workflow.jobs and self._is_own(outer):
+                english = "the job {} is a step of the protected job {}: only an admin may write or delete it"
+                return phrase("job.step-of", english, repr(job_id), repr(user))
+        return ""
+
+    def receiver(self, notify: Iterable[NotifyValue]) -> str:
+        """Return a secret among these receivers that not every task may use, or ''. A missing one may become such."""
+        names = [name for value in notify for name in secrets_of_receivers(value)]
+        found = SecretStore(self._store).read(names) if names else {}
+        return next((name for name in names if name not in found or not found[name].record.any_task), "")
+
+    def _is_own(self, job: Job) -> bool:
+        return job.needs_admin or bool(self.receiver(job.notify))
+
+    @cached_property
+    def _users(self) -> dict[str, list[str]]:
+        users: dict[str, list[str]] = {}
+        for job_id, spec in field_of_jobs(self._store, "spec").items():
+            for named in set(NAMED.findall(spec)):
+                users.setdefault(named, []).append(job_id)
+        return users
+
+
+def current_job(store: TaskStore, job_id: str) -> StoredJob | None:
+    """Return a job. If an earlier release has stored it, first decide for all such jobs whether they are trusted."""
+    jobs = JobStore(store)
+    stored = jobs.get(job_id)
+    if stored is None or stored.is_decided:
+        return stored
+    old = {one.job_id: one for one in jobs.read(jobs.ids()) if one and not one.is_decided}
+    trusted = set[str]()
+    for one in old.values():
+        if (job := _readable(one)) and (job.needs_admin or _has_allowed_receiver(store, one.job_id, job)):
+            trusted.update([one.job_id], job.workflow.jobs if job.workflow else ())
+    jobs.decide({name: one.fields.get("digest", "") if name in trusted else "" for name, one in old.items()})
+    return jobs.get(job_id)
+
+
+def _has_allowed_receiver(store: TaskStore, job_id: str, job: Job) -> bool:
+    """Operators could name any secret as a receiver, so only one counts that an admin has allowed for this job."""
+    names = [name for value in job.notify for name in secrets_of_receivers(value)]
+    found = SecretStore(store).read(names) if names else {}
+    return any(not (one.record.any_task or why_refused([name], found, job_id)) for name, one in found.items())
+
+
+def _readable(stored: StoredJob | None) -> Job | None:
+    with suppress(InvalidJob):
+        return stored.job if stored else None
+    return None

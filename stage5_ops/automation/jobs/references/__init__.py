@@ -1,0 +1,1 @@
+"""Schedules and workflow tasks that name a job."""

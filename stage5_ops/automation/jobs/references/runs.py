@@ -1,0 +1,182 @@
+"""Turns the name of a job into a run, for schedules and for tasks of workflows. It reads no store. Internal."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any, TypeVar
+
+from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
+from common.domain.phrases import phrase
+from common.domain.schedules import runs as schedules
+from common.domain.schedules.runs import PendingRun
+from common.domain.schedules.schedule import Schedule
+from common.domain.schedules.timing import format_time
+from common.domain.stage5.fields import shortest
+from common.domain.stage5.job_run import JobRun
+from common.domain.stage5.trust import UNTRUSTED, Trust
+from common.domain.task import Submission, TaskSpec
+from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.automation.jobs.approval import combined
+from stage5_ops.automation.jobs.errors import InvalidParams
+from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
+
+Lookup = Callable[[str], Revision | None]
+"""Returns the newest revision of a job, or None if there is no such job."""
+Spec = TypeVar("Spec", bound=TaskSpec)
+
+
+class ResolvedWorkflow(Workflow):
+    """A workflow with runs in place of the names of jobs.
+
+    Its document and digest are those of the `written` one. So a repeated request is the same even if a job has changed
+    meanwhile, and submitting it again runs the newest revisions.
+    """
+
+    written: Workflow
+
+    def document(self) -> dict[str, Any]:
+        return self.written.document()
+
+
+def find(lookup: Lookup, job_id: str) -> Revision:
+    """Return the newest revision of a job. Raises InvalidWorkflow."""
+    if revision := lookup(job_id):
+        return revision
+    raise InvalidWorkflow(
+        phrase("trouble.no-job", "there is no job {}; create it first. `dts job list` shows the jobs", repr(job_id))
+    )
+
+
+def find_task_job(lookup: Lookup, job_id: str) -> Revision:
+    """Like `find`, for a job that can be a task of a workflow."""
+    revision = find(lookup, job_id)
+    if revision.job.workflow:
+        raise InvalidWorkflow(
+            phrase(
+                "trouble.workflow",
+                "the job {} is a workflow; only a job with `task` can be a task of a workflow",
+                repr(job_id),
+            )
+        )
+    return revision
+
+
+def passed_on(value: object) -> str | None:
+    """Return NAME if the value is {from: NAME}, which stands for a parameter of the workflow's own job."""
+    return str(value["from"]) if isinstance(value, dict) and list(value) == ["from"] else None
+
+
+def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) -> Workflow:
+    """Put a run in place of each task that names a job. `request` says who starts them, and when.
+
+    Raises InvalidWorkflow, which names the task.
+    """
+    if not workflow.jobs:
+        return workflow
+    outer = workflow.job_run
+    written, tasks = dict(workflow.tasks), dict(workflow.tasks)
+    for name, task in workflow.tasks.items():
+        if task.job:
+            params = filled_in(task.params, outer.params) if outer else task.params
+            written[name] = WorkflowTaskSpec.model_validate(
+                {"job": task.job, "params": params, "needs": task.needs, "when": task.when}
+            )
+            stored = params if request.stored is not None else _stored_in_job(lookup, outer, task)
+            try:
+                tasks[name] = _task_of(
+                    find_task_job(lookup, task.job), task, replace(request, params=params, digest="", stored=stored)
+                )
+            except InvalidParams as error:
+                raise InvalidWorkflow(
+                    phrase("trouble.task-job", "tasks.{}: job {}: {}", name, repr(task.job), str(error))
+                ) from None
+            except InvalidWorkflow as error:
+                raise InvalidWorkflow(phrase("trouble.task", "tasks.{}: {}", name, str(error))) from None
+    resolved = ResolvedWorkflow.model_construct(
+        workflow_id=workflow.workflow_id,
+        tasks=tasks,
+        notify=workflow.notify,
+        late_after=workflow.late_after,
+        written=workflow.model_copy(update={"tasks": written}),
+    )
+    return resolved.as_run(outer).with_trust(workflow.trust)
+
+
+def scheduled_run(
+    lookup: Lookup, schedule: Schedule, schedule_id: str, turn: PendingRun, trust: Trust = UNTRUSTED
+) -> Submission | Workflow:
+    """Return the task or workflow for one time of a schedule with this trust. Raises InvalidSchedule."""
+    run_id, started_by = turn.run_of(schedule_id), f"schedule:{schedule_id}"
+    request = RunRequest(run_id, started_by, turn.time, schedule.params, schedule.timezone, stored=schedule.params)
+    try:
+        if schedule.job:
+            revision = find(lookup, schedule.job)
+            run = build_run(revision, request).with_trust(revision.trust.also_by(trust.written_by))
+        else:
+            run = schedules.build_run(schedule, schedule_id, turn).with_trust(trust)
+        # Before the names of jobs are resolved, because the workflow is stored as it is written here.
+        run = run.model_copy(
+            update={
+                "notify": run.notify or schedule.notify,
+                "late_after": shortest(run.late_after, schedule.late_after),
+            }
+        )
+        if isinstance(run, Submission):
+            return _scheduled_task(run, schedule, schedule_id, turn)
+        run = resolve_workflow(lookup, run, request)
+    except Rejected as error:
+        why = str(error)
+        if schedule.job and lookup(schedule.job):
+            why = phrase("trouble.job", "job {}: {}", repr(schedule.job), why)
+        raise InvalidSchedule(why) from None
+    return with_time(run, schedule_id, turn)
+
+
+def with_time(run: Workflow, schedule_id: str, turn: PendingRun) -> Workflow:
+    """Return a resolved workflow whose tasks have the nominal time and the tag of a scheduled run."""
+    tasks = {name: _with_time(task, schedule_id, turn) for name, task in run.tasks.items()}
+    return run.model_copy(update={"tasks": tasks})
+
+
+def _stored_in_job(lookup: Lookup, outer: JobRun | None, task: WorkflowTaskSpec) -> list[str]:
+    """Return the names of a step's values that its workflow's job stores: in the step, or as a default."""
+    revision = lookup(outer.job_id) if outer else None
+    if not (outer and revision):
+        return []
+    chosen = {name for name, one in revision.job.params.items() if outer.params.get(name) != one.default}
+    return [name for name, value in task.params.items() if passed_on(value) not in chosen]
+
+
+def filled_in(params: Mapping[str, Any], outer: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a step's values, with that of the workflow's job in place of each {from: NAME}."""
+    return {name: outer.get(passed_on(value) or "", value) for name, value in params.items()}
+
+
+def _task_of(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -> WorkflowTaskSpec:
+    task = build_run(revision, request)
+    run, outer = task.job_run, named.job_run
+    if run and outer and outer.approval:
+        run = replace(run, approval=combined(run.approval, outer.approval))
+    fields = {name: value for name, value in task if name not in ("task_id", "request_id")}
+    return (
+        WorkflowTaskSpec.model_construct(**fields | {"needs": named.needs, "when": named.when})
+        .as_run(run)
+        .with_trust(task.trust)
+    )
+
+
+def _with_time(task: Spec, schedule_id: str, turn: PendingRun) -> Spec:
+    return task.model_copy(update=schedules.run_fields(task, schedule_id, turn))
+
+
+def _scheduled_task(task: Submission, schedule: Schedule, schedule_id: str, turn: PendingRun) -> Submission:
+    """As for the schedule's own task, startWithin counts from the nominal time."""
+    changes: dict[str, Any] = {}
+    if task.start_within is not None and not turn.how:
+        if schedule.jitter >= task.start_within:
+            raise InvalidSchedule(
+                phrase(
+                    "trouble.jitter", "its startWithin must be more than jitter, because both count from the same time"
+                )
+            )
+        changes |= {"start_within": None, "start_by": format_time(turn.time + int(task.delay + task.start_within))}
+    return _with_time(task, schedule_id, turn).model_copy(update=changes)

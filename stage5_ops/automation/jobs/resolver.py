@@ -1,0 +1,105 @@
+"""The part of this plug-in that schedules and workflows call if they name a job. Internal."""
+
+import re
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+
+from common.domain.errors import InvalidSchedule, InvalidWorkflow, Unavailable
+from common.domain.schedules.runs import PendingRun
+from common.domain.schedules.schedule import Schedule
+from common.domain.stage5.trust import Trust
+from common.domain.status import Answer
+from common.domain.task import Submission
+from common.domain.work import Way
+from common.domain.workflows.workflow import Workflow
+from common.service import stage5
+from common.service.admission import admit
+from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
+from dts_client.status import Submitted
+from stage5_ops.automation.jobs.errors import InvalidParams
+from stage5_ops.automation.jobs.references.checks import ANY_TIME, stored_jobs
+from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
+from stage5_ops.automation.jobs.references.runs import resolve_workflow, scheduled_run, with_time
+from stage5_ops.automation.jobs.runs import RunRequest, build_run, with_receivers
+from stage5_ops.automation.jobs.store import JobStore
+
+JOB_CHANGES = 10
+"""How often to try again if a job is changed while a workflow that names it is submitted."""
+SCHEDULED = re.compile(r"(.+)\.(\d{8}T\d{6}Z)(?:\.run)?(?:-\d{1,9})*")
+"""The id of a scheduled run, or of a copy of one. Only the server chooses the ids of a job's runs."""
+
+
+class Resolver(stage5.Jobs):
+    """Each call reads the jobs again."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store = store
+
+    def accept_schedule(self, schedule_id: str, schedule: Schedule) -> None:
+        lookup = stored_jobs(self._store)
+        scheduled_run(lookup, schedule, schedule_id, ANY_TIME)
+        if why := why_newly_empty(self._store, lookup, lookup, schedule_id, schedule):
+            raise InvalidSchedule(why)
+
+    def scheduled_run(
+        self, schedule: Schedule, schedule_id: str, turn: PendingRun, trust: Trust
+    ) -> Submission | Workflow:
+        return scheduled_run(stored_jobs(self._store), schedule, schedule_id, turn, trust)
+
+    def put_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+        if digest := self._store.workflow_digest(workflow_id):
+            # The answer to a repeated request must not depend on what has happened to the jobs since.
+            self._store.await_replicas()
+            return Submitted(workflow_id, Answer.SAME if digest == workflow.digest() else Answer.CONFLICT)
+        return self._put(workflow_id, partial(self._resolved, workflow), by)
+
+    def put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str) -> Submitted:
+        return self._put(workflow_id, partial(self._copy, stored), by)
+
+    def _put(self, workflow_id: str, build: Callable[[RunRequest], Workflow], by: str) -> Submitted:
+        for _ in range(JOB_CHANGES):
+            resolved = build(RunRequest(workflow_id, by, self._store.now()))
+            submitted = self._store.put_workflow(workflow_id, admit(self._store, resolved, Way.RUN), by)
+            if submitted.answer is not Answer.STALE_STATE:
+                return submitted
+        raise Unavailable("nothing was submitted, because a job of this workflow keeps changing; try again")
+
+    def _resolved(self, workflow: Workflow, request: RunRequest) -> Workflow:
+        return resolve_workflow(stored_jobs(self._store), workflow, request)
+
+    def _copy(self, stored: StoredWorkflow, request: RunRequest) -> Workflow:
+        """Return a run of today's job with the same values, or else the workflow as it was written."""
+        run = stored.job
+        request = replace(request, stored=run.params if run else ())
+        revision = stored_jobs(self._store)(run.job_id) if run else None
+        if run is None or revision is None:
+            return self._resolved(self._as_written(stored), request)
+        try:
+            new = build_run(revision, replace(request, params=run.params))
+        except InvalidParams as error:
+            raise InvalidWorkflow(f"the job has changed: {error}. Start it again: `dts run {run.job_id}`") from None
+        if not isinstance(new, Workflow):
+            raise InvalidWorkflow(f"the job is not a workflow any more. Start it again: `dts run {run.job_id}`")
+        # Those who chose its values can't approve it either.
+        new = new.with_trust(revision.trust.also_by(stored.trust.written_by))
+        scheduled = SCHEDULED.fullmatch(stored.workflow_id)
+        if not scheduled:
+            return self._resolved(with_receivers(new, revision.job), request)
+        # It is still the run for that time, and the present receivers of its schedule get its result. Neither is taken
+        # from the old run, whose revision somebody else may have written.
+        (found,) = self._store.schedules([scheduled[1]])
+        if found and not new.notify and found.schedule.job == run.job_id:
+            new = new.model_copy(update={"notify": found.schedule.notify})
+        return with_time(self._resolved(new, request), scheduled[1], PendingRun.parse(scheduled[2]))
+
+    def _as_written(self, stored: StoredWorkflow) -> Workflow:
+        if (run := stored.job) and (
+            JobStore(self._store).had_approval(run.job_id) or any(one.approval for one in self._store.members(stored))
+        ):
+            raise InvalidWorkflow(
+                f"its job {run.job_id!r} was removed, and a copy would run without approval. "
+                "An admin can store the job again"
+            )
+        return stored.workflow.with_trust(stored.trust)

@@ -1,0 +1,125 @@
+"""The runs of jobs in the REST API: start one, wait for it, and list them. Internal."""
+
+from contextlib import suppress
+
+from common.domain.errors import DtsError, InvalidTask, Unanswered, Unavailable
+from common.domain.schedules.schedule import LARGEST
+from common.domain.status import Answer, Status
+from stage4_api.api import problems
+from stage4_api.api.long_polling import preferred_wait
+from stage4_api.api.operation_routes import route_for
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.requests import json_body
+from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.tasks import log_outcomes
+from stage4_api.api.workflows import wait_for_workflow
+from stage5_ops.automation.jobs import api_models as models
+from stage5_ops.automation.jobs.api_models import IDS, LOCATION, no_job
+from stage5_ops.automation.jobs.documents import Started
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.starting import INVALID
+from stage5_ops.automation.jobs.values import message_of
+from stage5_ops.base.runs import RunRef
+
+_SHOWN = ("taskId", "workflowId", "warning", "each")
+
+
+def run_job(context: Context, request: Request) -> Reply:
+    """Start a run of a job. When this is answered, its task or workflow is stored. To repeat the request safely after
+    a lost answer, send a requestId: the same run is then returned, with 200. With `Prefer: wait=N` the answer waits up
+    to N seconds until the run has ended.
+    """
+    job_id, request_id, run_id = request.path["jobId"], request.body.request_id or "", context.ids.new()
+    start = StoreJobs.on(context.service).run_job
+    try:
+        started = retry_once(lambda: start(job_id, request.body.params, request.by, request_id, run_id))
+        run = _run_of(started, job_id)
+        # An id that was made here was never answered before, so the run is new to the client.
+        new = started["answer"] == Answer.OK or not request_id
+        document = {name: value for name, value in started.items() if name in _SHOWN}
+        document |= {"status": Status.PENDING} if new else {"status": _status_now(context, run), "existed": True}
+    except Unanswered as error:
+        advice = ": start it again with the same requestId" if request_id else f", with the id {run_id}"
+        raise Problem(problems.UNANSWERED, f"{error}. The run may exist{advice}") from error
+    log_outcomes(f"started as a run of {job_id}", request, [(Answer(started["answer"]), run.id)])
+    headers = {"Location": run.api_path}
+    if seconds := preferred_wait(request):
+        # The run is stored, so an error only ends the wait.
+        with suppress(DtsError, Problem):
+            document["status"] = _status(context, run, seconds)
+        headers["Preference-Applied"] = f"wait={seconds}"
+    return Reply(document, 201 if new else 200, headers)
+
+
+def list_job_runs(context: Context, request: Request) -> Reply:
+    """List the runs of a job, newest first. A workflow is one run."""
+    job_id = request.path["jobId"]
+    try:
+        page = StoreJobs.on(context.service).job_runs(job_id, request.query.limit, request.query.cursor)
+    except InvalidTask as error:
+        raise Problem(problems.BAD_QUERY, str(error), parameter="cursor") from error
+    if page is None:
+        raise no_job(job_id)
+    return Reply({"runs": page["runs"], "nextCursor": page["cursor"] or None})
+
+
+def _run_of(started: Started, job_id: str) -> RunRef:
+    """Return the run. Raises Problem if none was started."""
+    if started["answer"] == INVALID:
+        raise Problem(problems.INVALID_PARAMS, message_of(started["problems"]), params=started["problems"])
+    if started["answer"] == Answer.NOT_FOUND:
+        raise no_job(job_id)
+    if started["answer"] == Answer.CONFLICT:
+        detail = "this requestId has started a run with other parameters; use a new requestId for a new run"
+        raise Problem(problems.ID_TAKEN, detail)
+    if started["answer"] == Answer.FULL:
+        raise problems.REFUSED["submit", Answer.FULL].problem()
+    return RunRef.of(started)
+
+
+def _status_now(context: Context, run: RunRef) -> Status:
+    try:
+        return _status(context, run)
+    except Unavailable as error:
+        # The run is stored, so the answer must not be "nothing was done".
+        raise Unanswered(str(error)) from error
+
+
+def _status(context: Context, run: RunRef, seconds: float = 0.0) -> Status:
+    """Return the status of a run when it has ended, or after so many seconds."""
+    if run.kind == "workflow":
+        return Status(wait_for_workflow(context, run.id, seconds)["status"])
+    deadline = context.clock.monotonic() + seconds
+    while True:
+        status = context.progress(run.id).status
+        if status.final or not context.wait_for_end(run.id, deadline):
+            return status
+
+
+RUN_ROUTES = [
+    route_for(
+        StoreJobs.run_job,
+        run_job,
+        {
+            201: ResponseSpec("The run is stored.", models.JobRunStarted, headers=LOCATION),
+            200: ResponseSpec("This requestId has started it before.", models.JobRunStarted, headers=LOCATION),
+        },
+        body=json_body(models.JobRunRequest, LARGEST, optional=True),
+        headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for the run's end"},
+        problems=(
+            *(problems.INVALID_PARAMS, problems.INVALID_BODY, problems.INVALID_TASK, problems.INVALID_WORKFLOW),
+            *(problems.INVALID_JOB, problems.ID_TAKEN, problems.QUEUE_FULL, NOT_FOUND),
+        ),
+        ids=IDS,
+        tag="jobs",
+    ),
+    route_for(
+        StoreJobs.job_runs,
+        list_job_runs,
+        {200: ResponseSpec("A page of runs.", models.JobRunPage)},
+        query=models.JobRunListing,
+        problems=(NOT_FOUND,),
+        ids=IDS,
+        tag="jobs",
+    ),
+]

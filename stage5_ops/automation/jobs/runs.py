@@ -1,0 +1,113 @@
+"""Turns a job and the values of its parameters into the task or workflow of one run. Internal.
+
+Values go into the environment and into keyword arguments, never into the text of a command or script.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import Any, TypeVar, cast
+
+from common.domain.schedules.schedule import load_zone
+from common.domain.stage5.fields import shortest
+from common.domain.stage5.job_run import JobRun
+from common.domain.stage5.parameter_values import as_text
+from common.domain.stage5.trust import ANY, FROM_TRUSTED, Trust
+from common.domain.task import CALL, Submission, TaskSpec
+from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.automation.jobs.approval import combined
+from stage5_ops.automation.jobs.model import Job, JobWorkflowTask
+from stage5_ops.automation.jobs.values import resolve_values, variable_of
+
+AnyRun = TypeVar("AnyRun", bound=Submission | Workflow)
+
+
+@dataclass(frozen=True, slots=True)
+class Revision:
+    """One revision of a job."""
+
+    job_id: str
+    number: int
+    job: Job
+    trusted: bool = False
+    written_by: str = ""
+
+    @property
+    def trust(self) -> Trust:
+        """That of its runs, before their needs are considered (inputs.py)."""
+        return Trust(self.trusted, ANY if self.job.any_input else FROM_TRUSTED).also_by([self.written_by])
+
+
+@dataclass(frozen=True, slots=True)
+class RunRequest:
+    """A request for one run."""
+
+    run_id: str
+    """The id of its task or workflow."""
+    started_by: str
+    time: float
+    """The time for `today`, in seconds since 1970: now, or the nominal time of a scheduled run."""
+    params: Mapping[str, Any] = field(default_factory=dict)
+    timezone: str = ""
+    """The time zone for `today`; by default that of the job."""
+    digest: str = ""
+    """Identifies the request, if it has a requestId."""
+    stored: Collection[str] | None = None
+    """If a schedule, a job or an earlier run is the origin of the request: the names of the values that it stores."""
+
+
+def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
+    """Return the task or workflow of a run, marked with its job in `job_run`. Raises InvalidParams."""
+    job = revision.job
+    zone = load_zone(request.timezone or job.timezone).info
+    today = datetime.fromtimestamp(request.time, zone).date()
+    values = resolve_values(job.params, request.params, today, request.stored or ())
+    run = JobRun(revision.job_id, revision.number, values, request.started_by, request.digest)
+    if job.workflow:
+        tasks = {
+            name: WorkflowTaskSpec.trusted(_fields(task, name, run)).as_run(_in_workflow(run, job, task))
+            for name, task in job.workflow.tasks.items()
+        }
+        whole = Workflow.model_construct(
+            workflow_id=request.run_id,
+            tasks=tasks,
+            notify=job.workflow.notify,
+            late_after=shortest(job.workflow.late_after, job.late_after),
+        )
+        return whole.as_run(run).with_trust(revision.trust)
+    fields = _fields(job.tasks["task"], revision.job_id, run)
+    if job.approval:
+        run = replace(run, approval=job.approval.rule("task"))
+    if job.late_after:
+        fields["late_after"] = shortest(fields["late_after"], job.late_after)
+    return (
+        Submission.trusted(fields | {"task_id": request.run_id, "request_id": None})
+        .as_run(run)
+        .with_trust(revision.trust)
+    )
+
+
+def with_receivers(run: AnyRun, job: Job) -> AnyRun:
+    """Return a run that no schedule has started. Without a `notify`, it gets that of its job's own schedule."""
+    if run.notify or not (job.schedule and job.schedule.notify):
+        return run
+    return cast(AnyRun, run.model_copy(update={"notify": job.schedule.notify}))
+
+
+def _in_workflow(run: JobRun, job: Job, task: JobWorkflowTask) -> JobRun:
+    """Return the record of one task of a workflow, with the approval that it needs."""
+    own = task.approval.rule("shards" if task.shards or task.on_each else "task") if task.approval else None
+    rule = combined(own, job.approval.rule("workflow") if job.approval else None)
+    return replace(run, approval=rule) if rule else run
+
+
+def _fields(task: TaskSpec, default_name: str, run: JobRun) -> dict[str, Any]:
+    """Return all fields of a task with the parameters. Both were validated before."""
+    fields = dict(task.__dict__)
+    fields.pop("approval", None)
+    if task.name == TaskSpec.model_fields["name"].default:
+        fields["name"] = default_name
+    fields["env"] = task.env | {variable_of(name): as_text(value) for name, value in run.params.items()}
+    if task.type == CALL:
+        fields["kwargs"] = {**task.kwargs, **run.params}
+    return fields

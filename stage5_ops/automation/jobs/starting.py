@@ -1,0 +1,136 @@
+"""Starts a run of a job: builds it from the current revision, and stores it unless that has changed. Internal."""
+
+import hashlib
+import json
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any, cast
+
+from common.clock import SystemClock
+from common.domain.errors import DtsError, Rejected, Unavailable
+from common.domain.ids import IdGenerator
+from common.domain.status import Answer
+from common.domain.task import Submission
+from common.domain.work import Way
+from common.domain.workflows.workflow import Workflow
+from common.service.admission import admit
+from common.service.documents import PlacementCheck, agent_documents
+from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.documents import Started
+from stage5_ops.automation.jobs.errors import InvalidParams
+from stage5_ops.automation.jobs.protection import current_job
+from stage5_ops.automation.jobs.references.checks import stored_jobs
+from stage5_ops.automation.jobs.references.runs import resolve_workflow
+from stage5_ops.automation.jobs.runs import RunRequest, build_run, with_receivers
+from stage5_ops.automation.jobs.store import StoredJob
+from stage5_ops.base.runs import KINDS, RunRef
+from stage5_ops.history.runs.reader import RunReader
+
+INVALID = "INVALID"
+"""The answer for invalid parameters."""
+TRIES = 10
+"""How often to read a job again that was changed while its run was built."""
+
+
+@dataclass(frozen=True, slots=True)
+class Start:
+    """A request to run a job. With a `request_id` or a `run_id`, repeating it is safe."""
+
+    job_id: str
+    params: Mapping[str, Any]
+    by: str
+    request_id: str = ""
+    run_id: str = ""
+    revision: int = 0
+    """If it is set and the job has another one, the answer is STALE_STATE."""
+    digest: str = ""
+    """Without a `request_id`: what the run records of its request."""
+
+
+def run_id_of(job_id: str, request_id: str) -> str:
+    """Return the id of the run for a requestId.
+
+    So a requestId works for tasks and workflows alike, and can't collide with one of another job or a plain task.
+    """
+    return f"{job_id}-{_digest(request_id)}"
+
+
+class JobStarter:
+    """Thread-safe; raises the errors of TaskStore."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store, self._runs, self._clock = store, RunReader(store), SystemClock()
+        self._ids = IdGenerator(self._clock)
+        self._placing = PlacementCheck(lambda: agent_documents(store), self._clock)
+
+    def start(self, start: Start) -> Started:
+        """Start a run; see StoreJobs.run_job."""
+        run_id = start.run_id or self._ids.new()
+        request = RunRequest(run_id, start.by, self._clock.time(), start.params, digest=start.digest)
+        if start.request_id:
+            # Of the values as they were given: `today` is still the same request after midnight.
+            digest = _digest(json.dumps(start.params, sort_keys=True))
+            request = replace(request, run_id=run_id_of(start.job_id, start.request_id), digest=digest)
+        for _ in range(TRIES):
+            stored = current_job(self._store, start.job_id)
+            if start.revision and stored and stored.revision != start.revision:
+                return {"answer": Answer.STALE_STATE}
+            # Whatever refuses the run now: a repeated request is answered with the run that it started before.
+            try:
+                outcome: Started = self._create(stored, request) if stored else {"answer": Answer.NOT_FOUND}
+            except Rejected:
+                if earlier := self._earlier(start.job_id, request):
+                    return earlier
+                raise
+            if outcome["answer"] is Answer.OK:
+                return outcome
+            if outcome["answer"] is not Answer.STALE_STATE:
+                return self._earlier(start.job_id, request) or outcome
+        raise Unavailable(f"the job {start.job_id!r} was changed {TRIES} times while its run was started")
+
+    def _create(self, stored: StoredJob, request: RunRequest) -> Started:
+        revision = stored.current
+        try:
+            run = with_receivers(build_run(revision, request), revision.job)
+        except InvalidParams as error:
+            return {"answer": INVALID, "problems": error.problems}
+        if isinstance(run, Workflow):
+            run = admit(self._store, resolve_workflow(stored_jobs(self._store), run, request), Way.RUN)
+            answer = self._store.put_workflow(request.run_id, run, request.started_by).answer
+        else:
+            run = admit(self._store, run, Way.RUN)
+            answer = self._store.submit([run], request.started_by, self._ids)[0].answer
+        if answer is Answer.OK:
+            return self._started(run, request.run_id)
+        # Only `_earlier` can tell whether what has this id is a run of this job.
+        return {"answer": Answer.CONFLICT if answer is Answer.SAME else answer}
+
+    def _started(self, run: Submission | Workflow, run_id: str) -> Started:
+        """Return OK, with the `warning` of a task or the `each` of a workflow, as their submissions do."""
+        ref = RunRef("task" if isinstance(run, Submission) else "workflow", run_id)
+        started = cast(Started, {"answer": Answer.OK, **ref.document()})
+        # The run is stored, so the call succeeds without them.
+        with suppress(DtsError):
+            if isinstance(run, Submission):
+                if warning := self._placing.warning(run):
+                    started["warning"] = warning
+            elif any(task.on_each for task in run.tasks.values()) and (stored := self._store.workflows([run_id])[0]):
+                started["each"] = stored.each
+        return started
+
+    def _earlier(self, job_id: str, request: RunRequest) -> Started | None:
+        """Return SAME or CONFLICT if a task or workflow has the id of this run."""
+        refs = [RunRef(kind, request.run_id) for kind in KINDS]
+        hashes = zip(refs, self._runs.fields(refs, "createdAt", "job", "jobRequest", strict=True), strict=True)
+        existing = {ref: fields for ref, fields in hashes if "createdAt" in fields}
+        for ref, fields in existing.items():
+            if (fields.get("job"), fields.get("jobRequest", "")) == (job_id, request.digest):
+                # The first call may have ended before the replicas had its run.
+                self._store.await_replicas()
+                return cast(Started, {"answer": Answer.SAME, **ref.document()})
+        return {"answer": Answer.CONFLICT} if existing else None
+
+
+def _digest(text: str) -> str:
+    return hashlib.blake2b(text.encode(errors="surrogatepass"), digest_size=10).hexdigest()

@@ -1,0 +1,233 @@
+"""JobStore: jobs and their revisions in Redis. Internal."""
+
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Any
+
+from common.domain.durations import parse_duration
+from common.domain.formatting import compact_json
+from common.domain.phrases import Phrase
+from common.domain.status import Answer
+from common.service.operations import Document
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from common.transports.redis.hashes import read_hashes
+from stage5_ops.automation.jobs.approval import strictest
+from stage5_ops.automation.jobs.documents import RevisionDocument, Timetable
+from stage5_ops.automation.jobs.errors import InvalidJob, NeedsAdmin
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.own_schedule import UNSCHEDULED, schedule_args, timetable, why_id_is_taken
+from stage5_ops.automation.jobs.runs import Revision
+from stage5_ops.base.job_keys import JobKeys
+
+KEPT_REVISIONS = 50
+TRIES = 5
+"""How often to store a job again whose schedule was paused or resumed at the same time."""
+MAX_CACHED = 20_000
+"""The longest definition that is kept in memory once it was parsed, in characters."""
+SUMMARY = ("jobId", "revision", "source", "summary", "createdAt", "updatedAt", "updatedBy")
+"""The fields of the hash that lists need."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredJob:
+    """A job as stored in its hash; all fields are text."""
+
+    fields: Mapping[str, str]
+
+    @property
+    def job_id(self) -> str:
+        return self.fields.get("jobId", "")
+
+    @property
+    def revision(self) -> int:
+        return int(self.fields["revision"])
+
+    @property
+    def source(self) -> str:
+        """Where `dts apply` took it from; '' if it was written by hand."""
+        return self.fields.get("source", "")
+
+    @property
+    def summary(self) -> Document:
+        """What lists show of its definition; see `summary_of`. Empty if it is damaged."""
+        try:
+            return dict(json.loads(self.fields.get("summary", "")))
+        except (ValueError, TypeError):
+            return {}
+
+    @property
+    def timezone(self) -> str:
+        """That of its own schedule; '' without one."""
+        return self.summary.get("timezone") or ""
+
+    @property
+    def job(self) -> Job:
+        """Its definition. Raises InvalidJob if this version can't read it."""
+        spec = self.fields.get("spec", "")
+        try:
+            return _cached(spec) if len(spec) <= MAX_CACHED else Job.parse(spec)
+        except InvalidJob as error:
+            raise InvalidJob(
+                f"the job {self.job_id!r} can't be read back: {error}. Delete it, then write it again"
+            ) from None
+
+    @property
+    def current(self) -> Revision:
+        """Its definition with its id and number. Raises InvalidJob."""
+        return Revision(self.job_id, self.revision, self.job, self.trusted, self.fields.get("updatedBy", ""))
+
+    @property
+    def trusted(self) -> bool:
+        """Whether an admin has stored it as it is now. With secrets, an approval or a hook, nobody else could."""
+        return self.fields.get("secrets") == "1" or self.fields.get("trusted") == self.fields.get("digest", "")
+
+    @property
+    def is_decided(self) -> bool:
+        """Whether `trusted` is known. Earlier releases did not record it (protection.py)."""
+        return "trusted" in self.fields
+
+
+@dataclass(frozen=True, slots=True)
+class Writer:
+    """Who changes a job, and which revision they expect."""
+
+    by: str
+    admin: bool = False
+    seen: str = ""
+    """'' for any revision; '0' if the job must not exist."""
+
+
+class JobStore:
+    """Thread-safe; raises the errors of TaskStore. Every change can be repeated."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store, self._redis, self._keys = store, store.redis, JobKeys(store.keys)
+        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    def ids(self) -> list[str]:
+        """Return the ids of all jobs, sorted."""
+        with redis_errors():
+            return sorted(map(str, self._redis.smembers(self._keys.all)))
+
+    def get(self, job_id: str) -> StoredJob | None:
+        """Return a job; None if it does not exist."""
+        return self.read([job_id])[0]
+
+    def read(self, job_ids: Sequence[str]) -> list[StoredJob | None]:
+        """Return jobs in the given order; None for those that don't exist."""
+        return [_stored(fields) for fields in read_hashes(self._redis, [self._keys.job(one) for one in job_ids])]
+
+    def summaries(self, job_ids: Sequence[str]) -> list[StoredJob]:
+        """Return those of the jobs that exist, without their definitions."""
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for job_id in job_ids:
+                pipe.hmget(self._keys.job(job_id), *SUMMARY)
+            rows = [row for row in pipe.execute(raise_on_error=False) if isinstance(row, list)]
+        found = (_stored({name: value or "" for name, value in zip(SUMMARY, row, strict=True)}) for row in rows)
+        return [one for one in found if one]
+
+    def earlier(self, stored: StoredJob, number: int) -> StoredJob | None:
+        """Return the job as it was in a revision; None if that is not kept."""
+        with redis_errors():
+            spec, about = self._redis.hmget(self._keys.revisions(stored.job_id), str(number), f"{number}:about")
+        if not (spec and about):
+            return None
+        return StoredJob({**stored.fields, **json.loads(about), "spec": str(spec), "revision": str(number)})
+
+    def revisions(self, stored: StoredJob) -> list[RevisionDocument]:
+        """Return the revisions that are kept, newest first."""
+        numbers = range(stored.revision, stored.revision - KEPT_REVISIONS, -1)
+        with redis_errors():
+            found = self._redis.hmget(self._keys.revisions(stored.job_id), [f"{number}:about" for number in numbers])
+        return [{"revision": number} | json.loads(text) for number, text in zip(numbers, found, strict=True) if text]
+
+    def timetables(self, jobs: Sequence[StoredJob]) -> list[Timetable]:
+        """Return how each job's own schedule stands."""
+        zones = {job.job_id: zone for job in jobs if (zone := job.timezone)}
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for job_id in zones:
+                pipe.hmget(self._store.keys.schedule(job_id), "next", "paused", "trouble", "troubleId")
+            rows = zip(zones, pipe.execute(), strict=True)
+        found = {job_id: timetable(zones[job_id], *row) for job_id, row in rows}
+        return [found.get(job.job_id, UNSCHEDULED) for job in jobs]
+
+    def put(self, job_id: str, job: Job, writer: Writer, source: str | None = None) -> tuple[Answer, bool]:
+        """Store a job with its own schedule. Returns the answer of put_job.lua, and whether the job is new.
+
+        Raises NeedsAdmin, and InvalidJob if another schedule has its id.
+        """
+        args: list[str | int] = [compact_json(job.document()), job.digest(), "1" if job.needs_admin else ""]
+        args += [int(source is not None), source or "", KEPT_REVISIONS, compact_json(summary_of(job))]
+        for _ in range(TRIES):
+            schedule = schedule_args(self._store, job_id, self._readable(job_id), job) if job.schedule else []
+            answer, created = self._call("put_job", job_id, writer, [*args, *schedule])
+            if answer != Answer.STALE_STATE:
+                return _permitted(answer, job_id), bool(created)
+            if why := why_id_is_taken(self._store, job_id, job):
+                raise InvalidJob(why)
+        return Answer.CONFLICT, False
+
+    def delete(self, job_id: str, writer: Writer) -> Answer:
+        """Delete a job: OK, NOT_FOUND or CONFLICT. Raises NeedsAdmin."""
+        return _permitted(self._call("delete_job", job_id, writer, []), job_id)
+
+    def had_approval(self, job_id: str) -> bool:
+        """Return whether the job was deleted with an approval, and no admin has written it since."""
+        with redis_errors():
+            return bool(self._redis.hexists(self._keys.approvals, job_id))
+
+    def decide(self, digests: Mapping[str, str]) -> None:
+        """Record the trust of jobs that have none: by id, the digest of a trusted one, or ''."""
+        self._scripts.call("decide_trust", "", [self._keys.job(one) for one in digests], list(digests.values()))
+
+    def _readable(self, job_id: str) -> Job | None:
+        with suppress(InvalidJob):
+            return stored.job if (stored := self.get(job_id)) else None
+        return None
+
+    def _call(self, script: str, job_id: str, writer: Writer, args: Sequence[str | int]) -> Any:
+        keys = [self._keys.job(job_id), self._keys.revisions(job_id), self._keys.all, self._keys.deleted]
+        keys += [*self._store.schedule_keys(job_id), self._keys.keep, self._keys.approvals]
+        return self._scripts.call(script, writer.by, keys, [job_id, writer.seen, int(writer.admin), *args])
+
+
+def summary_of(job: Job) -> Document:
+    """Return what lists show of a job. It is stored, because parsing thousands of definitions takes too long."""
+    steps = job.workflow.tasks if job.workflow and not job.approval else {}
+    free = {name: True for name, task in steps.items() if not task.approval}
+    return {
+        "kind": "workflow" if job.workflow else "task",
+        "description": job.description,
+        "hasParams": bool(job.params),
+        "timezone": job.schedule.timezone if job.schedule else None,
+        "keep": parse_duration(job.keep) if job.keep else None,
+        # For earlier runs (common/store/scripts/stage5).
+        **({"approval": strictest(job.approvals).rule("task"), "freeSteps": free} if job.approvals else {}),
+        **({"anyInput": True} if job.any_input else {}),
+    }
+
+
+_cached = lru_cache(2048)(Job.parse)
+
+
+def _stored(fields: Any) -> StoredJob | None:
+    return StoredJob(fields) if isinstance(fields, dict) and fields.get("revision", "").isdecimal() else None
+
+
+def needs_admin_text(job_id: str) -> str:
+    """Return the refusal for a job that `needs_admin`."""
+    english = (
+        f"the job {job_id!r} has secrets, an approval or a hook, or would get one: only an admin may write or delete it"
+    )
+    return Phrase(english, "job.needs-admin", job_id)
+
+
+def _permitted(answer: str, job_id: str) -> Answer:
+    if answer == Answer.FENCED:
+        raise NeedsAdmin(needs_admin_text(job_id))
+    return Answer(answer)

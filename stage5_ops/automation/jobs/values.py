@@ -1,0 +1,85 @@
+"""All parameters of a job together: checks the values of a run, and publishes what they may be. Internal."""
+
+from collections.abc import Collection, Mapping
+from datetime import date, timedelta
+from difflib import get_close_matches
+from typing import Any
+
+from common.domain.phrases import Phrase, phrase
+from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text
+from stage5_ops.automation.jobs.errors import InvalidParams
+from stage5_ops.automation.jobs.parameters import EMPTY, Parameter, shown
+
+Parameters = Mapping[str, Parameter]
+MAX_BYTES = 131_072
+"""The size of all values of a run together."""
+MAX_PROBLEMS = 10
+
+
+def variable_of(name: str) -> str:
+    """Return the environment variable of a parameter."""
+    return f"PARAM_{name.upper()}"
+
+
+def problems_of(parameters: Parameters, given: Mapping[str, Any], stored: Collection[str] = ()) -> dict[str, str]:
+    """Return what is wrong with each parameter, by its name; empty if all are valid.
+
+    The values with the names in `stored` come from a definition, and may be empty (see references/empty_values.py).
+    """
+    unknown = [name for name in given if name not in parameters][:MAX_PROBLEMS]
+    problems = {shown(name).strip("'"): _undeclared(name, parameters) for name in unknown}
+    size = 0
+    for name, parameter in parameters.items():
+        value = given.get(name, parameter.default)
+        if name not in given and parameter.required:
+            problems[name] = phrase("param.missing", "is required, and takes {}", parameter.takes)
+        elif name in given and (problem := parameter.problem(value)) and not (problem is EMPTY and name in stored):
+            problems[name] = problem
+        elif (size := size + len(as_text(value).encode())) > MAX_BYTES:
+            english = "is too long: all parameters together take at most {} bytes"
+            return problems | {name: phrase("param.too-large", english, str(MAX_BYTES))}
+    return problems
+
+
+def check_values(parameters: Parameters, given: Mapping[str, Any], stored: Collection[str] = ()) -> None:
+    """Raise InvalidParams unless a run can start with these values."""
+    if problems := problems_of(parameters, given, stored):
+        raise InvalidParams(message_of(problems), problems)
+
+
+def message_of(problems: Mapping[str, str]) -> str:
+    """Return one message for the result of `problems_of`."""
+    sentences = [phrase("trouble.param", "the parameter {} {}", repr(name), why) for name, why in problems.items()]
+    shown = sentences[:MAX_PROBLEMS]
+    return Phrase("; ".join(shown).replace("?; the", "? The"), "list", *shown)
+
+
+def resolve_values(
+    parameters: Parameters, given: Mapping[str, Any], today: date, stored: Collection[str] = ()
+) -> dict[str, Value]:
+    """Return the value of each parameter, with defaults and real dates. Raises InvalidParams."""
+    check_values(parameters, given, stored)
+    values = {name: given.get(name, parameter.default) for name, parameter in parameters.items()}
+    for name, value in values.items():
+        if parameters[name].type == "date" and value in RELATIVE_DAYS:
+            values[name] = (today + timedelta(RELATIVE_DAYS[value])).isoformat()
+    return values
+
+
+def params_schema(parameters: Parameters) -> dict[str, Any]:
+    """Return the JSON Schema of a run's `params`."""
+    return {
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "type": "object",
+        "properties": {name: parameter.json_schema() for name, parameter in parameters.items()},
+        "required": [name for name, parameter in parameters.items() if parameter.required],
+        "additionalProperties": False,
+    }
+
+
+def _undeclared(name: str, parameters: Parameters) -> str:
+    if not parameters:
+        return phrase("param.none", "does not exist: this job has no parameters")
+    if near := get_close_matches(str(name)[:100].lower(), parameters, n=1):
+        return phrase("param.near", "does not exist; did you mean {}?", repr(near[0]))
+    return phrase("param.unknown", "does not exist; this job has {}", ", ".join(parameters))

@@ -1,0 +1,41 @@
+"""The operations on late runs. Internal."""
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+
+from common.domain.stage5.job_patterns import matches
+from common.process.tokens import Role
+from common.service.codecs import Codec
+from common.service.operations import Operations, reads
+from stage5_ops.automation.late_runs.model import LateList, LateRun
+from stage5_ops.automation.late_runs.store import LateStore
+
+SEARCHED = 10_000
+"""How many late runs that have not ended are searched for those of certain jobs."""
+
+
+class StoreLateRuns(Operations):
+    """The operations on late runs."""
+
+    @reads(Role.VIEWER, "GET /api/v1/late-runs", result=Codec(LateList.document, LateList.of))
+    def late_runs(
+        self, limit: int, ended: bool = False, job: str = "", patterns: Sequence[str] | None = None
+    ) -> LateList:
+        """List the late runs that have not ended, and with `ended` then the last 1,000 that have.
+
+        `job` and `patterns` choose jobs; the latter are a runner's.
+        """
+        store = LateStore(self._store)
+        filters = [one for one in ([job] if job else None, patterns) if one is not None]
+
+        def chosen(*, ended: bool) -> Iterator[LateRun]:
+            runs = islice(store.newest(ended=ended), SEARCHED)
+            return (run for run in runs if all(matches(one, run.job or "") for one in filters))
+
+        runs = list(islice(chosen(ended=False), None if filters else limit))
+        count = len(runs) if filters else store.count_open()
+        runs += islice(chosen(ended=True), max(0, limit - len(runs)) if ended else 0)
+        return LateList(runs[:limit], count)
+
+
+OPERATIONS = [StoreLateRuns]

@@ -1,0 +1,114 @@
+"""The background service of every task-manager that marks late runs. Internal.
+
+Task-managers do it, not the leading scheduler, because a missing leader is one of the things to report.
+"""
+
+import logging
+import threading
+from collections.abc import Container, Sequence
+from dataclasses import replace
+
+from common.domain.errors import CorruptTask, InvalidSchedule
+from common.domain.status import Answer
+from common.domain.timestamps import to_seconds
+from common.domain.versions import LATE_AFTER
+from common.process.failpoints import failpoint
+from common.process.service import UNTIL_WOKEN, Service
+from common.startup.resources import Resources
+from common.store.tasks import TaskStore
+from common.store.writing import BATCH
+from stage5_ops.automation.late_runs.model import Check, LateRun
+from stage5_ops.automation.late_runs.runs import FIELDS, details, ended_by, late_run
+from stage5_ops.automation.late_runs.schedules import ScheduleChecks
+from stage5_ops.automation.late_runs.store import Checked, LateStore
+from stage5_ops.history.runs.reader import RunReader
+
+log = logging.getLogger("dts.late")
+
+EVERY = 1.0
+"""Seconds between two looks at the store."""
+CHECKS_PER_SECOND = 200
+"""At most so many late runs a second are checked for their end."""
+AFTER_DAMAGE = 60.0
+"""Seconds until something that could not be read is checked again."""
+
+
+class LateScan(Service):
+    """Does the checks that are due. Several may run: each run is marked once."""
+
+    name = "late"
+
+    def __init__(self, store: TaskStore, by: str, used: Container[str] = (LATE_AFTER,)) -> None:
+        """`used` has the features in use. Until lateAfter is among them, it sends no command and waits for `wakeup`."""
+        self._store, self._used, self._late = store, used, LateStore(store, by)
+        self.wakeup: threading.Event = threading.Event()
+        self._runs, self._schedules = RunReader(store), ScheduleChecks(store, self._late)
+
+    def step(self) -> float:
+        if LATE_AFTER not in self._used:
+            return UNTIL_WOKEN
+        now, checks = self._late.due(BATCH)
+        if not checks or self._store.hold():
+            return EVERY
+        if any(one.kind == "job" for one in checks):
+            # The job may also be a step in the workflow of another job, so all these schedules are checked.
+            self._late.watch_schedules(self._schedules.with_jobs(), now)
+        again = now + max(EVERY, self._late.count_open() / CHECKS_PER_SECOND)
+        entries = self._late.entries([one.name for one in checks])
+        refs = [check.run for check in checks if check.run]
+        hashes = dict(zip(refs, self._runs.fields(refs, *FIELDS), strict=True))
+        results = []
+        for check, entry in zip(checks, entries, strict=True):
+            fields = hashes[check.run] if check.run else {}
+            try:
+                if entry and (entry.open or "late" in fields):
+                    results.append(self._follow(check, entry, fields, again))
+                elif result := self._check(check, fields, now):
+                    results.append(result)
+            except (ValueError, KeyError, TypeError, CorruptTask, InvalidSchedule) as error:
+                log.warning("can't check whether %s %s is late: %s", check.kind, check.id, error)
+                results.append(Checked(check, now + AFTER_DAMAGE))
+        self._late.check_again(results)
+        return 0 if len(checks) == BATCH else EVERY
+
+    def _follow(self, check: Check, entry: LateRun, fields: dict[str, str], again: float) -> Checked:
+        """Check whether a run that was reported has ended, or was retried."""
+        if check.kind == "missing":
+            changed = replace(entry, open=self._schedules.is_open(entry))
+        elif check.run and "late" in fields and (run := self._runs.get(check.run, fields)):
+            changed = replace(entry, open=not run.status.final, status=run.status, finished_at=run.finished_at or None)
+            changed = replace(changed, has_warnings=bool(run.warnings))
+        else:
+            # It was deleted. The next check is for a new run with its id.
+            return Checked(check, again, replace(entry, open=False, status=None))
+        return Checked(check, again if changed.open else None, None if changed == entry else changed)
+
+    def _check(self, check: Check, fields: dict[str, str], now: float) -> Checked | None:
+        """Mark what is late. Returns None if the result is stored already."""
+        if check.kind == "schedule":
+            self._check_schedule(check, now)
+            return None
+        run = self._runs.get(check.run, fields) if check.run and "lateAt" in fields and "late" not in fields else None
+        if run is None:
+            return Checked(check)
+        if (late_at := to_seconds(fields["lateAt"])) >= now:
+            return Checked(check, late_at)
+        if ended_by(self._store, run, fields["lateAt"]):
+            return Checked(check)
+        if self._late.mark_late(check, late_run(run, fields, now), details(self._store, run)) is Answer.OK:
+            failpoint("run-marked-late")
+            log.warning("%s %s is late: it had not ended by %s", check.kind, check.id, fields["lateAt"])
+        return None
+
+    def _check_schedule(self, check: Check, now: float) -> None:
+        missing = self._schedules.check(check, now)
+        if missing and missing.data:
+            failpoint("run-marked-late")
+            log.warning("run %s is late, and was not created: %s", missing.run_ids[0], missing.data["reason"])
+
+
+def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
+    """Return the services of this plug-in."""
+    scan = LateScan(store, resources.member, resources.used_features)
+    resources.feature_wakeups.append(scan.wakeup)
+    return [scan]

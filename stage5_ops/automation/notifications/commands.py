@@ -1,0 +1,139 @@
+"""`dts notify`: tests receivers of notifications, and shows what was sent."""
+
+import threading
+from collections.abc import Sequence
+from typing import Any
+
+import click
+
+from common.domain.errors import Unavailable
+from dts_tools.cli.notify_options import HEADER_HELP, header_lines
+from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.output.console import Cell, on_terminal, print_json, print_note, print_table
+from dts_tools.output.exit_codes import ExitCode
+
+BY = "cli"
+MOST = 200
+"""Notifications on one page of a list."""
+PATIENCE = 20.0
+"""How many seconds to wait for the result of a test."""
+ROW = ("created", "event", "about", "to", "state", "tries", "error")
+
+
+@click.group(short_help="Test and list notifications.")
+def notify() -> None:
+    """Test and list notifications. Tasks, workflows and schedules say in `notify` who is notified when they fail.
+
+    \b
+    Examples:
+      dts notify test https://example.com/hook
+      dts notify list
+      dts submit ./backup.sh --notify mailto:ops@example.com
+    """
+
+
+@notify.command(short_help="Send a test to a receiver.")
+@click.argument("url", default="")
+@click.option("-H", "--header", "lines", metavar="HEADER", multiple=True, help=HEADER_HELP)
+@json_option
+@tasks_option
+@click.pass_context
+def test(ctx: click.Context, url: str, lines: Sequence[str], as_json: bool, redis_url: str | None) -> None:
+    """Send a test to URL, and show the answer. Without URL it goes to the default receivers, DTS_NOTIFY_URL.
+
+    A task-manager sends it, with the same settings as other notifications.
+
+    \b
+    Examples:
+      dts notify test https://example.com/hook
+      dts notify test https://example.com/hook --header 'Authorization: Bearer abc'
+      dts notify test mailto:ops@example.com
+
+    \b
+    Exit codes: 0 accepted by the receiver · 1 not accepted · 2 URL can't be used · 5 no server, or no task-manager
+    """
+    from common.domain.ids import IdGenerator
+    from dts_tools.cli.connection import open_connection
+    from stage5_ops.automation.notifications.operations import StoreNotifications, receiver_for_test
+
+    try:
+        headers = receiver_for_test(url, header_lines(lines)).get("headers")
+    except ValueError as error:
+        raise click.UsageError(f"{error}.") from None
+    with open_connection(ctx, redis_url) as place:
+        service, test_id = StoreNotifications.on(place.service), IdGenerator(place.clock).new()
+        found = (
+            service.test_receiver(test_id, url, headers, BY) if headers else service.test_notification(test_id, url, BY)
+        )
+        end = place.clock.monotonic() + PATIENCE
+        while found["state"] == "waiting" and place.clock.monotonic() < end:
+            place.clock.wait(threading.Event(), 0.1)
+            found = service.notification(found["notificationId"]) or found
+    if as_json:
+        print_json(found)
+    elif found["state"] == "waiting":
+        raise Unavailable(f"no task-manager has sent it within {PATIENCE:g} s; notifications need stage 4 or 5")
+    elif found["state"] == "sent":
+        print_note(f"{found['to']} accepted the test.")
+    else:
+        print_note(f"{found['to']} did not get the test: {found['error']}")
+    if found.get("answer") and not as_json:
+        print_note(f"Its answer: {found['answer']}")
+    ctx.exit(ExitCode.OK if found["state"] == "sent" else ExitCode.FAILED)
+
+
+@notify.command("list", short_help="List notifications, newest first.")
+@click.option("-l", "--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, help="At most so many.")
+@click.option("--failed", is_flag=True, help="Only those that were not accepted so far.")
+@json_option
+@tasks_option
+@click.pass_context
+def list_notifications(ctx: click.Context, limit: int, failed: bool, as_json: bool, redis_url: str | None) -> None:
+    """List notifications, newest first: what was sent, and what could not be sent and why.
+
+    They are kept for seven days. In a pipe the columns are: created, event, about, to, state, tries, error.
+
+    \b
+    Examples:
+      dts notify list --failed
+      dts notify list --json | jq -r '.notifications[] | select(.state == "failed").error'
+
+    \b
+    Exit codes: 0 listed, even if there is none · 5 no server
+    """
+    from dts_tools.cli.connection import open_connection
+    from stage5_ops.automation.notifications.operations import StoreNotifications
+
+    found: list[dict[str, Any]] = []
+    cursor = ""
+    with open_connection(ctx, redis_url) as place:
+        while len(found) < limit:
+            page, cursor = StoreNotifications.on(place.service).notifications(MOST, cursor)
+            found += [one for one in page if one["error"] or not failed]
+            if not cursor:
+                break
+        now = place.clock.time()
+    del found[limit:]
+    if as_json:
+        print_json({"notifications": found})
+    elif found or not on_terminal():
+        print_table(ROW, (_row(one, now) for one in found), elastic=["error"])
+    else:
+        print_note("No notifications. `dts notify --help` shows how to get some.")
+
+
+def _row(one: dict[str, Any], now: float) -> list[Any]:
+    from dts_tools.cli.views.times import ago
+
+    created = str(one["createdAt"])
+    colour = {"sent": "green", "failed": "red"}.get(str(one["state"]), "")
+    return [
+        Cell(ago(created, now), plain=created),
+        *(str(one[name] or "") for name in ("event", "about", "to")),
+        Cell(str(one["state"]), colour),
+        str(one["tries"]),
+        str(one["error"] or ""),
+    ]
+
+
+COMMANDS = [notify]

@@ -1,0 +1,132 @@
+"""What a notification says to people: lines of plain text, in one of the languages in words/. Internal."""
+
+from collections.abc import Mapping, Sequence
+from functools import cache
+from typing import Any, NamedTuple
+
+from common.domain.text import UNSAFE
+from common.process.catalogue import read_catalogue
+from stage5_ops.base.runs import RunRef
+from stage5_ops.console.translation import in_language
+
+LONGEST = 300
+"""How many characters of a text from users are shown."""
+LONGEST_OWN = 1500
+"""The same for the sentences and lists of a problem."""
+MOST_WARNINGS = 10
+ZERO_WIDTH_SPACE = "\u200b"
+"""An invisible character. After @ and < it keeps a chat from reading a name as a mention."""
+_ENDS = ("failed", "recovered", "missed", "succeeded", "warning")
+_DETAILS = {
+    "late": ("job", "name", "dueAt", "lateAt", "finishedAt", "status", "agent", "unfinished", "reason"),
+    "approval": ("job", "name", "params", "startedBy", "role", "expiresAt"),
+    "rejected": ("job", "name", "params", "startedBy", "decidedBy", "comment"),
+}
+"""Event -> the fields of its data that people see."""
+
+
+class _Words(NamedTuple):
+    texts: Mapping[str, str]
+
+    def title(self, name: str, kind: str = "task", about: str = "", count: int = 1) -> str:
+        text = self.texts[f"title.{name}-many" if count > 1 else f"title.{name}"]
+        return "dts: " + text.format(kind=self.texts[f"label.{kind}"], about=about, n=count)
+
+    def row(self, label: str, value: object, most: int = LONGEST) -> str:
+        if isinstance(value, Mapping):
+            value = ", ".join(f"{name}={part}" for name, part in value.items())
+        return self.texts["row"].format(label=self.texts[f"label.{label}"], value=_plain(value, most))
+
+
+@cache
+def _words(language: str) -> _Words:
+    return _Words(read_catalogue(language, f"{__package__}.words"))
+
+
+def translated_body(value: Any, language: str) -> Any:
+    """Return a message, or a part of it, with the sentences of dts in this language."""
+    if isinstance(value, Mapping):
+        return {name: translated_body(part, language) for name, part in value.items()}
+    if isinstance(value, list):
+        return [translated_body(part, language) for part in value]
+    return in_language(value, language) if isinstance(value, str) and language != "en" else value
+
+
+def message_lines(body: Mapping[str, Any], language: str = "en") -> list[str]:
+    """Return the message as lines of plain text for people. The first one says what has happened."""
+    data, words = translated_body(body["data"], language), _words(language)
+    kind, _, event = str(body["type"]).partition(".")
+    if event in ("problem", "resolved"):
+        return _problem_lines(words, data, body["timestamp"] if event == "resolved" else "")
+    if event in _DETAILS:
+        return _request_lines(words, kind, event, data)
+    return _end_lines(words, kind, event, data) if event in _ENDS else [words.title("test")]
+
+
+def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) -> list[str]:
+    about = data.get(f"{kind}Id", "")
+    known = {kind: about} | {name: data.get(name) for name in ("name", "reason", "error", "agent")}
+    if known["error"] in [f"warning: {warning['message']}" for warning in data.get("warnings", ())]:
+        del known["error"]
+    if data.get("schedule"):
+        kind, about = "schedule", data["schedule"]
+    rows = [words.row(name, value) for name, value in known.items() if value and value not in (about, "task")]
+    if warnings := data.get("warnings"):
+        rows += [words.row("warning", warning["message"]) for warning in warnings[:MOST_WARNINGS]]
+        rows += [words.row("moreWarnings", len(warnings) - MOST_WARNINGS)] if len(warnings) > MOST_WARNINGS else []
+        rows.append(words.row("next", RunRef.of(data).show_command))
+        event = "recovered-warning" if event == "recovered" else "warning"
+    count = {"failed": data.get("failures", 1), "missed": data.get("count", 1)}.get(event, 1)
+    return [words.title(event, kind, _plain(about), count), *rows]
+
+
+def _request_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) -> list[str]:
+    """Return a message that asks people to act. Its last line is the command to begin with."""
+    about = data.get(f"{kind}Id", "")
+    if kind == "schedule":
+        title = words.title("not-started", kind, _plain(about), data.get("count", 1))
+    else:
+        title = words.title("ended-late" if event == "late" and data.get("finishedAt") else event, kind, _plain(about))
+    show = f"dts get {about} --explain" if kind == "task" else f"dts {kind} show {about}"
+    command = {"approval": f"dts approve {about}", "rejected": f"dts get {about}"}.get(event, show)
+    shown = [name for name in _DETAILS[event] if data.get(name) and data[name] not in (about, "task")]
+    return [title, *(words.row(name, data[name]) for name in shown), words.row("next", command)]
+
+
+def _problem_lines(words: _Words, data: Mapping[str, Any], ended_at: str) -> list[str]:
+    summary = _plain(data["summary"], LONGEST_OWN)
+    since = [words.row("since", _time(data["since"]))] if data.get("since") else []
+    if ended_at:
+        # The summary is in the present tense, so it would be a misleading title.
+        title, was = words.title("resolved", about=_plain(data["problemId"])), data["summary"]
+        return [title, words.row("was", was, LONGEST_OWN), *since, words.row("finishedAt", _time(ended_at))]
+    runs = [RunRef.of(run).id for run in data.get("runs", ())]
+    held_up = {"jobs": data.get("jobs"), "schedules": data.get("schedules"), "runs": runs}
+    return [
+        words.title("reminder" if data.get("reminder") else "problem", about=summary),
+        # Chats get an invisible character after each backtick, which people would copy with a command.
+        words.row("next", data.get("advice", "").replace("`", '"'), LONGEST_OWN),
+        words.row("problem", data["problemId"]),
+        *since,
+        # Last, because chats cut long messages.
+        *(words.row(label, _listed(names), LONGEST_OWN) for label, names in held_up.items() if names),
+    ]
+
+
+def _listed(names: Sequence[str]) -> str:
+    """Return as many whole names as fit, and the number of the others."""
+    text = ", ".join(names)
+    if len(text) <= LONGEST_OWN:
+        return text
+    shown = text[: LONGEST_OWN - 10].split(", ")[:-1]
+    return f"{', '.join(shown)} + {len(names) - len(shown)}"
+
+
+def _time(stamp: str) -> str:
+    return f"{stamp[:10]} {stamp[11:19]} UTC"
+
+
+def _plain(value: object, most: int = LONGEST) -> str:
+    text = UNSAFE.sub(" ", str(value))
+    text = text if len(text) <= most else f"{text[:most]}…"
+    return text.replace("@", f"@{ZERO_WIDTH_SPACE}").replace("<", f"<{ZERO_WIDTH_SPACE}")

@@ -1,0 +1,113 @@
+"""Notifier: sends notifications, and tries again for a day if a receiver does not take them."""
+
+import json
+import logging
+import random
+import threading
+from collections.abc import Mapping
+from typing import Any, NamedTuple, Protocol
+
+from common.clock import Clock
+from common.domain.errors import DtsError
+from common.domain.phrases import decode_phrases, with_phrases
+from common.process.failpoints import failpoint
+from common.process.service import Service
+from common.store.tasks import TaskStore
+from stage5_ops.automation.notifications.delivery.webhooks import NotSent
+from stage5_ops.automation.notifications.store import NotificationStore
+from stage5_ops.automation.notifications.streaks import TEST
+
+log = logging.getLogger("dts.notifications")
+
+AT_ONCE = 8
+"""How many are sent at the same time."""
+HELD = 60.0
+"""After so many seconds, another task-manager sends what one has taken and not finished."""
+FIRST, FACTOR, LONGEST = 5.0, 3.0, 3600.0
+"""The wait after the first try, by how much it grows, and the longest one, in seconds."""
+REST = 0.5
+CLOSES_WITHIN = 3.0
+
+
+class Sender(Protocol):
+    """Sends one notification; see NotificationSender.send."""
+
+    def send(
+        self,
+        webhook_id: str,
+        url: str,
+        body: Mapping[str, Any],
+        headers: Mapping[str, str] | None = None,
+        default: int = 0,
+        *,
+        job: str = "",
+    ) -> str: ...
+
+
+class _Tried(NamedTuple):
+    state: str
+    why: str = ""
+    again: float = 0.0
+    """After how many seconds to try again."""
+    answer: str = ""
+
+
+def retry_delay(tries: int, asked: float = 0.0) -> float:
+    """Return how many seconds to wait after so many tries, if the receiver has asked for `asked`."""
+    return max(asked, min(LONGEST, FIRST * FACTOR ** min(tries - 1, 10)))
+
+
+class Notifier(Service):
+    """Sends what is due, each in a thread of its own, so that a slow receiver delays no other.
+
+    A notification that was sent when this process is killed is sent again, with the same webhook-id.
+    """
+
+    name = "notifier"
+
+    def __init__(self, store: TaskStore, courier: Sender, by: str, clock: Clock) -> None:
+        self._store, self._courier, self._by, self._clock = NotificationStore(store), courier, by, clock
+        self._threads: list[threading.Thread] = []
+
+    def step(self) -> float:
+        self._threads = [thread for thread in self._threads if thread.is_alive()]
+        free = AT_ONCE - len(self._threads)
+        taken = self._store.deliver(free, HELD, self._by) if free else []
+        for fields in taken:
+            thread = threading.Thread(target=self._send, args=[fields], name="notification", daemon=True)
+            self._threads.append(thread)
+            thread.start()
+        return REST
+
+    def close(self) -> None:
+        end = self._clock.monotonic() + CLOSES_WITHIN
+        for thread in self._threads:
+            thread.join(max(0.0, end - self._clock.monotonic()))
+
+    def _send(self, fields: Mapping[str, str]) -> None:
+        try:
+            state, why, again, answer = self._tried(fields)
+            failpoint("notification-sent")
+            # Only operators can send tests. Others must not use notifications to read what a server answers.
+            shown = answer if fields["event"] == TEST else ""
+            self._store.delivered(fields["id"], state, self._by, why, again, answer=shown)
+        except DtsError as error:
+            # It is due again after HELD seconds.
+            log.warning("notification %s was sent or has failed, but that could not be stored: %s", fields["id"], error)
+        except Exception:
+            log.exception("notification %s was not sent", fields.get("id"))
+
+    def _tried(self, fields: Mapping[str, str]) -> _Tried:
+        body, headers = json.loads(fields["body"]), json.loads(fields.get("headers", "{}"))
+        body = with_phrases(body, decode_phrases(fields.get("phrases")))
+        # Senders that were written for 0.3.0 take no job.
+        default, job = int(fields.get("default", 0)), {"job": fields["job"]} if "job" in fields else {}
+        try:
+            answer = self._courier.send(fields["id"], fields["url"], body, headers, default, **job)
+        except NotSent as error:
+            log.info("%s was not accepted: %s", fields["id"], error)
+            # Those that failed together don't come back together.
+            again = retry_delay(int(fields["tries"]), error.again_after) * random.uniform(1.0, 1.1)
+            final = error.final or fields["event"] == TEST
+            return _Tried("failed" if final else "waiting", str(error), again, error.answer)
+        return _Tried("sent", answer=answer)

@@ -1,0 +1,41 @@
+"""Notifications: what was sent, what could not be sent and why, and a form to test a receiver."""
+
+from flask import Response, request
+
+from common.domain.errors import Rejected
+from common.service.operations import role_of
+from stage4_api.api.routes import retry_once
+from stage5_ops.automation.notifications.operations import StoreNotifications, receiver_for_test
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+
+SHOWN = 50
+
+
+def list_notifications(visit: PageRequest) -> Response:
+    """Show notifications, newest first."""
+    service = StoreNotifications.on(visit.context.service)
+    found, cursor = service.notifications(SHOWN, request.args.get("cursor", "")[:100])
+    return visit.page("notifications.html", live=True, notifications=found, cursor=cursor)
+
+
+def send_test(visit: PageRequest) -> Response:
+    """Send a test. The list shows how it ended."""
+    notification_id, url = visit.context.ids.new(), request.form.get("url", "").strip()
+    service = StoreNotifications.on(visit.context.service)
+    try:
+        if headers := receiver_for_test(url, request.form.get("header", "").strip()).get("headers"):
+            retry_once(lambda: service.test_receiver(notification_id, url, headers, visit.by))
+        else:
+            # Task-managers of 0.2.0 have only this method.
+            retry_once(lambda: service.test_notification(notification_id, url, visit.by))
+    except (Rejected, ValueError) as error:
+        return visit.then("/notifications", FlashMessage("notifications.wrong", "note", {"why": str(error)}))
+    return visit.then("/notifications", FlashMessage("notifications.tested"))
+
+
+PAGES = [
+    PageRoute(
+        "GET", "/notifications", role_of(StoreNotifications.notifications), list_notifications, menu="notifications"
+    ),
+    PageRoute("POST", "/notifications/test", role_of(StoreNotifications.test_receiver), send_test),
+]

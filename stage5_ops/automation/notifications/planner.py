@@ -1,0 +1,251 @@
+"""NotificationPlanner: decides which ended tasks, workflows and missed runs somebody is notified of."""
+
+import json
+import logging
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any
+
+from common.domain.errors import CorruptTask, InvalidSchedule
+from common.domain.ids import IdGenerator
+from common.domain.notify import Notify, NotifyValue, secret_of
+from common.domain.stage5.run_warnings import Warnings, task_warnings
+from common.domain.status import Answer, Status
+from common.domain.timestamps import to_seconds
+from common.domain.workflows.dependencies import workflow_status
+from common.domain.workflows.expansion import name_of
+from common.process.service import Service
+from common.store.clock import SMALL_STEP
+from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
+from dts_client.status import warning_documents
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
+from stage5_ops.automation.notifications.store import (
+    TRIED_FOR,
+    FailureCounter,
+    NotificationStore,
+    Outcome,
+    notification,
+)
+from stage5_ops.automation.notifications.streaks import FailureStreak, update_streak, webhook_body
+from stage5_ops.automation.notifications.warning_rows import WARNED, receiver_mark, update_row, warning_receivers
+from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.runs import Kind, RunRef
+
+log = logging.getLogger("dts.notifications")
+
+BATCH_SIZE = 100
+REST = 0.5
+"""Seconds between two looks at the store."""
+RUN = re.compile(r"(.+)\.(\d{8}T\d{6}Z)(?:\.run)?(\..+)?")
+"""The id of a schedule's run, or of a task of such a workflow."""
+FIELD, NOTICED = "failing", "noticed"
+"""Fields of hashes: failures in a row, and the end of a workflow that was noticed last."""
+LAST = 100
+"""How many entries of a schedule's history are searched for a missed time."""
+PAYLOAD_FIELDS = ("taskId", "name", "workflow", "status", "attempt", "agent", "reason", "exitCode", "error")
+
+
+@dataclass(frozen=True, slots=True)
+class EndEvent:
+    """The end of a task or a workflow, and who is notified of it."""
+
+    kind: Kind
+    run: str
+    """The id of the task or workflow."""
+    status: Status
+    receivers: Sequence[Notify]
+    data: Mapping[str, Any]
+    marks: Sequence[FailureCounter] = ()
+    """Keeps an end from counting twice: each task of a workflow leaves a note."""
+    warnings: Warnings = ()
+    job: str = ""
+
+    @property
+    def ref(self) -> RunRef:
+        return RunRef(self.kind, self.run)
+
+
+class NotificationPlanner(Service):
+    """Reads the notes that ended tasks leave, oldest first. Several may run: each note counts once."""
+
+    name = "notices"
+
+    def __init__(
+        self, store: TaskStore, by: str, ids: IdGenerator, default: Notify | Sequence[Notify] | None = None
+    ) -> None:
+        """`default` is for what has no `notify`."""
+        self._store, self._by, self._ids = store, by, ids
+        self._notifications = NotificationStore(store)
+        self._defaults = [default] if isinstance(default, Notify) else list(default or ())
+
+    def step(self) -> float:
+        notes = self._notifications.notable(BATCH_SIZE)
+        for note in notes:
+            if self._notifications.notice(note, self._outcome(note), self._by) is not Answer.OK:
+                # Another task-manager is faster. Its decisions change what follows.
+                return REST
+        return 0 if len(notes) == BATCH_SIZE else REST
+
+    def _outcome(self, note: str) -> Outcome:
+        try:
+            payload = json.loads(note)
+            if "event" in payload:
+                return self._reported(payload)
+            return self._missed(payload) if "schedule" in payload else self._ended(payload)
+        except (ValueError, KeyError, TypeError, CorruptTask, InvalidSchedule) as error:
+            # Somebody has changed the data. Without this note, the others can be read.
+            log.warning("a notification is not sent, because its data is invalid: %s", error)
+            return Outcome()
+
+    def _ended(self, payload: Mapping[str, Any]) -> Outcome:
+        counts: list[FailureCounter] = []
+        notifications: dict[str, Mapping[str, str]] = {}
+        for end in self._ends(payload):
+            first, schedule = self._count_of(end)
+            marks, warned = self._warned(end)
+            counts += [*end.marks, *marks]
+            for number, receiver in enumerate(end.receivers):
+                # Each receiver has its own count, because each has its own `after`.
+                where = first._replace(field=f"{first.field}:{number}") if number else first
+                before = FailureStreak.parse(self._notifications.counted(where))
+                row, event = update_streak(before, end.status, receiver)
+                counts.append(where._replace(value=str(row)))
+                for name in filter(None, (event, "warning" if receiver in warned else "")):
+                    failures = row.failures or before.failures
+                    data = {**end.data, "schedule": schedule, "failures": failures, "finishedAt": payload["at"]}
+                    data["warnings"] = warning_documents(end.warnings) or None
+                    body = webhook_body(end.kind, name, payload["at"], data)
+                    job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
+                    notifications |= self._notification(receiver, end.run, body, job)
+        return Outcome(counts, notifications)
+
+    def _warned(self, end: EndEvent) -> tuple[list[FailureCounter], list[Notify]]:
+        """Return what to store about the warnings of a run, and who gets them."""
+        keys, marks, new = self._store.keys, [], bool(end.warnings)
+        counter, schedule = self._count_of(end)
+        workflow_id = end.data.get("workflow")
+        if end.status is not Status.CANCELLED and (schedule or (end.job and not workflow_id)):
+            owner = keys.schedule(schedule) if schedule else JobKeys(keys).job(end.job)
+            where = FailureCounter(owner, counter.field.replace(FIELD, WARNED, 1))
+            row, new = update_row(self._notifications.counted(where), end.warnings)
+            marks.append(where._replace(value=row))
+        receivers = warning_receivers(end.receivers) if new else []
+        if receivers and workflow_id and (stored := self._store.workflows([workflow_id])[0]):
+            # The receivers of the workflow get one message at its end, and the others one from its first such task.
+            later = {receiver.url for receiver in warning_receivers(self._of_workflow(stored))}
+            receivers = [one for one in receivers if one.url not in later and receiver_mark(one) not in stored.fields]
+            marks += [FailureCounter(keys.workflow(workflow_id), receiver_mark(one), "1") for one in receivers]
+        return marks, receivers
+
+    def _missed(self, payload: Mapping[str, Any]) -> Outcome:
+        """Return what follows from times of a schedule at which nothing could run."""
+        schedule_id = payload["schedule"]
+        (stored,) = self._store.schedules([schedule_id])
+        if stored is None:
+            return Outcome()
+        schedule = stored.schedule
+        own = schedule.notify or (schedule.task or schedule.workflow or schedule).notify or self._of_job(schedule.job)
+        receivers = [one for one in parse_receivers(own) or self._defaults if "missed" in one.on]
+        if receivers and not own and self._follows_jump(payload["at"]):
+            # The problem clock-jumped is one message for all schedules.
+            receivers = [one for one in receivers if "problem" not in one.on]
+        if not receivers:
+            return Outcome()
+        noted = {"at": payload["at"], "outcome": "missed"}
+        history = self._store.schedule_history(schedule_id, LAST)
+        last: Mapping[str, Any] = next((one for one in reversed(history) if noted.items() <= one.items()), {})
+        data = {"scheduleId": schedule_id, "count": payload["count"]}
+        data |= {name: last.get(name) for name in ("time", "until", "reason")}
+        body = webhook_body("schedule", "missed", payload["at"], data)
+        each = (self._notification(receiver, schedule_id, body, schedule.job or "") for receiver in receivers)
+        return Outcome((), {name: fields for one in each for name, fields in one.items()})
+
+    def _follows_jump(self, at: str) -> bool:
+        """Return whether the store's clock jumped ahead at this timestamp."""
+        self._store.retention_time()  # It notices a long jump that no process has seen yet.
+        jump = self._store.last_clock_jump()
+        return jump is not None and jump.kind != "back" and abs(to_seconds(at) - jump.after) <= SMALL_STEP
+
+    def _reported(self, payload: Mapping[str, Any]) -> Outcome:
+        """Return what follows from an event that is not an end (stage5_ops.automation.notifications.audience)."""
+        subject, event = find_subject(self._store, payload), payload["event"]
+        body = webhook_body(subject.kind, event, payload["at"], {**subject.data, **(payload.get("data") or {})})
+        receivers = subject.receivers(event, self._defaults)
+        each = (self._notification(one, subject.id, body, subject.job_of(one)) for one in receivers)
+        return Outcome((), {name: fields for one in each for name, fields in one.items()})
+
+    def _of_job(self, job_id: str | None) -> NotifyValue | None:
+        """Return the `notify` of a job's task or workflow; None if the job is missing or damaged."""
+        with suppress(InvalidJob):
+            stored = JobStore(self._store).get(job_id) if job_id else None
+            if runs := stored and (stored.job.task or stored.job.workflow):
+                return runs.notify
+        return None
+
+    def _notification(
+        self, notify: Notify, about: str, body: Mapping[str, Any], job: str
+    ) -> dict[str, Mapping[str, str]]:
+        if self._store.now() - to_seconds(body["timestamp"]) > TRIED_FOR:
+            # No task-manager ran for a long time, or this was an earlier stage until now.
+            log.warning("the notification about %s is not sent, because it is more than a day late", about)
+            return {}
+        of_job = {"job": job} if job and secret_of(notify.url) else {}
+        for number, default in enumerate(self._defaults):
+            if notify is default:
+                # A default is read again when it is sent: it may be a secret, and is stored nowhere.
+                return {self._ids.new(): {**notification("", about, body, default=number), **of_job}}
+        return {self._ids.new(): {**notification(notify.url, about, body, notify.headers), **of_job}}
+
+    def _ends(self, payload: Mapping[str, Any]) -> Iterator[EndEvent]:
+        """Yield what has ended with this task: the task itself, and perhaps its workflow."""
+        status = Status(payload["status"])
+        receivers = parse_receivers(json.loads(payload.get("notify") or "null"))
+        if not receivers and payload.get("notifies") == "default":
+            receivers = self._defaults
+        if receivers:
+            numbers = {name: int(payload[name]) for name in ("attempt", "exitCode") if payload.get(name)}
+            data = {name: payload.get(name) for name in PAYLOAD_FIELDS} | numbers
+            warnings = (*self._left_out(payload), *task_warnings(payload)) if status is Status.SUCCESS else ()
+            yield EndEvent("task", payload["taskId"], status, receivers, data, (), warnings, payload.get("job", ""))
+        if payload.get("notifies") == "workflow":
+            yield from self._workflow(payload["workflow"])
+
+    def _left_out(self, payload: Mapping[str, Any]) -> Warnings:
+        """Return the machines that were left out, for the own receivers of a task with `onEach`."""
+        stored = self._store.workflows([payload["workflow"]])[0] if payload.get("workflow") else None
+        if stored and name_of(payload["taskId"], stored.workflow_id).rpartition(".")[0] in stored.each:
+            return stored.warnings(())
+        return ()
+
+    def _of_workflow(self, stored: StoredWorkflow) -> list[Notify]:
+        return parse_receivers(json.loads(stored.fields.get("spec", "{}")).get("notify")) or self._defaults
+
+    def _workflow(self, workflow_id: str) -> Iterator[EndEvent]:
+        """Yield the end of a workflow, if all its tasks have ended and nobody has noticed that so far."""
+        (stored,) = self._store.workflows([workflow_id])
+        if stored is None:
+            return
+        receivers = self._of_workflow(stored)
+        tasks = self._store.members(stored)
+        status = workflow_status(tasks)
+        ended = max((task.finished_at for task in tasks), default="")
+        if not receivers or not status.final or stored.fields.get(NOTICED) == ended:
+            return
+        failed = [task.name for task in tasks if task.status is Status.FAILED]
+        data = {"workflowId": workflow_id, "status": status, "error": f"failed: {', '.join(failed[:10])}"}
+        marks = [FailureCounter(self._store.keys.workflow(workflow_id), NOTICED, ended)]
+        warnings, job = stored.warnings(tasks) if status is Status.SUCCESS else (), stored.fields.get("job", "")
+        shown = data if failed else data | {"error": None}
+        yield EndEvent("workflow", workflow_id, status, receivers, shown, marks, warnings, job)
+
+    def _count_of(self, end: EndEvent) -> tuple[FailureCounter, str]:
+        """Return where its failures in a row are counted, and its schedule: the runs of a schedule count together."""
+        keys = self._store.keys
+        if (run := RUN.fullmatch(end.run)) and self._store.schedules([run[1]])[0]:
+            return FailureCounter(keys.schedule(run[1]), f"{FIELD}{run[3] or ''}"), run[1]
+        return FailureCounter(end.ref.key(keys), FIELD), ""

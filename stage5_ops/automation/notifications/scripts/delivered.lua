@@ -1,0 +1,27 @@
+-- delivered: stores how a try to send a notification ended.
+-- KEYS  8 notifications:due  9 the notification  10 notifications:due:0.3  11 notifications:due:0.6
+-- ARGV  3 id  4 'sent', 'failed', or 'waiting' for another try  5 after how many ms that follows  6 what went wrong, or ''
+--       7 for how many ms it is tried; if the next try would come later, it has failed  8 the receiver's answer, or ''
+-- Returns OK; SAME: another sender has sent it, or it has expired
+local state, created, needs = unpack(fields(KEYS[9], 'state', 'createdAt', 'needs'), 1, 3)
+local due = needs == '0.6' and KEYS[11] or needs and KEYS[10] or KEYS[8]
+if state ~= 'waiting' then
+  redis.call('ZREM', due, ARGV[3])
+  return 'SAME'
+end
+state = ARGV[4]
+if state == 'waiting' and now + ARGV[5] > (instant(created or '') or now) + ARGV[7] then
+  state = 'failed'
+end
+redis.call('HSET', KEYS[9], 'state', state, 'triedAt', stamp, 'error', ARGV[6])
+if ARGV[8] ~= '' then
+  redis.call('HSET', KEYS[9], 'answer', ARGV[8])
+end
+if state == 'waiting' then
+  redis.call('HSET', KEYS[9], 'nextAt', iso(now + ARGV[5]))
+  redis.call('ZADD', due, now + ARGV[5], ARGV[3])
+else
+  redis.call('HDEL', KEYS[9], 'nextAt', 'headers')
+  redis.call('ZREM', due, ARGV[3])
+end
+return 'OK'

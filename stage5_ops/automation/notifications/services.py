@@ -1,0 +1,44 @@
+"""The background services of notifications, which every task-manager runs."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from common.process.service import Service
+from common.startup.resources import Resources
+from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.vault import Vault
+from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
+from stage5_ops.automation.notifications.notifier import REST, Notifier
+from stage5_ops.automation.notifications.planner import NotificationPlanner
+from stage5_ops.automation.notifications.store import NotificationStore
+
+
+def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
+    """Return the services that decide on notifications, and send them. Raises BadSetting."""
+    reveal = partial(Vault(store).receivers, by=resources.member)
+    sender = NotificationSender(resources.settings, resources.clock, reveal=reveal)
+    planner = NotificationPlanner(store, resources.member, resources.ids, default_receivers(resources.settings))
+    notifier = Notifier(store, sender, resources.member, resources.clock)
+    return [Notifications(NotificationStore(store), planner, notifier)]
+
+
+class Notifications(Service):
+    """Runs the planner and then the notifier, if one command shows that either may have work."""
+
+    name = "notifications"
+
+    def __init__(self, store: NotificationStore, planner: NotificationPlanner, notifier: Notifier) -> None:
+        self._store, self._planner, self._notifier = store, planner, notifier
+
+    def step(self) -> float:
+        if not self._store.any_work():
+            return REST
+        try:
+            rest = self._planner.step()
+        finally:
+            # Also if a note stops the planner.
+            more = self._notifier.step()
+        return min(rest, more)
+
+    def close(self) -> None:
+        self._notifier.close()

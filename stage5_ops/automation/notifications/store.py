@@ -1,0 +1,123 @@
+"""Stores notifications: what is noted about ended tasks, and the messages that follow from it."""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from common.domain.notify import SINCE_0_6, needs_0_3
+from common.domain.phrases import encode_phrases, phrases_in
+from common.domain.status import Answer
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.store.writing import milliseconds
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.notifications.keys import NotificationKeys
+
+RETENTION = 7 * 86_400.0
+"""How many seconds a notification is kept."""
+TRIED_FOR = 86_400.0
+"""For how many seconds sending it is tried."""
+
+
+class FailureCounter(NamedTuple):
+    """Where failures in a row are counted: a field of the hash of a task, a workflow or a schedule."""
+
+    owner: str
+    field: str
+    value: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """What follows from a note: changed counts, and new notifications by their ids."""
+
+    counts: Sequence[FailureCounter] = ()
+    notifications: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+
+
+def notification(
+    url: str, about: str, body: Mapping[str, Any], headers: Mapping[str, str] | None = None, default: int = 0
+) -> Mapping[str, str]:
+    """Return the fields of a new notification. Without a URL it goes to the default receiver with this index."""
+    fields = {"url": url, "event": body["type"], "about": about, "body": json.dumps(body, ensure_ascii=False)}
+    added = ({"headers": json.dumps(headers)} if headers else {}) | ({"default": str(default)} if default else {})
+    event = body["type"].partition(".")[2]
+    if event in (*SINCE_0_6, "rejected") or body.get("data", {}).get("warnings"):
+        return fields | added | {"needs": "0.6", "phrases": encode_phrases(phrases_in(body))}
+    new = added or needs_0_3({"url": url, "on": [event]})
+    return fields | added | ({"needs": "0.3"} if new else {})
+
+
+class NotificationStore:
+    """Notifications in the Redis of `store`. Thread-safe; raises Unavailable and Unanswered. Repeating is safe."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._redis, self._notes, self._keys = store.redis, store.keys.notable, NotificationKeys(store.keys)
+        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+        self._due_by_version = [self._keys.notifications_due_0_3, self._keys.notifications_due_0_6]
+
+    def any_work(self) -> bool:
+        """Return whether there are notes, or notifications that are not sent yet."""
+        with redis_errors():
+            return bool(self._redis.exists(self._notes, self._keys.notifications_due, *self._due_by_version))
+
+    def notable(self, limit: int) -> list[str]:
+        """Return the oldest notes on which nobody has decided, as JSON."""
+        with redis_errors():
+            return [str(note) for note in self._redis.lrange(self._notes, 0, limit - 1)]
+
+    def counted(self, count: FailureCounter) -> str | None:
+        """Return the value of a count."""
+        with redis_errors():
+            found = self._redis.hget(count.owner, count.field)
+        return None if found is None else str(found)
+
+    def job_of(self, key: str) -> str:
+        """Return the id of the job in the hash of a task or workflow; '' if it is not the run of a job."""
+        with redis_errors():
+            return str(self._redis.hget(key, "job") or "")
+
+    def notice(self, note: str, outcome: Outcome, by: str) -> Answer:
+        """Remove the oldest note and store what follows from it. SAME if somebody else did. '' is no note."""
+        keys = [self._notes, self._keys.notifications_due, self._keys.notifications, self._keys.notification_prefix]
+        keys += self._due_by_version
+        args: list[Any] = [note, milliseconds(RETENTION), len(outcome.counts)]
+        args += [part for count in outcome.counts for part in count]
+        for notification_id, fields in outcome.notifications.items():
+            args += [notification_id, 2 * len(fields), *(part for pair in fields.items() for part in pair)]
+        return Answer(self._scripts.call("create_notifications", by, keys, args))
+
+    def deliver(self, limit: int, seconds: float, by: str) -> list[dict[str, str]]:
+        """Take notifications that are due. They are due again after so many seconds, unless `delivered` is called."""
+        keys = [self._keys.notifications_due, self._keys.notification_prefix, *self._due_by_version]
+        taken = self._scripts.call("deliver", by, keys, [limit, milliseconds(seconds)])
+        return [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in taken]
+
+    def delivered(
+        self, notification_id: str, state: str, by: str, why: str = "", again: float = 0.0, *, answer: str = ""
+    ) -> Answer:
+        """Store how a try ended: `sent`, `failed`, or `waiting` for another one after so many seconds."""
+        keys = [self._keys.notifications_due, self._keys.notification(notification_id)]
+        keys += self._due_by_version
+        args: list[Any] = [notification_id, state, milliseconds(again), why[:500], milliseconds(TRIED_FOR), answer]
+        return Answer(self._scripts.call("delivered", by, keys, args))
+
+    def notifications(self, limit: int, before: str = "") -> list[dict[str, str]]:
+        """Return the newest notifications, or those before the one with this id."""
+        with redis_errors():
+            first = 0
+            if before:
+                rank: Any = self._redis.zrevrank(self._keys.notifications, before)
+                first = 0 if rank is None else rank + 1
+            ids = self._redis.zrange(self._keys.notifications, first, first + limit - 1, desc=True)
+            with self._redis.pipeline(transaction=False) as pipe:
+                for one in ids:
+                    pipe.hgetall(self._keys.notification(str(one)))
+                return [dict(fields) for fields in pipe.execute() if fields]
+
+    def notification(self, notification_id: str) -> dict[str, str]:
+        """Return a notification; empty if it does not exist."""
+        with redis_errors():
+            found: dict[Any, Any] = self._redis.hgetall(self._keys.notification(notification_id))
+        return found

@@ -1,0 +1,71 @@
+"""A request to a hook, as a task-api passes it to a task-manager. It has no secret. Internal."""
+
+import hashlib
+import hmac
+from base64 import b64decode, b64encode
+from dataclasses import asdict, dataclass, field
+from typing import Any, Self
+
+from dts_client.webhooks import STANDARD
+
+LARGEST = 1_048_576
+"""The largest body, in bytes."""
+MAX_HEADER = 2000
+UNSIGNED, HMAC = "", "hmac"
+PING = "ping"
+NO_TLS = "no TLS"
+
+
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """What a sender has sent. Nothing in it is checked yet."""
+
+    sender: str
+    """Like GITHUB, by the header with its signature or token; UNSIGNED without one."""
+    body: bytes = field(repr=False)
+    signature: str = field(default="", repr=False)
+    delivery_id: str = ""
+    """The sender's id. Only Standard Webhooks sign it."""
+    timestamp: str = ""
+    event: str = ""
+    """From a header, which is not signed. Some senders name the event in the body instead."""
+    exposed: bool = False
+    """Whether a token came without TLS."""
+    key: str = ""
+    """The Idempotency-Key beside a token. It is not signed, but whoever can change it also has the token."""
+    second_proof: str = field(default="", repr=False)
+    """The proof of GitLab's secret token, or NO_TLS, if that came beside the signature of its signing token."""
+    suspends: bool = False
+    """Whether the sender suspends a hook after a few errors, as GitLab does."""
+
+    def digest(self) -> str:
+        """Return what makes two deliveries the same. It depends on no header that could be changed unnoticed."""
+        content = b"id:" + self.delivery_id.encode() if self.sender == STANDARD else b"body:" + self.body
+        return digest_of(content)
+
+    def document(self) -> dict[str, Any]:
+        """Return it as JSON values, for RPC."""
+        fields = asdict(self) | {"body": b64encode(self.body).decode()}
+        # Task-managers of 0.5.0 refuse new fields. They read `event` only for GitHub, which has none of these.
+        lines = [self.event, fields.pop("key"), fields.pop("second_proof"), "1" if fields.pop("suspends") else ""]
+        return fields | {"event": "\n".join(lines).rstrip("\n")}
+
+    @classmethod
+    def of(cls, document: dict[str, Any]) -> Self:
+        """The reverse of `document`."""
+        event, key, proof, suspends = [*str(document["event"]).split("\n"), "", "", ""][:4]
+        fields = document | {"body": b64decode(document["body"]), "event": event}
+        return cls(**fields, key=key, second_proof=proof, suspends=bool(suspends))
+
+
+def digest_of(content: bytes) -> str:
+    """Return a hash for the name of a key."""
+    return hashlib.sha256(content).hexdigest()[:32]
+
+
+def token_proof(token: bytes, body: bytes) -> str:
+    """Sign a body with a sender's token.
+
+    The token is the secret itself. A task-api passes on only this, which is of no use for another body.
+    """
+    return hmac.digest(hashlib.sha256(b"dts gitlab token\0" + token).digest(), body, "sha256").hex()

@@ -1,0 +1,103 @@
+"""Webhooks in the REST API: receive a delivery, and list the last ones. Internal."""
+
+import threading
+from typing import cast
+
+import flask
+from pydantic import BaseModel, ConfigDict
+
+from common.domain.errors import Unavailable
+from dts_client.webhooks import PATH
+from stage4_api.api import problems
+from stage4_api.api.operation_routes import plain_route
+from stage4_api.api.problems import Problem
+from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
+from stage5_ops.access.secrets.transport import is_confidential
+from stage5_ops.automation.jobs.api_models import IDS
+from stage5_ops.automation.webhooks.delivery import LARGEST
+from stage5_ops.automation.webhooks.documents import INVALID_PARAMS, HookAnswer, HookDeliveries, HookRefusal
+from stage5_ops.automation.webhooks.operations import StoreHooks
+from stage5_ops.automation.webhooks.senders import read_delivery
+
+AT_ONCE, WAIT_FOR_TURN = 8, 5.0
+"""How many deliveries a process passes on at once, and how many seconds others wait. Strangers can occupy no more."""
+REFUSAL_TAKES = 0.1
+"""Seconds. Checking a signature takes longer than finding no job, which would tell a stranger that the job exists."""
+_NOT_NOW = "the server can't handle deliveries now. Deliver it again; that never starts a second run"
+_turns = threading.BoundedSemaphore(AT_ONCE)
+
+
+class HookBody(BaseModel):
+    """What the sender sends: JSON, or a form with JSON in `payload`. The signature is checked on its bytes."""
+
+    model_config = ConfigDict(extra="allow")
+
+
+def deliver_hook(context: Context, request: Request) -> Reply:
+    """Start a job by a webhook. It needs no token of the API, but the sender's signature or token,
+    with the secret that the job's `hook` names. A repeated delivery starts nothing.
+    """
+    confidential = is_confidential(flask.request.environ)
+    delivery = read_delivery(request.headers.get, request.body, confidential=confidential)
+    if not _turns.acquire(timeout=WAIT_FOR_TURN):
+        raise Problem(problems.UNAVAILABLE, _NOT_NOW)
+    begun, hooks, arrival_id = context.clock.monotonic(), StoreHooks.on(context.service), context.ids.new()
+    try:
+        answer = retry_once(lambda: hooks.deliver_hook(request.path["jobId"], delivery, request.by, arrival_id))
+    except Unavailable as error:
+        # The error's own text has addresses of the system, which are not for strangers.
+        kind = problems.UNANSWERED if error.may_have_happened else problems.UNAVAILABLE
+        raise Problem(kind, _NOT_NOW) from error
+    finally:
+        _turns.release()
+    if answer["outcome"] == "refused":
+        context.clock.wait(context.stopping, max(0.0, begun + REFUSAL_TAKES - context.clock.monotonic()))
+        raise Problem(problems.BAD_SIGNATURE, answer["reason"])
+    if answer["outcome"] == "failed":
+        failure = cast(HookRefusal, answer)
+        if delivery.suspends and failure["code"] == INVALID_PARAMS:
+            return Reply({"outcome": "failed", "reason": failure["reason"]}, 200)
+        raise Problem(problems.KINDS[failure["code"]], failure["reason"])
+    return Reply(answer, 201 if answer["outcome"] == "started" else 200)
+
+
+ROUTES = [
+    Route(
+        method="POST",
+        path=f"{PATH}/{{jobId}}",
+        role=None,
+        handler=deliver_hook,
+        answers={
+            201: ResponseSpec("The run is stored.", HookAnswer),
+            200: ResponseSpec(
+                "Nothing is started: a ping, filtered, repeated, or an invalid value from GitLab.", HookAnswer
+            ),
+        },
+        body=Body(HookBody, bytes, LARGEST, raw=True),
+        headers={
+            "X-Hub-Signature-256": "GitHub: sha256= and the HMAC of the body",
+            "X-GitHub-Event": "GitHub: the event, like push",
+            "X-Gitlab-Token": "GitLab: the secret; only over TLS",
+            "Idempotency-Key": "GitLab, or the secret as a bearer token: tells deliveries with the same body apart",
+            "X-Hub-Signature": "Bitbucket: sha256= and the HMAC of the body",
+            "X-Gitee-Token": "Gitee: the secret, or its signature of X-Gitee-Timestamp; only over TLS",
+            "webhook-signature": "Standard Webhooks: v1, and the HMAC of id, timestamp and body",
+            "webhook-id": "Standard Webhooks: the same for all copies of a delivery",
+            "webhook-timestamp": "Standard Webhooks: seconds since 1970, at most five minutes away",
+        },
+        problems=(
+            *(problems.BAD_SIGNATURE, problems.INVALID_PARAMS, problems.INVALID_JOB, problems.QUEUE_FULL),
+            *(problems.NOT_FOUND, problems.UNAVAILABLE, problems.UNANSWERED),
+        ),
+        ids=IDS,
+        tag="jobs",
+    ),
+    plain_route(
+        StoreHooks.hook_deliveries,
+        ResponseSpec("Its last deliveries.", HookDeliveries),
+        named="listHookDeliveries",
+        problems=(problems.NOT_FOUND, problems.INVALID_JOB),
+        ids=IDS,
+        tag="jobs",
+    ),
+]

@@ -1,0 +1,100 @@
+"""Checks that a delivery comes from somebody who has the secret. Only task-managers have its value. Internal."""
+
+import hmac
+import re
+from base64 import b64encode
+from dataclasses import replace
+from urllib.parse import quote_plus
+
+from common.domain.errors import Rejected
+from common.domain.phrases import phrase
+from dts_client.webhooks import BITBUCKET, GITEE, GITHUB, GITLAB, STANDARD, TOKEN, github_signature, standard_signature
+from stage5_ops.automation.webhooks.delivery import HMAC, NO_TLS, Delivery, token_proof
+
+TOLERANCE = 300
+"""By how many seconds the timestamp of Standard Webhooks may differ from now."""
+GITEE_TOLERANCE = 3600
+"""The same for Gitee's signature, as its manual has it."""
+_SIGN_THE_BODY, _SEND_A_TOKEN = (GITHUB, BITBUCKET, HMAC), (GITLAB, GITEE, TOKEN)
+
+
+def why_incomplete(delivery: Delivery) -> str:
+    """Return why no secret could make this delivery valid, or ''. It depends on no job, so anybody may learn it."""
+    if delivery.sender not in (*_SIGN_THE_BODY, *_SEND_A_TOKEN, STANDARD):
+        english = (
+            "it has no signature or token that dts can check. If the secret is entered at the sender, dts does not "
+            "know this sender: let it send `Authorization: Bearer SECRET`. `dts docs webhooks` lists the known senders"
+        )
+        return phrase("hook.unsigned", english)
+    if delivery.exposed:
+        english = (
+            "its token is as good as the secret, and a connection on its way had no TLS. "
+            "Use an https:// address, and change the secret"
+        )
+        return phrase("hook.exposed", english)
+    # Dots separate id, timestamp and body in what is signed. With one in the id, they could be split in another way.
+    if delivery.sender == STANDARD and not (
+        re.fullmatch(r"[!-\-/-~]+", delivery.delivery_id) and re.fullmatch("[0-9]{1,12}", delivery.timestamp)
+    ):
+        english = "webhook-signature needs the headers webhook-id, without dots, and webhook-timestamp, in seconds"
+        return phrase("hook.headers", english)
+    return ""
+
+
+def verified(delivery: Delivery, name: str, secret: str) -> Delivery | str:
+    """Return why a complete delivery is not signed with the secret `name`; or the delivery, as far as it is proved.
+
+    That has a `timestamp` only if it is signed, and a `key` only if the sender has shown the secret itself.
+    """
+    why = _why_not_signed(delivery, name, secret)
+    if not why:
+        return replace(delivery, key="") if delivery.sender == STANDARD else replace(delivery, timestamp="")
+    if proof := delivery.second_proof:
+        second = replace(delivery, sender=GITLAB, signature=proof, second_proof="", exposed=proof == NO_TLS)
+        return why_incomplete(second) or verified(second, name, secret)
+    if delivery.sender == GITEE and re.fullmatch("[0-9]{1,15}", delivery.timestamp):
+        signed = f"{delivery.timestamp}\n{secret}".encode()
+        token = b64encode(hmac.digest(secret.encode(), signed, "sha256")).decode()
+        # Gitee's manual has it escaped for a URL, but its header does not.
+        if not all(_why_not_signed(delivery, name, form) for form in (token, quote_plus(token))):
+            return delivery
+    return why
+
+
+def _why_not_signed(delivery: Delivery, name: str, secret: str) -> str:
+    """Compares in constant time."""
+    given = [delivery.signature]
+    if delivery.sender in _SEND_A_TOKEN:
+        expected = token_proof(secret.encode(), delivery.body)
+    elif delivery.sender in _SIGN_THE_BODY:
+        expected = github_signature(secret, delivery.body)
+    else:
+        try:
+            expected = standard_signature(secret, delivery.delivery_id, delivery.timestamp, delivery.body)
+        except Rejected:
+            english = (
+                "Standard Webhooks need a secret like whsec_ and Base64, but {0} has another form. Store the sender's"
+            )
+            return phrase("hook.not-whsec", english, name)
+        # While a sender changes its secret, it signs with the old and the new one.
+        given = delivery.signature.split()
+    if any(hmac.compare_digest(one.encode(errors="replace"), expected.encode()) for one in given):
+        return ""
+    if delivery.sender in _SEND_A_TOKEN:
+        return phrase("hook.wrong-token", "the token is not the secret {}. Enter the same value at both ends", name)
+    english = (
+        "the signature does not match the secret {}. Enter the same value at both ends, "
+        "and let no proxy change the body"
+    )
+    return phrase("hook.wrong-signature", english, name)
+
+
+def why_not_now(delivery: Delivery, now: float) -> str:
+    """Return why the timestamp of a verified delivery is refused, or ''."""
+    per_second, allowed = (1000, GITEE_TOLERANCE) if delivery.sender == GITEE else (1, TOLERANCE)
+    if not delivery.timestamp or (apart := abs(int(now) - int(delivery.timestamp) // per_second)) <= allowed:
+        return ""
+    english = (
+        "its timestamp is {} s away from the server's time, and {} s are allowed. Check the clocks, and sign it again"
+    )
+    return phrase("hook.timestamp", english, apart, allowed)

@@ -1,0 +1,1 @@
+"""What several groups of stage 5 share. It imports none of them."""

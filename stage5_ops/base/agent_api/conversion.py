@@ -1,0 +1,206 @@
+"""Converts between the models of the agents' protocol and the domain's types, for both sides. Internal.
+
+What an agent converts always fits the protocol's limits, so that the server never refuses a result for its form.
+"""
+
+from base64 import b64decode
+from collections.abc import Iterable, Mapping
+from itertools import islice
+from typing import Any
+
+from pydantic.alias_generators import to_camel
+
+from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, encode_log
+from common.domain.messages import Heartbeat
+from common.domain.output import as_text
+from common.domain.result import Reason, Result, TerminationProof
+from common.domain.stage5.run_warnings import LONGEST
+from common.domain.stage5.trust import TRUSTED, UNTRUSTED
+from common.domain.status import Status
+from common.domain.task import Task, TaskSpec
+from common.domain.text import UNSAFE
+from common.domain.tracing import remember_trace, trace_id_of
+from dts_client.status import RunWarning
+from stage5_ops.base.agent_api.protocol import (
+    MAX_DISK,
+    MAX_HELD,
+    MAX_SLOTS,
+    MAX_TEXT,
+    AttemptId,
+    Beat,
+    Chunk,
+    End,
+    EndWarning,
+    Log,
+    Proof,
+)
+
+FOR_THE_SERVER = frozenset({
+    "notify", "limits", "labels", "strategy", "tags", "priority", "when", "start_at", "delay", "start_by",
+    "start_within", "retry_delay", "max_retry_delay", "backoff", "late_after", "max_lost",
+})  # fmt: skip
+"""The fields of a task that agents don't get."""
+_SPEC = {to_camel(name): name for name in TaskSpec.model_fields if name not in FOR_THE_SERVER}
+_USUAL = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}
+_STATE = {
+    to_camel(name): name
+    for name in ("failures", "lost", "workflow", "traceparent", "tracestate", "created_at", "due_at", "started_at")
+}
+
+
+def task_to_wire(task: Task) -> dict[str, Any]:
+    """Return what an agent needs to run a task, with the names of the REST API."""
+    spec = task.spec.__dict__
+    return {
+        "taskId": task.task_id,
+        "attempt": task.attempt,
+        **{alias: spec[name] for alias, name in _SPEC.items()},
+        **{alias: value for alias, name in _STATE.items() if (value := getattr(task, name)) != ""},
+        "trusted": task.trust.trusted,
+    }
+
+
+def task_from_wire(document: Mapping[str, Any], agent: str, boot: str) -> Task:
+    """Read the task of a grant. Fields that only a newer server knows are left out."""
+    spec = _USUAL | {name: document[alias] for alias, name in _SPEC.items() if alias in document}
+    state = {name: document[alias] for alias, name in _STATE.items() if alias in document}
+    state["trust"] = TRUSTED if document.get("trusted") is True else UNTRUSTED
+    task = Task(document["taskId"], TaskSpec.trusted(spec), Status.RUNNING, document["attempt"], agent, boot, **state)
+    if task.traceparent:
+        remember_trace(task.task_id, trace_id_of(task.traceparent))
+    return task
+
+
+def attempt_ids(attempts: Iterable[tuple[str, int] | Attempt]) -> list[AttemptId]:
+    """Convert attempts, or pairs of a task's id and a number."""
+    return [AttemptId(task_id=one[0], attempt=one[1]) for one in attempts]
+
+
+def pairs(attempts: Iterable[AttemptId]) -> list[tuple[str, int]]:
+    """Return (task id, attempt) for each."""
+    return [(one.task_id, one.attempt) for one in attempts]
+
+
+def log_to_wire(text: str) -> dict[str, Any]:
+    """Return the fields of a Log for text from common.domain.output.as_text."""
+    fields = encode_log(text)
+    return {"log": fields["log"], "log_base64": fields.get("logBase64")}
+
+
+def log_bytes(log: Log) -> bytes:
+    """Return the bytes of output. Raises ValueError for invalid Base64."""
+    return log.log.encode() if log.log_base64 is None else b64decode(log.log_base64, validate=True)
+
+
+def chunk_to_wire(chunk: LogChunk) -> Chunk:
+    """Convert a part of a log. Split it first: a character can take six bytes of a request."""
+    task = chunk.task
+    return Chunk(
+        task_id=task.task_id, attempt=task.attempt, boot=task.boot, offset=chunk.offset, **log_to_wire(chunk.text)
+    )
+
+
+def chunk_from_wire(chunk: Chunk, agent: str) -> LogChunk:
+    """Raises ValueError for invalid Base64."""
+    text = chunk.log if chunk.log_base64 is None else as_text(log_bytes(chunk))
+    return LogChunk(Attempt(chunk.task_id, chunk.attempt, agent, chunk.boot), chunk.offset, text)
+
+
+def gap_filler(size: int) -> str:
+    """Return `size` bytes that stand in a log for output that neither side has any more."""
+    return gap_note(size)[: size - 1].ljust(size - 1) + "\n" if size > 0 else ""
+
+
+def gap_note(size: int) -> str:
+    """Return the line that says so, without its end."""
+    return f"\n... {size:,} bytes did not reach dts ..."
+
+
+def proof_to_wire(proof: TerminationProof) -> Proof:
+    """Convert how the processes of an attempt or a boot were ended."""
+    return Proof(
+        by=proof.means[:40],
+        certain=proof.certain,
+        signals=list(proof.signals[-100:]),
+        seconds=proof.seconds and max(0.0, proof.seconds),
+        after_kill=proof.after_kill and max(0.0, proof.after_kill),
+    )
+
+
+def proof_from_wire(proof: Proof) -> TerminationProof:
+    """The reverse of `proof_to_wire`."""
+    return TerminationProof(proof.by, proof.certain, tuple(proof.signals), proof.seconds, proof.after_kill)
+
+
+def end_to_wire(end: FinishedAttempt) -> End:
+    """Convert a result. Send a long log with `output` first, and pass `end.without_log()`."""
+    task, result = end.task, end.result
+    reason = Reason.EXECUTOR_ERROR if result.reason in (Reason.EXPIRED, Reason.SKIPPED) else result.reason
+    return End(
+        task_id=task.task_id,
+        attempt=task.attempt,
+        boot=task.boot,
+        offset=end.log.offset,
+        **log_to_wire(end.log.text),
+        status=result.status.value,  # type: ignore[arg-type]  # results have only final ones
+        reason=None if result.status is Status.SUCCESS else reason,
+        exit_code=result.exit_code if abs(result.exit_code or 0) < 2**32 else None,
+        error=_fitting(result.error),
+        result=_fitting(result.output),
+        output_bytes=max(0, result.output_bytes),
+        returned_json=result.returned_json,
+        retryable=result.retryable,
+        has_artifacts=result.has_artifacts,
+        warnings=[EndWarning(kind=one.kind, message=one.message[:LONGEST]) for one in result.warnings],
+        background_ended=result.background_ended,
+        proof=proof_to_wire(result.proof) if result.proof else None,
+        seconds=round(max(0.0, end.seconds), 3),
+    )
+
+
+def end_from_wire(end: End, agent: str) -> FinishedAttempt:
+    """Raises ValueError for invalid Base64."""
+    log = chunk_from_wire(end, agent)
+    proof = proof_from_wire(end.proof) if end.proof else None
+    # Terminals, mails and logs show the error. Output is escaped where it is shown.
+    error = UNSAFE.sub(lambda found: found[0] if found[0] in "\n\t" else "\ufffd", end.error)
+    result = Result(
+        Status(end.status), end.reason, end.exit_code, error, end.result, end.output_bytes, proof,
+        end.background_ended, returned_json=end.returned_json, retryable=end.retryable,
+        has_artifacts=end.has_artifacts, warnings=tuple(RunWarning(one.kind, one.message) for one in end.warnings),
+    )  # fmt: skip
+    return FinishedAttempt(log.task, result, log, end.seconds)
+
+
+def beat_to_wire(beat: Heartbeat) -> Beat:
+    """Convert a heartbeat. `told` is left out, because a report is stored before it is answered."""
+    disk_free, disk_size = (min(max(0, count), MAX_DISK) for count in beat.disk or (0, 0))
+    return Beat(
+        number=beat.number,
+        running=min(beat.running, MAX_HELD),
+        free=min(max(0, beat.free), MAX_SLOTS),
+        waiting=attempt_ids(islice(beat.waiting, MAX_HELD)),
+        held=attempt_ids(beat.held),
+        cpu=min(max(0.0, beat.cpu), 1.0),
+        own=max(0.0, beat.own),
+        memory=min(max(0.0, beat.memory), 1.0),
+        disk_free=disk_free,
+        disk_size=disk_size,
+        idle=max(0.0, beat.idle),
+        draining=beat.draining,
+    )
+
+
+def beat_from_wire(beat: Beat, agent: str, boot: str) -> Heartbeat:
+    """The reverse of `beat_to_wire`; `told` is 0."""
+    return Heartbeat(
+        agent, boot, beat.number, 0, beat.running, beat.free, beat.cpu, beat.own, beat.memory, beat.idle,
+        beat.draining, frozenset(pairs(beat.waiting)), frozenset(pairs(beat.held)),
+        disk=(beat.disk_free, beat.disk_size) if beat.disk_size else None,
+    )  # fmt: skip
+
+
+def _fitting(text: str) -> str:
+    """Cut a text, and replace bytes that were not UTF-8."""
+    text = text if len(text) <= MAX_TEXT else f"{text[: MAX_TEXT - 1]}…"
+    return text.encode(errors="replace").decode()

@@ -1,0 +1,272 @@
+"""DataDirectory: where `dts server` keeps everything. No code here deletes it. docs/server.md lists its files."""
+
+import fcntl
+import json
+import os
+import pwd
+import secrets
+import shlex
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from common.domain.errors import BadSetting, Unready
+from common.process.settings import Settings
+from stage5_ops.base.data_option import data_option, default_path
+from stage5_ops.base.files import PARTIAL, sync, write_private
+from stage5_ops.base.sqlite_urls import sqlite_file, sqlite_url
+from stage5_ops.base.valkey import Valkey
+
+__all__ = ["DataDirectory", "DirectoryInUse", "State", "data_option", "default_path"]
+
+FORMAT = 2
+"""The format of a directory that has had an archive. 0.4.0 would delete tasks that are not archived, so it refuses."""
+FIRST_FORMAT = 1
+ARCHIVE_SETTINGS = tuple(
+    name for name in Settings.model_fields if name.startswith("archive_") and "retention" not in name
+)
+SECRET_KEYS = "secret-keys"  # noqa: S105  a file's name
+"""The file in `keys` with the keys that encrypt secrets."""
+SERVER = "dts server"
+"""The name of a running server in the lock file."""
+DYING_WITHIN = 10.0
+"""How many seconds to wait for the lock if its holder was killed, and its Valkey has not ended yet."""
+
+
+class DirectoryInUse(BadSetting):
+    """Another process has locked the data directory. `holder` is its command."""
+
+    holder = ""
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """The content of server.json."""
+
+    format: int = FIRST_FORMAT
+    id: str = field(default_factory=lambda: secrets.token_hex(8))
+    """Tells this directory from those of other servers on the same store."""
+    installation: str = ""
+    """The id of the data that this server has served; '' before its first start."""
+    redis_url: str = field(default="", repr=False)
+    """The external Redis of the last start; '' for the embedded Valkey."""
+    archive: dict[str, str] = field(default_factory=dict, repr=False)
+    """The settings of the archive of the last start; empty for the directory's own, or none."""
+    namespace: str = ""
+    listen: str = ""
+    """The address of the last start."""
+    oidc_config: str = ""
+    """The login file of the last start, for `dts doctor`."""
+    token_created: bool = False
+    """Whether the first admin token is in the store. It is not created again, so that it can be revoked."""
+    welcomed: bool = False
+    """Whether a start has printed the first commands."""
+
+
+class DataDirectory:
+    """The directory at `path`, or the default one. Creating this object touches nothing."""
+
+    def __init__(self, path: Path | None = None) -> None:
+        self.path = (path or default_path()).absolute()
+        self.admin_token = self.path / "admin-token"
+        self.keys = self.path / "keys"
+        """The secrets that all servers of one store share."""
+        self.valkey = self.path / "store"
+        self.archive = self.path / "archive"
+        self.archive_database = self.archive / "archive.db"
+        self._state, self._lock = self.path / "server.json", self.path / "lock"
+
+    @property
+    def option(self) -> str:
+        """The words that name this directory in a command, with a leading blank; '' for the default one."""
+        return "" if self.path == default_path() else f" --data {shlex.quote(str(self.path))}"
+
+    def exists(self) -> bool:
+        """Return whether this is a data directory. Raises BadSetting if it belongs to another user."""
+        self._check_owner()
+        return self._state.exists()
+
+    def has_server(self) -> bool:
+        """Return whether `dts server` runs on this directory. Raises BadSetting."""
+        self.state()
+        try:
+            with self.lock("another dts command"):
+                return False
+        except DirectoryInUse as error:
+            return error.holder == SERVER
+
+    def create(self) -> None:
+        """Make this a data directory with mode 0700, unless it is one. Raises BadSetting."""
+        try:
+            if not self.exists():
+                self.path.mkdir(0o700, parents=True, exist_ok=True)
+                self._check_empty()
+                self.path.chmod(0o700)
+                with self.lock("a command that creates it"):
+                    if not self._state.exists():
+                        self._write(asdict(State()))
+                with suppress(PermissionError):
+                    sync(self.path.parent)
+            self.state()
+            self.path.chmod(0o700)
+        except OSError as error:
+            raise BadSetting(
+                f"can't create the data directory {self.path}: {error.strerror}. Choose another one with --data"
+            ) from error
+
+    def state(self) -> State:
+        """Read server.json. Raises BadSetting if it is missing, damaged or from a newer dts."""
+        stored = self._read()
+        return State(**{name: stored[name] for name in State.__slots__ if name in stored})
+
+    def update(self, **changes: Any) -> None:
+        """Change fields of the state, under the lock. Fields of later versions are kept. Raises OSError."""
+        before = self.state()
+        if (after := replace(before, **changes)) != before:
+            self._write(self._read() | asdict(after))
+
+    def own_archive(self) -> dict[str, str]:
+        """Return the settings for the archive in this directory."""
+        return {"archive_url": sqlite_url(self.archive_database), "archive_files": str(self.archive / "files")}
+
+    @staticmethod
+    def archive_settings(settings: Settings) -> dict[str, str]:
+        """Return the settings that say where an archive is. Paths become absolute, for commands in other folders."""
+        found = {name: str(getattr(settings, name)) for name in ARCHIVE_SETTINGS}
+        if file := sqlite_file(settings.archive_url):
+            found["archive_url"] = sqlite_url(file)
+        if "://" not in settings.archive_files:
+            found["archive_files"] = str(Path(settings.archive_files).absolute())
+        return found
+
+    def record_archive(self, settings: Settings | None) -> None:
+        """Record, before it is used, the archive in these settings; None for its own. Raises OSError."""
+        own = settings is None or settings.archive_url == self.own_archive()["archive_url"]
+        if own:
+            self.archive.mkdir(0o700, exist_ok=True)
+        self.update(format=FORMAT, archive={} if own or not settings else self.archive_settings(settings))
+
+    @contextmanager
+    def lock(self, holder: str) -> Iterator[int]:
+        """Lock the directory for the command `holder`, and yield the lock's descriptor. Raises DirectoryInUse."""
+        handle = os.open(self._lock, os.O_RDWR | os.O_CREAT, 0o600)
+        try:
+            self._acquire(handle)
+            # Always the same length, so that this also works on a full disk.
+            os.pwrite(handle, f"{os.getpid()} {holder}".ljust(80).encode(), 0)
+            yield handle
+        finally:
+            os.close(handle)
+
+    @contextmanager
+    def store(self, *, create: bool = False) -> Iterator[Settings]:
+        """Yield the settings for this directory's store. Their URL may be valid only in this process.
+
+        That is the external Redis of the last start, or the Valkey of the running server, or else a Valkey that runs
+        for this block, under the lock. The archive is that of the last start, if it had one.
+        `create` makes the directory if necessary. Raises BadSetting, Unavailable.
+        """
+        if create:
+            self.create()
+        state = self.state()
+        with ExitStack() as stack:
+            url = state.redis_url or self._embedded(stack)
+            used = state.installation or state.redis_url
+            archive: dict[str, Any] = state.archive or (self.own_archive() if self.archive_database.exists() else {})
+            settings = Settings.load(namespace=state.namespace if used else None, **archive)
+            yield settings.model_copy(update={"redis_url": url})
+
+    def _embedded(self, stack: ExitStack) -> str:
+        try:
+            lock = stack.enter_context(self.lock("another dts command"))
+        except DirectoryInUse as error:
+            if error.holder != SERVER:
+                raise
+            valkey = stack.enter_context(Valkey(self.valkey))
+            if not valkey.wait_for_other():
+                raise Unready(f"the server on {self.path} runs, but its store does not answer; see its log") from None
+            return valkey.url
+        valkey = stack.enter_context(Valkey(self.valkey, lock))
+        valkey.start()
+        return valkey.url
+
+    def _acquire(self, handle: int) -> None:
+        began = time.monotonic()
+        while True:
+            try:
+                return fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                pid, _, holder = os.pread(handle, 80, 0).decode(errors="replace").strip().partition(" ")
+            # A holder that was killed a moment ago still seems to run.
+            if time.monotonic() - began > (0.3 if _runs(pid) else DYING_WITHIN):
+                advice = "Stop it, or choose another directory with --data" if holder == SERVER else "Wait for its end"
+                error = DirectoryInUse(f"{self.path} is in use by {holder or 'dts'} (process {pid}). {advice}")
+                error.holder = holder
+                raise error
+            threading.Event().wait(0.02)
+
+    def _read(self) -> dict[str, Any]:
+        if not self.exists():
+            raise BadSetting(f"{self.path} is not a data directory of `dts server`. Name the right one with --data")
+        try:
+            stored: dict[str, Any] = json.loads(self._state.read_bytes())
+            newer = stored["format"] > FORMAT
+        except (ValueError, KeyError, TypeError):
+            raise BadSetting(
+                f'{self._state} is damaged. Replace its content by {{"format": {FORMAT}}}; tasks and keys are kept'
+            ) from None
+        if newer:
+            raise BadSetting(
+                f"{self.path} has format {stored['format']}, and this dts reads only formats up to {FORMAT}. "
+                "A newer dts has used it: install that version again. Nothing was changed"
+            )
+        return stored
+
+    def _write(self, stored: dict[str, Any]) -> None:
+        write_private(self._state, json.dumps(stored, indent=2).encode() + b"\n")
+
+    def _check_owner(self) -> None:
+        try:
+            owner = self.path.stat().st_uid
+        except FileNotFoundError:
+            return
+        except OSError as error:
+            raise BadSetting(f"can't open {self.path}: {error.strerror}. Choose another one with --data") from error
+        if not self.path.is_dir():
+            raise BadSetting(f"{self.path} is a file. Name a directory with --data")
+        if owner != os.geteuid():
+            # Also for root, whose files the owner could not open afterwards.
+            theirs, ours = _user_name(owner), _user_name(os.geteuid())
+            how = f"runuser -u {theirs} -- dts …" if os.geteuid() == 0 else f"sudo -u {theirs} dts …"
+            raise BadSetting(
+                f"{self.path} belongs to the user {theirs}, and you are {ours}. Run this command as {theirs} "
+                f"({how}), or choose another directory with --data"
+            )
+
+    def _check_empty(self) -> None:
+        ours = ("lost+found", self._lock.name, self._state.name)
+        others = sorted(one.name for one in self.path.iterdir() if one.name not in ours and one.suffix != PARTIAL)
+        if others:
+            raise BadSetting(
+                f"{self.path} has other files ({others[0]}) and no {self._state.name}, so it is not a data directory. "
+                "Name a new or empty one with --data"
+            )
+
+
+def _runs(pid: str) -> bool:
+    """Return whether a holder may still run. One in another container has a process id that means nothing here."""
+    try:
+        return Path(f"/proc/{int(pid)}/stat").read_bytes().rpartition(b")")[2].split()[0] != b"Z"
+    except (OSError, ValueError, IndexError):
+        return False
+
+
+def _user_name(uid: int) -> str:
+    try:
+        return pwd.getpwuid(uid).pw_name
+    except KeyError:
+        return f"'#{uid}'"

@@ -1,0 +1,44 @@
+"""What stage 5 adds to the overview of the system. Internal."""
+
+from typing import TypedDict
+
+from common.domain.overview import Cluster, Health, Overview
+from stage5_ops.base.problems import ProblemListDocument
+
+
+class ArchiveState(TypedDict):
+    """The health of the archive's parts, and its Backlog."""
+
+    parts: list[Health]
+    waiting: int
+    bytes: int
+    seconds: float
+    why: str
+    failed: int
+    failure: str
+
+
+class LateName(TypedDict):
+    """The fields of a late run that name it."""
+
+    id: str
+    job: str | None
+
+
+class LateDocument(TypedDict):
+    """Late runs. `open` counts those that have not ended, also beyond the list."""
+
+    runs: list[LateName]
+    open: int
+
+
+class FullCluster(Cluster, total=False):
+    """A part is missing while its feature is not used."""
+
+    archive: ArchiveState
+    late: LateDocument
+    problems: ProblemListDocument
+
+
+class FullOverview(Overview, FullCluster):
+    """The overview of a task-manager of stage 5."""

@@ -1,0 +1,136 @@
+"""A problem: a lasting condition that needs a person. stage5_ops.system.problems finds and reports them. Internal.
+
+`dts status` imports this, so it loads neither pydantic nor redis.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Self, TypedDict
+
+from stage5_ops.base.runs import RunId, RunRef
+
+LONGEST_SILENCE = 365 * 86_400
+
+
+class ProblemKind(StrEnum):
+    """Causes come before their effects. Each value is a heading in docs/troubleshooting.md."""
+
+    STORE_DOWN = "store-down"
+    SERVER_DOWN = "server-down"
+    ON_HOLD = "on-hold"
+    NO_LEADER = "no-leader"
+    CLOCK_JUMPED = "clock-jumped"
+    DISK_FULL = "disk-full"
+    MEMORY_FULL = "memory-full"
+    AGENT_LOST = "agent-lost"
+    AGENT_UNREADY = "agent-unready"
+    NO_AGENT_FITS = "no-agent-fits"
+    SCHEDULE_BROKEN = "schedule-broken"
+    SCHEDULE_STUCK = "schedule-stuck"
+    RUN_LATE = "run-late"
+    ARCHIVE_FAILING = "archive-failing"
+    ARCHIVE_BEHIND = "archive-behind"
+    NOTIFICATIONS_FAILING = "notifications-failing"
+    HOOK_FAILING = "hook-failing"
+    CERTIFICATE_EXPIRES = "certificate-expires"
+    TOKEN_EXPIRES = "token-expires"  # noqa: S105
+    CALENDAR_EXPIRES = "calendar-expires"
+    CHECK_FAILING = "check-failing"
+
+
+class ProblemDocument(TypedDict):
+    """A Problem in REST, RPC and notifications."""
+
+    problemId: str
+    kind: str
+    subject: str
+    summary: str
+    advice: str
+    since: str | None
+    page: str | None
+    runs: list[RunId]
+    schedules: list[str]
+    jobs: list[str]
+    silencedUntil: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """One cause, with the work that it holds up. Its texts are phrases, and its times are timestamps."""
+
+    kind: ProblemKind
+    subject: str
+    """What has the problem, like an agent or a schedule; '' for the whole system. It stays the same to the end."""
+    summary: str
+    advice: str
+    since: str = ""
+    """If the finder leaves it out, the problem began when it was first found."""
+    page: str = ""
+    """The path in the console that shows more."""
+    runs: Sequence[RunRef] = ()
+    """The oldest of the runs that it holds up, with at least one of each job and schedule."""
+    schedules: Sequence[str] = ()
+    jobs: Sequence[str] = ()
+    silenced_until: str = ""
+
+    @property
+    def id(self) -> str:
+        return f"{self.kind}:{self.subject}" if self.subject else self.kind.value
+
+    def document(self) -> ProblemDocument:
+        return {
+            "problemId": self.id,
+            "kind": self.kind.value,
+            "subject": self.subject,
+            "summary": self.summary,
+            "advice": self.advice,
+            "since": self.since or None,
+            "page": self.page or None,
+            "runs": [run.document() for run in self.runs],
+            "schedules": list(self.schedules),
+            "jobs": list(self.jobs),
+            "silencedUntil": self.silenced_until or None,
+        }
+
+    @classmethod
+    def of(cls, document: ProblemDocument) -> Self:
+        return cls(
+            ProblemKind(document["kind"]),
+            document["subject"],
+            document["summary"],
+            document["advice"],
+            since=document["since"] or "",
+            page=document["page"] or "",
+            runs=tuple(map(RunRef.of, document["runs"])),
+            schedules=tuple(document["schedules"]),
+            jobs=tuple(document["jobs"]),
+            silenced_until=document["silencedUntil"] or "",
+        )
+
+
+class ProblemListDocument(TypedDict):
+    """A ProblemList in REST, RPC and the overview."""
+
+    problems: list[ProblemDocument]
+    checkedAt: str | None
+    hasReceiver: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ProblemList:
+    """All problems, causes first."""
+
+    problems: Sequence[Problem]
+    checked_at: str
+    """'' if no task-manager has ever checked. Then `has_receiver` is unknown."""
+    has_receiver: bool
+    """Whether DTS_NOTIFY_URL of the task-managers has a receiver that gets problems."""
+
+    def document(self) -> ProblemListDocument:
+        problems = [problem.document() for problem in self.problems]
+        return {"problems": problems, "checkedAt": self.checked_at or None, "hasReceiver": self.has_receiver}
+
+    @classmethod
+    def of(cls, document: ProblemListDocument) -> Self:
+        return cls(list(map(Problem.of, document["problems"])), document["checkedAt"] or "", document["hasReceiver"])

@@ -1,0 +1,175 @@
+"""A run: a task or a workflow, perhaps of a job, perhaps archived. Internal.
+
+Quick commands import this, so it loads neither pydantic nor redis. stage5_ops.history.runs.reader reads runs.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Literal, Self, TypedDict
+
+from common.domain.stage5.parameter_values import Value
+from common.domain.stage5.run_warnings import Warnings
+from common.domain.status import Status
+from common.domain.timestamps import seconds_between
+from common.domain.workflows.dependencies import WorkflowTaskState
+from dts_client.status import warning_documents, warnings_of
+
+if TYPE_CHECKING:
+    from common.store.keys import Keys
+
+Kind = Literal["task", "workflow"]
+KINDS: tuple[Kind, ...] = ("task", "workflow")
+
+
+class RunId(TypedDict, total=False):
+    """How JSON names a run: by one of these."""
+
+    taskId: str
+    workflowId: str
+
+
+class BriefRunDocument(RunId):
+    """A run in the list of jobs."""
+
+    status: Status
+    createdAt: str | None
+    startedAt: str | None
+    finishedAt: str | None
+    deleted: bool
+    late: bool
+    warnings: list[dict[str, str]]
+
+
+class RunDocument(BriefRunDocument):
+    """A run in the list of its job's runs."""
+
+    reason: str | None
+    exitCode: int | None
+    revision: int | None
+    params: Mapping[str, Value]
+    startedBy: str | None
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class RunRef:
+    """Names a run. A task and a workflow can have the same id."""
+
+    kind: Kind
+    id: str
+
+    @classmethod
+    def find(cls, document: Mapping[str, Any]) -> Self | None:
+        """Return the run that a JSON object names, if any. Of a task and its workflow, that is the workflow."""
+        if workflow_id := document.get("workflowId"):
+            return cls("workflow", workflow_id)
+        return cls("task", task_id) if (task_id := document.get("taskId")) else None
+
+    @classmethod
+    def of(cls, document: Mapping[str, Any]) -> Self:
+        """Like `find`, but raises KeyError."""
+        return cls.find(document) or cls("task", document["taskId"])
+
+    @classmethod
+    def parse(cls, member: str) -> Self:
+        """The reverse of `member`."""
+        kind, _, run_id = member.partition(":")
+        return cls("task" if kind == "task" else "workflow", run_id)
+
+    def document(self) -> RunId:
+        return {"taskId": self.id} if self.kind == "task" else {"workflowId": self.id}
+
+    @property
+    def member(self) -> str:
+        """Its name in indexes, like `job:<id>:runs`, and in the archive."""
+        return f"{self.kind}:{self.id}"
+
+    def key(self, keys: "Keys") -> str:
+        """Return the key of its hash."""
+        return keys.task(self.id) if self.kind == "task" else keys.workflow(self.id)
+
+    @property
+    def page(self) -> str:
+        """Its path in the console."""
+        return f"/{self.kind}s/{self.id}"
+
+    @property
+    def api_path(self) -> str:
+        return f"/api/v1/{self.kind}s/{self.id}"
+
+    @property
+    def show_command(self) -> str:
+        return f"dts get {self.id}" if self.kind == "task" else f"dts workflow show {self.id}"
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """A run as it stands. Times are timestamps. A field is empty if the run has no value for it, or it was not read."""
+
+    ref: RunRef
+    status: Status
+    created_at: str = ""
+    started_at: str = ""
+    finished_at: str = ""
+    deleted: bool = False
+    """Its retention is over. Only its status and its end are left."""
+    late: bool = False
+    warnings: Warnings = field(default=(), kw_only=True)
+    reason: str = ""
+    """For a workflow, this and `exit_code` are those of a task that failed."""
+    exit_code: int | None = None
+    job_id: str = ""
+    revision: int = 0
+    params: Mapping[str, Value] = field(default_factory=dict)
+    started_by: str = ""
+    tasks: Mapping[str, WorkflowTaskState] = field(default_factory=dict)
+    """Its tasks by their ids, from `RunReader.get`. They are not sent."""
+
+    @property
+    def seconds(self) -> float | None:
+        """The time from its start to its end."""
+        return seconds_between(self.started_at, self.finished_at)
+
+    @classmethod
+    def of(cls, document: Mapping[str, Any]) -> Self:
+        """Read what `brief` or `document` returned, or the document of a task or workflow."""
+        job = document.get("job") or document
+        return cls(
+            RunRef.of(document),
+            Status(document["status"]),
+            created_at=document.get("createdAt") or "",
+            started_at=document.get("startedAt") or "",
+            finished_at=document.get("finishedAt") or "",
+            deleted=bool(document.get("deleted")),
+            late=bool(document.get("late")),
+            warnings=warnings_of(document),
+            reason=document.get("reason") or "",
+            exit_code=document.get("exitCode"),
+            job_id=job.get("jobId") or "",
+            revision=job.get("revision") or 0,
+            params=job.get("params") or {},
+            started_by=job.get("startedBy") or "",
+        )
+
+    def brief(self) -> BriefRunDocument:
+        """Return it as REST and RPC send it in the list of jobs."""
+        return {
+            **self.ref.document(),
+            "status": self.status,
+            "createdAt": self.created_at or None,
+            "startedAt": self.started_at or None,
+            "finishedAt": self.finished_at or None,
+            "deleted": self.deleted,
+            "late": self.late,
+            "warnings": warning_documents(self.warnings),
+        }
+
+    def document(self) -> RunDocument:
+        """Return it as REST and RPC send it for one job."""
+        return {
+            **self.brief(),
+            "reason": self.reason or None,
+            "exitCode": self.exit_code,
+            "revision": self.revision or None,
+            "params": self.params,
+            "startedBy": self.started_by or None,
+        }

@@ -1,0 +1,37 @@
+"""Chooses the store of a command by its options. It loads quickly, for `dts --help`. Internal."""
+
+from contextlib import AbstractContextManager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+from click.core import ParameterSource
+
+from stage5_ops.base.data_option import directory_of_socket
+
+if TYPE_CHECKING:
+    from stage5_ops.base.target import Target
+
+
+def open_target(
+    ctx: click.Context, data: Path | None, url: str | None, *, create: bool = False
+) -> "AbstractContextManager[Target]":
+    """Open the first of: --data, --redis-url or DTS_REDIS_URL, the stage of `dts up`, the default data directory.
+
+    With `create`, a data directory is made if necessary, and `dts up` is not used.
+    """
+    from common.process.settings import Settings
+    from dts_tools.cli.connection import local_cluster_env, settings_for, warn_of_settings
+    from stage5_ops.base.target import directory_target, redis_target
+
+    in_command = ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE
+    if data and in_command:
+        raise click.UsageError("--data and --redis-url can't be combined: name one store.")
+    if in_command and not url:
+        raise click.UsageError("--redis-url is empty; name a Redis.")
+    warn_of_settings()
+    known = Settings.load(redis_url=url)
+    data = data or (None if create else directory_of_socket(known.redis_url))
+    if not data and (known.redis_url or (not create and "DTS_REDIS_URL" in local_cluster_env(known.home))):
+        return redis_target(settings_for(url), " --redis-url URL" if in_command else "")
+    return directory_target(data, create=create)

@@ -1,0 +1,1 @@
+"""What has happened: runs, the archive, artifacts and the search in logs."""

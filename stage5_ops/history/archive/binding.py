@@ -1,0 +1,108 @@
+"""Ties a store to one archive, keeps other task-managers out, and switches the archive off again. Internal."""
+
+import json
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from redis import Redis
+
+from common.domain.errors import BadSetting, Unavailable, Unready
+from common.domain.status import Answer
+from common.domain.versions import ARCHIVE
+from common.store.features import UPGRADE
+from common.store.keys import Keys
+from common.store.scripts import Scripts
+from common.transports.redis.client import redis_errors
+from stage5_ops.history.archive.keys import ArchiveKeys
+
+if TYPE_CHECKING:
+    from stage5_ops.history.archive.opening import Archive
+
+SCRIPTS = "stage5_ops.history.archive.scripts"
+STUBS_AT_ONCE = 500
+_ADVICE = "or do without it: `dts archive off`. `dts docs archive` explains it"
+
+
+class OtherArchive(BadSetting):
+    """The settings name another archive than the store's."""
+
+
+def bound_id(redis: Redis, keys: Keys) -> str:
+    """Return the id of the store's archive, or ''. Raises Unavailable."""
+    with redis_errors():
+        return str(redis.get(keys.archive_id) or "")
+
+
+def check_binding(redis: Redis, keys: Keys, archive: "Archive | None") -> None:
+    """Raise BadSetting if the store has an archive, and it is not this one. Does nothing if a server is away."""
+    with suppress(Unavailable):
+        if not (wanted := bound_id(redis, keys)):
+            return
+        if archive is None:
+            raise BadSetting(
+                f"this system has an archive, so each task-manager needs it. "
+                f"Set DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES, {_ADVICE}"
+            )
+        _require_same(wanted, archive.tables.identify()[0])
+
+
+def bind(redis: Redis, keys: Keys, archive: "Archive") -> str:
+    """Make this the store's archive, unless it has one, and return its id. From then on, ended tasks are queued.
+
+    Raises BadSetting if the store has another, and Unavailable.
+    """
+    archive_id = archive.tables.archive_id()
+    with redis_errors():
+        redis.set(keys.archive_id, archive_id, nx=True)
+    _require_same(bound_id(redis, keys), archive_id)
+    return archive_id
+
+
+def keep_others_out(redis: Redis, keys: Keys) -> None:
+    """Use the feature ARCHIVE, so that no process without it starts. Raises Unready while such a process runs."""
+    used = [keys.announced_features, keys.used_features, keys.epoch]
+    answer, *lacking = Scripts(redis, keys).call("enable", "", used, [ARCHIVE, 1])
+    if lacking:
+        raise Unready(
+            f"these processes are too old, or lack DTS_ARCHIVE_URL: {', '.join(sorted(set(lacking)))}. "
+            f"Archiving begins when they are replaced. {UPGRADE}"
+        )
+    if not Answer(answer).done:
+        raise Unready("the registry has not yet shown which schedulers and task-managers run")
+
+
+def switch_off(redis: Redis, keys: Keys) -> bool:
+    """Make the store forget its archive, which is not changed. Returns whether it had one. It can be repeated.
+
+    No task-manager with an archive may run, because that would switch it on again.
+    """
+    own, scripts, archive_id = ArchiveKeys(keys), Scripts(redis, keys, SCRIPTS), bound_id(redis, keys)
+    while archive_id and scripts.call("drop_stubs", "", [], [archive_id, "none", STUBS_AT_ONCE]):
+        pass
+    with redis_errors(), redis.pipeline(transaction=True) as pipe:
+        waiting = [str(task_id) for key in (own.queue, own.failed) for task_id in redis.zrange(key, 0, -1)]
+        pipe.unlink(*own.fixed, *map(own.late, waiting))
+        pipe.srem(keys.used_features, ARCHIVE)
+        pipe.execute()
+    return bool(archive_id)
+
+
+def managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
+    """Return the running task-managers that have an archive, like "manager m1". Raises Unavailable."""
+    with redis_errors():
+        (seconds, _), announced = redis.time(), redis.hgetall(keys.announced_features)
+    processes = {str(name): json.loads(text) for name, text in announced.items()}
+    return sorted(
+        name
+        for name, one in processes.items()
+        if name.startswith("manager ") and one["expires"] > 1000 * seconds and ARCHIVE in one["features"].split(",")
+    )
+
+
+def _require_same(wanted: str, found: str) -> None:
+    if wanted != found:
+        what = f"another one ({found})" if found else "an empty database"
+        raise OtherArchive(
+            f"DTS_ARCHIVE_URL: this system's archive has the id {wanted}, but this is {what}. "
+            f"Use the right one, {_ADVICE}"
+        )

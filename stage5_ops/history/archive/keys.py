@@ -1,0 +1,71 @@
+"""The Redis keys of the archive, and its marks in hashes. Internal.
+
+The scripts that end tasks also build `archive:id`, `archive:queue` and `task:<id>:late`.
+"""
+
+from common.store.keys import Keys
+
+KEYS = {
+    "archive:id": (
+        "string",
+        "the id of the archive; while it exists, nothing is deleted before it is archived",
+    ),
+    "archive:queue": ("zset", "ids of ended tasks that wait to be archived, by since when (ms)"),
+    "archive:failed": ("zset", "ids of tasks that could not be archived, by when that is tried again (ms)"),
+    "archive:output": ("zset", "ids of archived tasks whose output is still in Redis, by when they were archived (ms)"),
+    "archive:kept": ("zset", "ids of archived tasks whose hash is still in Redis, by when their retention began (ms)"),
+    "archive:stubs": ("zset", "`task:<id>` or `workflow:<id>` of each stub, by when it became one (ms)"),
+    "archive:counts": ("hash", "status -> how many tasks are only in the archive"),
+    "archive:state": ("hash", "how far the indexes and the audit log are archived, totals, and the last error"),
+    "archive:lock": ("string", "the task-manager that archives now; expires"),
+    "archive:wanted": (
+        "hash",
+        "id of an archived task whose result a waiting task needs -> why it can't be read, or ''",
+    ),
+    "archive:uploads": ("zset", "ids of tasks whose files have not arrived, by their last known progress (ms)"),
+    "archive:returning:<token>": ("string", "a part of a log that is being copied back from the archive; expires"),
+    "task:<id>:late": ("list", "output that arrived after its attempt's log had left Redis, until it is archived"),
+}
+"""The type and content of each key, for `dts doctor` and the documentation."""
+
+REVISION = "revision"
+"""Rises with each change of an ended task. It is the time of the change in ms, so it also rises after a restore."""
+ARCHIVED = "archived"
+"""The revision that the archive has."""
+OUTPUT_LEFT = "outputLeft"
+"""The logs of the attempts up to this number are only in the archive."""
+RESULT_LEFT = "resultLeft"
+"""The field `result` is only in the archive."""
+STUB = "stub"
+"""The hash of this task or workflow has only a few fields; all else is in the archive."""
+NEEDED_BY = "neededBy"
+"""Only in the archive's copy of a hash: the members of `task:<id>:needed`, separated by blanks."""
+DELETED = "deleted"
+"""A retry has found that the archive no longer has the task of this stub."""
+MARKS = (REVISION, ARCHIVED, OUTPUT_LEFT, RESULT_LEFT, STUB, DELETED)
+"""The fields that the archive's copy of a hash lacks."""
+
+
+class ArchiveKeys:
+    """Builds these keys in the namespace of `keys`. Thread-safe."""
+
+    def __init__(self, keys: Keys) -> None:
+        self._keys, self._prefix = keys, f"{keys.namespace}archive:"
+        self.id = keys.archive_id
+        self.queue = f"{self._prefix}queue"
+        self.failed = f"{self._prefix}failed"
+        self.output = f"{self._prefix}output"
+        self.kept = f"{self._prefix}kept"
+        self.stubs = f"{self._prefix}stubs"
+        self.counts = f"{self._prefix}counts"
+        self.lock = f"{self._prefix}lock"
+        self.wanted = f"{self._prefix}wanted"
+        self.uploads = f"{self._prefix}uploads"
+        self.state = f"{self._prefix}state"
+        self.fixed = [keys.namespace + name for name in KEYS if "<" not in name]
+
+    def returning(self, token: str) -> str:
+        return f"{self._prefix}returning:{token}"
+
+    def late(self, task_id: str) -> str:
+        return f"{self._keys.task(task_id)}:late"

@@ -1,0 +1,28 @@
+"""Internal. Errors about one object. They are `Unavailable`, so that no reader takes them for "no such task"."""
+
+from common.domain.errors import Unready
+
+BUCKET_IN_ENDPOINT = (
+    "If the host in DTS_ARCHIVE_S3_ENDPOINT begins with the bucket's name, set DTS_ARCHIVE_S3_ADDRESSING=virtual. "
+    "If its path names a bucket, move that path to DTS_ARCHIVE_FILES, right after s3://"
+)
+
+
+class MissingObject(Unready):
+    """The object store answers, but doesn't have this object."""
+
+    @classmethod
+    def named(cls, name: str, place: str) -> "MissingObject":
+        return cls(f"the archive has no file {name} in {place}; check DTS_ARCHIVE_FILES, or restore it from a backup")
+
+
+class DamagedObject(Unready):
+    """An object is not as it was written."""
+
+
+class UnlistedObject(Unready):
+    """The object store has an object, but leaves it out of its lists."""
+
+    @classmethod
+    def at(cls, place: str) -> "UnlistedObject":
+        return cls(f"{place} stores files but does not list them, so backups and deletion fail. {BUCKET_IN_ENDPOINT}")

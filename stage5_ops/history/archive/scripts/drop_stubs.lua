@@ -1,0 +1,30 @@
+-- drop_stubs: deletes old stubs with their requestIds, so that these ids can be used again.
+-- It keeps those that a task waits for, or that have a change which is not archived.
+-- ARGV    4 for how many ms stubs are kept, or 'none': delete them all, because the archive is switched off
+--         5 the most stubs
+-- Returns how many it is done with
+local all = ARGV[4] == 'none'
+if not bound() or not all and (on_hold() or deletion_waits()) then
+  return
+end
+local before = all and '+inf' or now - ARGV[4]
+local names = due_in('stubs', before, ARGV[5])
+local full, done = #names == tonumber(ARGV[5]), 0
+for _, name in ipairs(names) do
+  local key = space .. name
+  local stub, id, request, revision, archived =
+    unpack(fields(key, 'stub', 'taskId', 'requestId', 'revision', 'archived'), 1, 5)
+  if stub and not all and (revision ~= archived or awaited(key)) then
+    redis.call('ZADD', archive .. 'stubs', postponed(before, full), name)
+  else
+    if stub then
+      redis.call('UNLINK', key, key .. ':needed', key .. ':late')
+      local owner = (request or '') ~= '' and redis.pcall('GET', space .. 'request:' .. request)
+      if type(owner) == 'string' and string.match(owner, '^%S+') == id then
+        redis.call('UNLINK', space .. 'request:' .. request)
+      end
+    end
+    done = done + redis.call('ZREM', archive .. 'stubs', name)
+  end
+end
+return full and #names or done

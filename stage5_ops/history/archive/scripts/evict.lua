@@ -1,0 +1,124 @@
+-- evict: replaces archived tasks by stubs after their retention, and counts them. It keeps tasks that others wait for or
+-- whose files are being uploaded. A workflow leaves with all its tasks at once.
+-- ARGV    4 the retention in ms  5 about how many tasks
+--         then per task that the caller has looked up in the database: id, its revision there or 0
+-- Returns {how many tasks it is done with, {{id, created} to look up first}, {{id, hash} of workflows to store first}}
+if not bound() or on_hold() then
+  return
+end
+local UPLOAD_WITHIN = 3600000
+local before, done, workflows = now - ARGV[4], 0, {}
+local due = due_in('kept', before, ARGV[5])
+local full = #due == tonumber(ARGV[5])
+
+-- What repeated requests, `needs`, retries and late output look at.
+local IN_STUB = {}
+for name in string.gmatch([[taskId workflowId tasks status digest requestId createdAt updatedAt startedAt finishedAt
+  attempt agent boot reason exitCode cause workflow job jobRequest needs when linked revision archived outputLeft
+  trusted warnings]], '%S+') do
+  IN_STUB[name] = true
+end
+
+-- Rewrites the hash, so that Redis stores it in its compact form.
+local function cut_to_stub(name)
+  local hash, stub = redis.call('HGETALL', space .. name), { 'stub', '1' }
+  for at = 1, #hash, 2 do
+    if IN_STUB[hash[at]] or string.sub(hash[at], 1, 10) == 'artifacts:' and #stub < 2000 then
+      stub[#stub + 1], stub[#stub + 2] = hash[at], hash[at + 1]
+    end
+  end
+  redis.call('UNLINK', space .. name)
+  redis.call('HSET', space .. name, unpack(stub))
+  redis.call('ZADD', archive .. 'stubs', now_text, name)
+end
+
+local left_until = 0
+local function remove(id, created, workflow)
+  local task = space .. 'task:' .. id
+  local status, job = unpack(fields(task, 'status', 'job'), 1, 2)
+  left_until = math.max(left_until, created, tonumber(redis.call('ZSCORE', index[status], id) or 0))
+  leave_schedule(task, id, workflow)
+  on_remove(task, id, workflow, job)
+  drop_logs(task)
+  cut_to_stub('task:' .. id)
+  redis.call('UNLINK', task .. ':history')
+  for _, key in ipairs({ index[status], space .. 'tasks:all', space .. 'tasks:expiring', archive .. 'kept',
+    archive .. 'output' }) do
+    redis.call('ZREM', key, id)
+  end
+  redis.call('HINCRBY', archive .. 'counts', status, 1)
+end
+
+-- Returns {id, revision, created} of those of the tasks that are in Redis, or nothing if one of them has to stay.
+local function leaving(ids)
+  local found = {}
+  for _, id in ipairs(ids) do
+    local task = space .. 'task:' .. id
+    local stub, linked, uploading = unpack(fields(task, 'stub', 'linked', 'artifactsAt'), 1, 3)
+    if not stub and redis.call('EXISTS', task) == 1 then
+      local revision, created = archived_revision(id, task)
+      if not revision or tonumber(redis.call('ZSCORE', archive .. 'kept', id) or now + 1) > before
+        or linked and awaited(task) or now - (tonumber(uploading or 0) or 0) < UPLOAD_WITHIN then
+        return
+      end
+      found[#found + 1] = { id, revision, created }
+    end
+  end
+  return found
+end
+
+-- `workflow` is that of the tasks, if they have one. Returns whether they count as done.
+local function evict(ids, workflow)
+  local tasks, sure = leaving(ids), true
+  if not tasks then
+    for _, id in ipairs(ids) do
+      redis.call('ZADD', archive .. 'kept', 'XX', 'GT', postponed(before, full), id)
+    end
+    return full
+  end
+  for _, one in ipairs(tasks) do
+    sure = confirmed(one[1], space .. 'task:' .. one[1], one[2], one[3]) and sure
+  end
+  local name = workflow and 'workflow:' .. workflow
+  local job, created = unpack(name and fields(space .. name, 'job', 'createdAt') or {}, 1, 2)
+  if not sure then
+    -- Its hash can change after its last task has ended.
+    workflows[#workflows + 1] = created and { workflow, redis.call('HGETALL', space .. name) } or nil
+    return false
+  end
+  for _, one in ipairs(tasks) do
+    remove(one[1], one[3], workflow)
+  end
+  if created then
+    cut_to_stub(name)
+    redis.call('ZREM', space .. 'workflows:all', workflow)
+  end
+  if job then
+    redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', name)
+  end
+  return true
+end
+
+local seen, looked = {}, 0
+for _, id in ipairs(due) do
+  local status, workflow, stub = unpack(fields(space .. 'task:' .. id, 'status', 'workflow', 'stub'), 1, 3)
+  if stub or not final[status] then
+    -- If it runs again, `mark` adds it again. If somebody has spoilt or deleted it, `read_queue` deals with that.
+    done = done + redis.call('ZREM', archive .. 'kept', id)
+    if not index[status] then
+      redis.call('ZADD', archive .. 'queue', 'NX', now_text, id)
+    end
+  elseif not seen[id] and looked < tonumber(ARGV[5]) then
+    local ids = workflow and members_of(workflow) or {}
+    for _, member in ipairs(ids) do
+      seen[member] = true
+    end
+    ids = seen[id] and ids or { id }
+    looked = looked + #ids
+    done = done + (evict(ids, seen[id] and workflow) and #ids or 0)
+  end
+end
+if left_until > (tonumber(redis.call('HGET', archive .. 'state', 'leftUntil') or math.huge) or 0) then
+  redis.call('HSET', archive .. 'state', 'leftUntil', string.format('%d', left_until))
+end
+return { done, unchecked, workflows }

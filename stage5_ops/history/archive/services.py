@@ -1,0 +1,39 @@
+"""The background services of the archive, which every task-manager with an archive runs. Internal."""
+
+from collections.abc import Sequence
+
+from common.domain.versions import ARCHIVE, STAGE_5_FEATURES
+from common.process.service import Service
+from common.startup.member import RegisteredProcess
+from common.startup.resources import Resources
+from common.store.tasks import TaskStore
+from stage5_ops.history.archive.binding import check_binding
+from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.history.archive.moving.archiver import Archiver
+from stage5_ops.history.archive.reading.needs import NeedsRestorer
+from stage5_ops.history.archive.reading.store import ArchivedStore
+
+
+def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
+    """Return the archiver. Raises BadSetting if the store has another archive than the settings."""
+    archive = archive_of(store)
+    check_binding(store.redis, store.keys, archive)
+    if archive is None:
+        return []
+    # Imported here, because it needs SQLAlchemy.
+    from stage5_ops.history.archive.moving.mover import Mover, Timing
+
+    archiver = Archiver(Mover(store, archive, resources.member, Timing.of(resources.settings)), resources.clock)
+    return [archiver, NeedsRestorer(store)] if isinstance(store, ArchivedStore) else [archiver]
+
+
+def announce_features(manager: RegisteredProcess, services: Sequence[Service]) -> RegisteredProcess:
+    """Let a task-manager announce the features of stage 5, and ARCHIVE only if it has an archive.
+
+    It stops if that turns out to be another than the store's, because it was away at the start.
+    """
+    for service in services:
+        if isinstance(service, Archiver):
+            service.refused = manager.lost.set
+            return manager.announcing(STAGE_5_FEATURES)
+    return manager.announcing(STAGE_5_FEATURES - {ARCHIVE})

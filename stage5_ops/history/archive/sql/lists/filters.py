@@ -1,0 +1,81 @@
+"""Internal. A Query as conditions on `tasks`, with the rules of common/store/search.py."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+import sqlalchemy as sa
+
+from common.domain.query import Query
+from common.domain.stage5.job_patterns import matches
+from common.store.search import entry_of
+from stage5_ops.history.archive.sql.columns import LAST_CHARACTER, Position, SafeText
+from stage5_ops.history.archive.sql.rows import tag_text
+from stage5_ops.history.archive.sql.schema import jobs, task_tags, tasks
+
+Condition = sa.ColumnElement[bool]
+MAX_MS = 2**62
+"""Times are limited to this, so that they fit into a column."""
+
+
+def score(query: Query, table: sa.FromClause = tasks) -> sa.ColumnElement[Any]:
+    """Return the time by which the query's tasks are sorted. The id comes next."""
+    return table.c.ended_ms if query.statuses else table.c.created_ms
+
+
+def bounds(query: Query) -> tuple[int, int]:
+    """Return the smallest and the largest score."""
+    since = -MAX_MS if query.since is None else query.since * 1000
+    until = MAX_MS if query.until is None else query.until * 1000
+    return round(max(-MAX_MS, min(since, MAX_MS))), round(max(-MAX_MS, min(until, MAX_MS)))
+
+
+def position_of(cursor: str) -> tuple[int, str]:
+    """Return the score and the id in a cursor. Raises InvalidTask."""
+    score, task_id = entry_of(cursor)
+    return int(min(score, MAX_MS)), task_id
+
+
+def with_job_ids(connection: sa.Connection, query: Query) -> Query | None:
+    """Replace the patterns of jobs by the ids that they match. Returns None if there are patterns, and none matches."""
+    if not query.jobs:
+        return query
+    found = tuple(job for job in connection.scalars(sa.select(jobs.c.job)) if matches(query.jobs, job))
+    return replace(query, jobs=found) if found else None
+
+
+def conditions(query: Query, table: sa.FromClause = tasks) -> list[Condition]:
+    """Return what a row of `tasks`, or of a subquery with its columns, must meet."""
+    row, found = table.c, list[Condition]()
+    if query.since is not None or query.until is not None:
+        found.append(score(query, table).between(*bounds(query)))
+    for column, values in ((row.status, query.statuses), (row.type, query.types), (row.agent, query.agents)):
+        if values:
+            found.append(column.in_([str(value) for value in values]))
+    if query.name:
+        found.append(begins_with(row.name, query.name))
+    if query.search:
+        found.append(Position(row.folded, sa.literal(query.search.casefold(), SafeText)) > 0)
+    if query.jobs:
+        found.append(_of_jobs(row.job, query.jobs))
+    for name, value in query.tags.items():
+        tagged = sa.select(task_tags.c.task).where(task_tags.c.task == row.id, task_tags.c.tag == tag_text(name, value))
+        # With EXISTS, PostgreSQL may read all tasks with the tag in order to check a few.
+        found.append(tagged.scalar_subquery().is_not(None))
+    return found
+
+
+def begins_with(column: sa.ColumnElement[str], prefix: str) -> Condition:
+    """Return a condition that can use an index of the column."""
+    return column.between(prefix, prefix + LAST_CHARACTER * 4)
+
+
+def _of_jobs(column: sa.ColumnElement[str], patterns: Sequence[str]) -> Condition:
+    def fits(pattern: str) -> Condition:
+        # LIKE ignores case in SQLite. A job's id has only letters, digits and `._-`.
+        parts = ("".join(one if one.isalnum() else f"\\{one}" for one in part) for part in pattern.split("*"))
+        return jobs.c.job.regexp_match(f"^{'.*'.join(parts)}$")
+
+    if not any("*" in pattern for pattern in patterns):
+        return column.in_(patterns)
+    return column.in_(sa.select(jobs.c.job).where(sa.or_(*map(fits, patterns))))

@@ -1,0 +1,139 @@
+"""Internal. Converts records to the values of columns, and back."""
+
+import hashlib
+import json
+import re
+import zlib
+from collections.abc import Sequence
+from typing import Any
+
+from common.domain.errors import CorruptTask
+from common.domain.status import Status
+from common.domain.timestamps import to_ms_or_zero
+from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
+from stage5_ops.base.runs import RunRef
+from stage5_ops.history.archive.objects.names import task_prefix
+from stage5_ops.history.archive.sql.records import ArchivedTask, ArchivedWorkflow
+
+Row = dict[str, Any]
+DAY_MS = 86_400_000
+MAX_INDEXED = 400
+"""How many characters of a value are indexed. Valid ones are shorter; PostgreSQL refuses more than 2,700 bytes."""
+
+_SCHEDULED = re.compile(r"(.+)\.\d+T\d+Z(?:\.run)?")
+_json = json.JSONEncoder(separators=(",", ":")).encode
+_DICTIONARY = (
+    rb'"job":"","jobRevision":"1","jobParams":"{}","jobStartedBy":"","workflow":"","tags":"","needs":"","taskId":"'
+    rb'","status":"FAILED","status":"SUCCESS","attempt":"1","digest":"","requestId":"","createdAt":"20Z","updatedAt":"'
+    rb'","name":"","type":"SHELL","timeout":"3600","retries":"0","retryDelay":"1","outputLimit":"8388608",'
+    rb'"onAgentLost":"requeue","content":"","agent":"","boot":"","startedAt":"","reason":"EXIT_CODE","exitCode":"0",'
+    rb'"error":"","result":"","outputBytes":"","reported":"1","failures":"0","lost":"0","finishedAt":"'
+    rb'["{\"at\":\"20Z\",\"verb\":\"submit\",\"from\":\"\",\"to\":\"PENDING\",\"attempt\":0,\"by\":\"'
+    rb"Z\",\"verb\":\"assign\",\"from\":\"PENDING\",\"to\":\"SCHEDULED\",\"attempt\":1,\"by\":\"\",\"why\":\""
+    rb"Z\",\"verb\":\"start\",\"from\":\"SCHEDULED\",\"to\":\"RUNNING\",\"agent\":\"\",\"boot\":\""
+    rb'Z\",\"verb\":\"report\",\"from\":\"RUNNING\",\"to\":\"SUCCESS\",\"exitCode\":0,\"proof\":{\"by\":\"cgroup\"}}"]]'
+)
+"""Text that most tasks have, for zlib. Stored rows refer to it, so it must never change."""
+
+
+def pack(value: object) -> bytes:
+    """Return compressed JSON. It is ASCII, so NUL and surrogates survive."""
+    # A small window: allocating the usual one takes longer than compressing a task.
+    compressor = zlib.compressobj(3, wbits=13, memLevel=5, zdict=_DICTIONARY)
+    return compressor.compress(_json(value).encode()) + compressor.flush()
+
+
+def unpack(body: bytes, what: str) -> Any:
+    """Read what `pack` returned. Raises CorruptTask."""
+    try:
+        decompressor = zlib.decompressobj(zdict=_DICTIONARY)
+        text = decompressor.decompress(body)
+        if not decompressor.eof:
+            raise ValueError("its end is missing")
+        return json.loads(text)
+    except (zlib.error, ValueError) as error:
+        raise CorruptTask(f"{what} can't be read back from the archive: {error}; restore it from a backup") from error
+
+
+def task_row(task: ArchivedTask) -> Row:
+    """Return the columns of `tasks`, except `id`."""
+    type_, name, agent, job, workflow = (
+        task.fields.get(field, "")[:MAX_INDEXED] for field in ("type", "name", "agent", "job", "workflow")
+    )
+    return {
+        "task_id": task.task_id,
+        "created_ms": task.created_ms,
+        "ended_ms": task.ended_ms,
+        "revision": task.revision,
+        "status": task.status[:MAX_INDEXED],
+        "type": type_,
+        "name": name,
+        "folded": f"{name}\n{task.task_id}".casefold(),
+        "agent": agent,
+        "job": job or None,
+        "workflow": workflow or None,
+        "prefix": task_prefix(*task.key) if _has_objects(task) else None,
+    }
+
+
+def tag_text(name: str, value: str) -> str:
+    """Return a tag as it is stored in `task_tags`."""
+    text = json.dumps([name, value], ensure_ascii=False, separators=(",", ":"))
+    return text if len(text) <= MAX_INDEXED else hashlib.sha256(text.encode(errors="surrogatepass")).hexdigest()
+
+
+def tags_of(task: ArchivedTask) -> set[str]:
+    """Return a task's rows in `task_tags`. As in Redis, tags that can't be read match no filter."""
+    try:
+        return {tag_text(name, value) for name, value in dict(json.loads(task.fields.get("tags") or "{}")).items()}
+    except (ValueError, TypeError, RecursionError):
+        return set()
+
+
+def task_run(task: ArchivedTask, workflow_job: str | None) -> Row | None:
+    """Return a task's row in `runs`, or None if it is not a run. A step of a workflow can be a run of another job."""
+    job = task.fields.get("job", "")[:MAX_INDEXED]
+    schedule = None if task.fields.get("workflow") else _schedule_of(task.task_id)
+    owners = {"job": job if job and job != workflow_job else None, "schedule": schedule}
+    if not any(owners.values()):
+        return None
+    run = {
+        "run": RunRef("task", task.task_id).member,
+        "created_ms": task.created_ms,
+        "status": task.status[:MAX_INDEXED],
+    }
+    return run | owners | _times([task])
+
+
+def workflow_run(workflow: ArchivedWorkflow, members: Sequence[ArchivedTask]) -> Row:
+    """Return a workflow's row in `runs`, given its archived tasks."""
+    run = {"run": RunRef("workflow", workflow.workflow_id).member, "created_ms": workflow.created_ms, "status": ""}
+    run |= {"job": workflow.fields.get("job", "")[:MAX_INDEXED] or None, "schedule": _schedule_of(workflow.workflow_id)}
+    if len(members) < len(workflow.fields.get("tasks", "").split()) or not members:
+        return run | _times(members) | {"finished_ms": None}
+    states = [
+        WorkflowTaskState("", Status(task.status), 1, task.fields.get("cause", ""))
+        for task in members
+        if task.status in Status.__members__
+    ]
+    return run | _times(members) | {"status": str(workflow_status(states))}
+
+
+def is_run(workflow_id: str, job: str | None) -> bool:
+    """Return whether a workflow is a run of a job or schedule."""
+    return bool(job or _schedule_of(workflow_id))
+
+
+def _has_objects(task: ArchivedTask) -> bool:
+    return any(one.key for one in task.outputs) or any(name.startswith("artifacts") for name in task.fields)
+
+
+def _schedule_of(run_id: str) -> str | None:
+    found = _SCHEDULED.fullmatch(run_id)
+    return found[1] if found else None
+
+
+def _times(tasks: Sequence[ArchivedTask]) -> Row:
+    started = [ms for task in tasks if (ms := to_ms_or_zero(task.fields.get("startedAt")))]
+    finished = [to_ms_or_zero(task.fields.get("finishedAt")) or task.ended_ms for task in tasks]
+    return {"started_ms": min(started, default=None), "finished_ms": max(finished, default=None)}

@@ -1,0 +1,43 @@
+"""Internal. Counts a job's runs by day without reading them: a job that runs every minute has half a million a year.
+
+Triggers on `runs` keep the sums of each quarter of an hour, at which the days of all time zones begin. The table is
+derived, so it is not in schema.metadata: a copy of `runs` fills it again.
+"""
+
+from collections.abc import Sequence
+from itertools import groupby, pairwise
+from typing import NamedTuple
+
+import sqlalchemy as sa
+
+from stage5_ops.history.archive.sql.database import ArchiveDatabase
+
+SLOT_MS = 900_000
+
+
+class Totals(NamedTuple):
+    """The ended runs of a period. `succeeded_ms` is the sum of the durations of the successful ones."""
+
+    succeeded: int = 0
+    failed: int = 0
+    cancelled: int = 0
+    succeeded_ms: int = 0
+
+
+_SUMS = sa.text(
+    "SELECT (slot - :first) / :width, sum(succeeded), sum(failed), sum(cancelled), sum(succeeded_ms)"
+    " FROM run_totals WHERE job = :job AND slot >= :first AND slot < :end GROUP BY 1"
+)
+
+
+def totals_between(database: ArchiveDatabase, job: str, times_ms: Sequence[int]) -> list[Totals]:
+    """Return the totals of the runs that were created between each time and the next. Raises Unavailable."""
+    periods, found = pairwise(one // SLOT_MS for one in times_ms), list[Totals]()
+    with database.reading() as connection:
+        # One statement for each series of days with the same length; a change to summer time ends a series.
+        for width, group in groupby(periods, lambda period: period[1] - period[0]):
+            series = list(group)
+            values = {"job": job, "first": series[0][0], "end": series[-1][1], "width": max(width, 1)}
+            sums = {row[0]: Totals(*map(int, row[1:])) for row in connection.execute(_SUMS, values)}
+            found += [sums.get(number, Totals()) for number in range(len(series))]
+    return found

@@ -1,0 +1,62 @@
+"""Internal. Statements that write many rows, for both databases."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import sqlalchemy as sa
+
+from common.domain.batches import batches
+from stage5_ops.history.archive.sql.lookups import MAX_VALUES
+from stage5_ops.history.archive.sql.schema import tasks
+
+Rows = Sequence[Mapping[str, Any]]
+
+
+def insert(connection: sa.Connection, table: sa.Table, rows: Rows) -> None:
+    """Insert rows, if there are any."""
+    if rows:
+        connection.execute(table.insert(), rows)
+
+
+def upsert(connection: sa.Connection, table: sa.Table, rows: Rows, *, add: bool = False) -> None:
+    """Insert rows. Where the primary key exists, replace the other given columns, or add to them."""
+    if not rows:
+        return
+    # Each dialect takes a while to import, and a process needs only one.
+    statement: Any
+    if connection.dialect.name == "sqlite":
+        from sqlalchemy.dialects import sqlite
+
+        statement = sqlite.insert(table)
+    else:
+        from sqlalchemy.dialects import postgresql
+
+        statement = postgresql.insert(table)
+    new = statement.excluded
+    values = {
+        name: table.c[name] + new[name] if add else new[name] for name in rows[0] if not table.c[name].primary_key
+    }
+    if values:
+        statement = statement.on_conflict_do_update(index_elements=list(table.primary_key), set_=values)
+    else:
+        statement = statement.on_conflict_do_nothing()
+    if table is tasks and connection.dialect.name == "sqlite" and connection.dialect.insert_returning:
+        # With RETURNING, SQLAlchemy puts many rows into one statement. FTS5 writes a segment after each statement.
+        # SQLite has RETURNING from 3.35 on.
+        statement = statement.returning(tasks.c.id)
+    connection.execute(statement, rows)
+
+
+def delete_in(connection: sa.Connection, column: sa.Column[Any], values: Sequence[Any]) -> None:
+    """Delete the rows whose column has one of the values."""
+    for batch in batches(values, MAX_VALUES):
+        connection.execute(sa.delete(column.table).where(column.in_(batch)))
+
+
+def delete_each(connection: sa.Connection, columns: Sequence[sa.Column[Any]], keys: Sequence[Sequence[Any]]) -> None:
+    """Delete the rows whose columns have the values of one of the keys."""
+    if keys:
+        names = [f"key_{column.name}" for column in columns]
+        matches = (column == sa.bindparam(name) for column, name in zip(columns, names, strict=True))
+        values = [dict(zip(names, key, strict=True)) for key in keys]
+        connection.execute(sa.delete(columns[0].table).where(*matches), values)

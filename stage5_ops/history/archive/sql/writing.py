@@ -1,0 +1,106 @@
+"""Internal. Stores tasks and workflows. The caller's transaction holds the lock of writers."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+import sqlalchemy as sa
+
+from stage5_ops.history.archive.sql import counts, lookups, rows, schema
+from stage5_ops.history.archive.sql.records import ArchivedTask, ArchivedWorkflow, TaskKey
+from stage5_ops.history.archive.sql.search import text_index
+from stage5_ops.history.archive.sql.statements import delete_in, insert, upsert
+
+
+class Encoded(NamedTuple):
+    """A task with the values of its rows."""
+
+    task: ArchivedTask
+    row: rows.Row
+    body: bytes
+    tags: set[str]
+
+
+def encode(tasks: Sequence[ArchivedTask]) -> dict[TaskKey, Encoded]:
+    """Return the highest revision of each task. Call it before the transaction, so that other writers needn't wait."""
+    return {
+        task.key: Encoded(
+            task, rows.task_row(task), rows.pack([dict(task.fields), list(task.history)]), rows.tags_of(task)
+        )
+        for task in sorted(tasks, key=lambda task: task.revision)
+    }
+
+
+def store(connection: sa.Connection, tasks: Mapping[TaskKey, Encoded], workflows: Sequence[ArchivedWorkflow]) -> None:
+    """See ArchiveDatabase.store."""
+    known = lookups.task_rows(connection, tasks)
+    changed = {key: one for key, one in tasks.items() if key not in known or known[key].revision < one.task.revision}
+    _store_workflows(connection, workflows)
+    if changed:
+        _store_tasks(connection, changed, known)
+    keys = {TaskKey(one.workflow_id, one.created_ms) for one in workflows}
+    _store_runs(connection, [one.task for one in changed.values()], keys)
+
+
+def _store_workflows(connection: sa.Connection, workflows: Sequence[ArchivedWorkflow]) -> None:
+    known = lookups.workflow_rows(connection, (one.workflow_id for one in workflows))
+    values = [
+        {
+            "workflow_id": one.workflow_id,
+            "created_ms": one.created_ms,
+            "revision": one.revision,
+            "job": one.fields.get("job", "")[: rows.MAX_INDEXED] or None,
+            "body": rows.pack(dict(one.fields)),
+        }
+        for one in sorted(workflows, key=lambda one: one.revision)
+        if (old := known.get(TaskKey(one.workflow_id, one.created_ms))) is None or old.revision <= one.revision
+    ]
+    upsert(connection, schema.workflows, values)
+
+
+def _store_tasks(connection: sa.Connection, tasks: Mapping[TaskKey, Encoded], known: Mapping[TaskKey, Any]) -> None:
+    last = connection.scalar(sa.select(sa.func.max(schema.tasks.c.id))) or 0
+    encoded = {known[key].id if key in known else (last := last + 1): one for key, one in tasks.items()}
+    by_id = {row_id: one.task for row_id, one in encoded.items()}
+    replaced = [known[key] for key in tasks if key in known]
+    # The objects of earlier attempts are kept.
+    prefixes = {row.id: row.prefix for row in replaced}
+    values = [one.row | {"id": at, "prefix": one.row["prefix"] or prefixes.get(at)} for at, one in encoded.items()]
+    upsert(connection, schema.tasks, values)
+    upsert(connection, schema.task_bodies, [{"task": at, "body": one.body} for at, one in encoded.items()])
+    delete_in(connection, schema.task_tags.c.task, [row.id for row in replaced])
+    tags = [{"task": row_id, "tag": tag} for row_id, one in encoded.items() for tag in one.tags]
+    insert(connection, schema.task_tags, tags)
+    outputs = [
+        {"task": row_id, "attempt": one.attempt, "size": one.size, "key": one.key, "data": one.data}
+        for row_id, task in by_id.items()
+        for one in task.outputs
+    ]
+    upsert(connection, schema.outputs, outputs)
+    texts = [
+        (at, one.attempt, one.excerpt) for at, task in by_id.items() for one in task.outputs if one.excerpt is not None
+    ]
+    text_index.store(connection, texts)
+    upsert(connection, schema.jobs, [{"job": job} for job in {row["job"] for row in values} if job])
+    changes = Counter(day for task in by_id.values() for day in counts.days_of(task))
+    changes.subtract(day for row in replaced for day in counts.days_of(row))
+    counts.add(connection, changes)
+
+
+def _store_runs(connection: sa.Connection, tasks: Sequence[ArchivedTask], workflows: set[TaskKey]) -> None:
+    """Write the runs among these tasks and workflows, and those that the tasks are a part of."""
+    parents = {task.key: TaskKey(task.fields.get("workflow", ""), task.created_ms) for task in tasks}
+    touched = workflows | {key for key in parents.values() if key.task_id}
+    stored = lookups.workflow_rows(connection, (key.task_id for key in touched))
+    jobs = {key: row.job for key, row in stored.items()}
+    runs = [run for task in tasks if (run := rows.task_run(task, jobs.get(parents[task.key])))]
+    members = lookups.member_rows(
+        connection, (key for key in touched & stored.keys() if rows.is_run(key.task_id, jobs[key]))
+    )
+    every = [row for group in members.values() for row in group]
+    loaded = dict(
+        zip((row.id for row in every), lookups.load_tasks(connection, every, with_outputs=False), strict=True)
+    )
+    for key, group in members.items():
+        runs.append(rows.workflow_run(lookups.load_workflow(stored[key]), [loaded[row.id] for row in group]))
+    upsert(connection, schema.runs, runs)

@@ -1,0 +1,115 @@
+"""Internal. The parts of a search that read the logs in Redis."""
+
+from collections.abc import Callable, Sequence
+from functools import cached_property, partial
+
+from common.domain.batches import batches
+from common.domain.errors import Unready
+from common.domain.output import as_bytes
+from common.domain.query import Query
+from common.domain.responses import Page
+from common.domain.stage5.job_patterns import matches
+from common.domain.task import Task
+from common.domain.timestamps import to_ms_or_zero
+from common.store.search import entry_of, matches_query
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.history.archive.keys import ArchiveKeys
+from stage5_ops.history.archive.sql.search.search_text import MatchingLine, SearchRequest
+from stage5_ops.history.archive.sql.search.whole_logs import search_log
+from stage5_ops.history.log_search.archived import is_lost_log
+from stage5_ops.history.log_search.results import Match
+from stage5_ops.history.runs.operations import StoreRuns
+
+AT_ONCE, BYTES_AT_ONCE = 50, 8 * 2**20
+"""How many tasks, with how much output, are read before the time is checked again."""
+
+
+class LiveSearch:
+    """For one request. Its steps return some matches, and where to continue or ''. Raises Unavailable."""
+
+    def __init__(self, store: TaskStore, request: SearchRequest, seconds_left: Callable[[], float]) -> None:
+        self._store, self._request, self._seconds_left = store, request, seconds_left
+        self.unreadable: set[str] = set()
+        """The ids of the tasks with a missing or damaged log of an earlier attempt."""
+
+    def listed(self, query: Query, limit: int, cursor: str) -> tuple[list[Match], str]:
+        """Search the next tasks that match the query."""
+        page = self._find(query, min(limit, AT_ONCE), cursor)
+        while len(page.tasks) > 1 and self._bytes_of(page.tasks) > BYTES_AT_ONCE:
+            page = self._find(query, len(page.tasks) // 2, cursor)
+        return [match for task in page.tasks if (match := self._match(task))], page.next_cursor
+
+    def unarchived(self, limit: int, cursor: str) -> tuple[list[Match], str]:
+        """Search the next ended tasks that wait to be archived."""
+        entries, found = self._backlog, list[Match]()
+        if cursor:
+            after = entry_of(cursor)
+            entries = [at for at in entries if (at > after if self._request.query.oldest_first else at < after)]
+        for batch in batches(entries, AT_ONCE):
+            for entry, task in zip(batch, self._store.each([task_id for _, task_id in batch]), strict=True):
+                if isinstance(task, Task) and self._is_selected(task) and (match := self._match(task)):
+                    found.append(match)
+                if entry != entries[-1] and (len(found) == limit or self._seconds_left() <= 0):
+                    return found, f"{entry[0]}:{entry[1]}"
+        return found, ""
+
+    @cached_property
+    def _backlog(self) -> list[tuple[int, str]]:
+        keys, patterns = ArchiveKeys(self._store.keys), self._request.patterns
+        with redis_errors(), self._store.redis.pipeline(transaction=True) as pipe:
+            pipe.zrange(keys.failed, 0, -1)
+            pipe.zrange(keys.queue, 0, -1, withscores=True)
+            failed, queued = pipe.execute()
+        # The score of a failed task changes with each try, so it can't be a part of a cursor.
+        scores = dict.fromkeys(failed, 0) | dict(queued)
+        ids = list(scores)
+        if patterns is not None:
+            # Not even a cursor may name a task of another job.
+            tasks = [task for batch in batches(ids, AT_ONCE) for task in self._store.each(batch)]
+            jobs = {task.task_id: task.job.job_id for task in tasks if isinstance(task, Task) and task.job}
+            ids = [task_id for task_id, job in jobs.items() if matches(patterns, job)]
+        return sorted(((int(scores[id_]), id_) for id_ in ids), reverse=not self._request.query.oldest_first)
+
+    def _is_selected(self, task: Task) -> bool:
+        query = self._request.query
+        at = to_ms_or_zero(task.finished_at if query.statuses else task.created_at) / 1000
+        in_range = (query.since is None or query.since <= at) and (query.until is None or at <= query.until)
+        return task.status.final and in_range and matches_query(query, task)
+
+    def _find(self, query: Query, limit: int, cursor: str) -> Page:
+        if self._request.patterns is None:
+            return self._store.find(query, limit, cursor)
+        return StoreRuns(self._store).find_runs(query, self._request.patterns, limit, cursor)
+
+    def _bytes_of(self, tasks: Sequence[Task]) -> int:
+        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
+            for task in tasks:
+                for attempt in range(1, task.attempt + 1):
+                    pipe.strlen(self._store.keys.log(task.task_id, attempt))
+            return sum(pipe.execute())
+
+    def _match(self, task: Task) -> Match | None:
+        for attempt in range(task.attempt, 0, -1):
+            try:
+                if found := self._search(task, attempt):
+                    return Match(task, found)
+            except Unready as error:
+                if not is_lost_log(error):
+                    raise
+                self.unreadable.add(task.task_id)
+        return None
+
+    def _search(self, task: Task, attempt: int) -> MatchingLine | None:
+        with redis_errors():
+            size = self._store.redis.strlen(self._store.keys.log(task.task_id, attempt))
+        # An earlier attempt of a task that was retried may be only in the archive.
+        size = size or self._store.read_log(task.task_id, attempt, -4, 4).next_offset
+        read = partial(self._read, task.task_id, attempt)
+        return search_log(self._request.text, size, read, task.spec.output_encoding, attempt)
+
+    def _read(self, task_id: str, attempt: int, start: int, end: int) -> bytes:
+        with redis_errors():
+            data = as_bytes(str(self._store.redis.getrange(self._store.keys.log(task_id, attempt), start, end - 1)))
+        # A page of a log ends before a character that does not fit, so ask for a little more.
+        return data or self._store.read_log(task_id, attempt, start, end - start + 4).data[: end - start]

@@ -1,0 +1,152 @@
+"""RunReader: reads runs by their job or by reference, from Redis and the archive. Internal."""
+
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from common.domain.batches import batches
+from common.domain.errors import InvalidTask
+from common.domain.phrases import phrase
+from common.domain.status import Status
+from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
+from common.domain.workflows.expansion import task_id_of
+from common.store.scripts import source
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+from stage5_ops.history.archive.reading.workflows import WorkflowReads
+from stage5_ops.history.runs.archived import with_archived
+from stage5_ops.history.runs.records import RunPage, RunQuery, decode_run
+
+RUNS_SHOWN = 10
+BATCH = 200
+"""How many jobs one script reads, because Redis serves no other client meanwhile."""
+
+
+class RunReader:
+    """Thread-safe; raises Unavailable. Writes nothing, so it works when the disk is full or replicas are away.
+
+    While the archive is away, a job shows the runs that Redis has, so that it can still be changed and run.
+    """
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store = store
+        self._script = store.redis.register_script(source("read_runs", f"{__package__}.scripts"))
+
+    def page(self, job_id: str, limit: int, cursor: str = "") -> RunPage:
+        """Return up to `limit` runs of a job after `cursor`. Raises InvalidTask if the cursor is invalid.
+
+        While the archive is away, a page ends where Redis alone can't be sure, and the next one is an error.
+        """
+        time, _, member = cursor.partition(":")
+        if cursor and not (time.isascii() and time.isdecimal() and member):
+            raise InvalidTask(phrase("filter.cursor", "not a cursor: {}", repr(cursor[:100])))
+        query = RunQuery("whole", limit, (time, member))
+        live = self._in_redis([job_id], query)
+        if not isinstance(self._store, WorkflowReads):
+            return live[job_id]
+        try:
+            return with_archived(self._store, live, query)[job_id]
+        except ArchiveUnavailable:
+            border = self._store.source.border()
+            if not (sure := [run for run in live[job_id].runs if live[job_id].place_of(run).score > border]):
+                raise
+            return RunPage(sure, str(live[job_id].place_of(sure[-1])))
+
+    def newest(self, job_ids: Sequence[str], *, whole: bool) -> list[Sequence[Run]]:
+        """Return the newest runs of each job. `whole`: also how they were started."""
+        pages = self._of_jobs(job_ids, RunQuery("whole" if whole else "brief", RUNS_SHOWN))
+        return [pages[job_id].runs for job_id in job_ids]
+
+    def failing(self, job_ids: Sequence[str]) -> list[str]:
+        """Return those jobs whose newest ended run failed, whose newest is stuck, or whose schedule can't start one."""
+        pages = self._of_jobs(job_ids, RunQuery("ended", RUNS_SHOWN)).items()
+        failed = {job for job, page in pages if page.trouble or any(run.status is Status.FAILED for run in page.runs)}
+        if held_up := list(set(job_ids).intersection(self._store.stuck_ids("jobs"))):
+            newest = zip(held_up, self.newest(held_up, whole=False), strict=True)
+            failed.update(job for job, runs in newest if runs and not runs[0].finished_at)
+        return [job for job in job_ids if job in failed]
+
+    def find(self, run_id: str) -> RunRef | None:
+        """Return the task with this id, or else the workflow. Raises CorruptTask."""
+        if self._store.get(run_id):
+            return RunRef("task", run_id)
+        return RunRef("workflow", run_id) if self._store.workflows([run_id])[0] else None
+
+    def fields(self, refs: Sequence[RunRef], *names: str, strict: bool = False) -> list[dict[str, str]]:
+        """Return fields of each run's hash, in one round trip; none if Redis has no such hash.
+
+        Unless `strict`, a key that can't be read counts as missing, so that it doesn't hide the others.
+        """
+        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
+            for ref in refs:
+                pipe.hmget(ref.key(self._store.keys), *names)
+            rows = [row if isinstance(row, list) else () for row in pipe.execute(raise_on_error=strict)]
+        return [{name: value for name, value in zip(names, row, strict=False) if value} for row in rows]
+
+    def get(self, ref: RunRef, fields: Mapping[str, str]) -> Run | None:
+        """Return a run with its tasks, or None if it was deleted. Raises ValueError and CorruptTask if it is damaged.
+
+        `fields` come from the method of that name, and include `status` and `finishedAt`.
+        """
+        if ref.kind == "workflow":
+            (stored,) = self._store.workflows([ref.id])
+            tasks = {task_id_of(ref.id, task.name): task for task in self._store.members(stored)} if stored else {}
+        elif "status" in fields:
+            tasks = {ref.id: WorkflowTaskState("", Status(fields["status"]), finished_at=fields.get("finishedAt", ""))}
+        else:
+            tasks = {}
+        if not (states := list(tasks.values())):
+            return None
+        status = states[0].status if ref.kind == "task" else workflow_status(states)
+        finished = {"finishedAt": max(task.finished_at for task in states)}
+        run = replace(decode_run(ref, status, {**fields, **finished}), tasks=tasks)
+        return replace(run, warnings=stored.warnings(states)) if ref.kind == "workflow" and stored else run
+
+    def jobs_of(self, ref: RunRef) -> list[str]:
+        """Return the job of a workflow, or those of a task and of its workflow.
+
+        A damaged run has none, because an error would tell a runner that it exists.
+        """
+        if isinstance(self._store, WorkflowReads):
+            return self._store.owners(ref)
+        (fields,) = self.fields([ref], "job", "workflow")
+        in_workflow = ref.kind == "task" and "workflow" in fields
+        outer = self.jobs_of(RunRef("workflow", fields["workflow"])) if in_workflow else []
+        return [fields["job"], *outer] if "job" in fields else outer
+
+    def _of_jobs(self, job_ids: Sequence[str], query: RunQuery) -> dict[str, RunPage]:
+        live = self._in_redis(job_ids, query)
+        with suppress(ArchiveUnavailable):
+            return with_archived(self._store, live, query) if isinstance(self._store, WorkflowReads) else live
+        return live
+
+    def _in_redis(self, job_ids: Sequence[str], query: RunQuery) -> dict[str, RunPage]:
+        final = ",".join(status for status in Status if status.final)
+        args: list[str | int] = [final, "", query.count, *query.after, query.detail]
+        found: list[Any] = []
+        with redis_errors():
+            for batch in batches(job_ids, BATCH):
+                found += json.loads(self._script(keys=self._store.keys.indexes, args=[*args, *batch]))
+        return {
+            job_id: RunPage(
+                [_run(run) for run in page["runs"]],
+                page["more"],
+                page["trouble"],
+                page["hadWarnings"],
+                json.loads(page["moved"]),
+            )
+            for job_id, page in zip(job_ids, found, strict=True)
+        }
+
+
+def _run(found: Mapping[str, Any]) -> Run:
+    """Decode a run in the answer of read_runs.lua."""
+    ref = RunRef.parse(found["run"])
+    if ref.kind == "task":
+        return decode_run(ref, Status(found["tasks"][0][0]), found)
+    tasks = [WorkflowTaskState("", Status(status), begun, how) for status, how, begun in found["tasks"]]
+    return decode_run(ref, workflow_status(tasks), found)

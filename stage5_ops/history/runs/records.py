@@ -1,0 +1,67 @@
+"""What is read of runs, in Redis and in the archive alike. Internal."""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+from common.domain.stage5.run_warnings import decode_warnings, workflow_warnings
+from common.domain.status import Status
+from common.domain.timestamps import to_ms_or_zero
+from common.store.search import IndexEntry
+from stage5_ops.base.runs import Run, RunRef
+
+
+@dataclass(frozen=True, slots=True)
+class RunQuery:
+    """Which runs of each job to read."""
+
+    detail: Literal["ended", "brief", "whole"]
+    """Only the newest one that has ended; all, without how they were started; or all, with that."""
+    count: int
+    after: tuple[str, str] = ("", "")
+    """The time (ms) and the member of a cursor."""
+
+
+@dataclass(frozen=True, slots=True)
+class RunPage:
+    """Runs of a job, newest first, and the next cursor ('' after the last one)."""
+
+    runs: Sequence[Run]
+    cursor: str
+    trouble: str = ""
+    """Why the job's own schedule can't start runs."""
+    had_warnings: bool = False
+    """Whether any run of the job had warnings. Only read for "brief"."""
+    moved: Mapping[str, Sequence[int]] = field(default_factory=dict)
+    """The place and the creation (ms) of each run that was created before the clock went back."""
+
+    def place(self, member: str, created_ms: int) -> IndexEntry:
+        """Return the position of a run in the index of the job."""
+        place, created = self.moved.get(member, (0, None))
+        return IndexEntry(int(place) if created == created_ms else created_ms, member)
+
+    def place_of(self, run: Run) -> IndexEntry:
+        return self.place(run.ref.member, to_ms_or_zero(run.created_at))
+
+
+def decode_run(ref: RunRef, status: Status, fields: Mapping[str, Any]) -> Run:
+    """Return a run, given fields with the names of its hash, and `warnedTasks` as in read_runs.lua."""
+    own = fields.get("warnings") if ref.kind == "workflow" or status is Status.SUCCESS else ""
+    of_tasks = [(name, decode_warnings(text)) for name, text in fields.get("warnedTasks", ())]
+    return Run(
+        ref,
+        status,
+        created_at=fields.get("createdAt") or "",
+        started_at=fields.get("startedAt") or "",
+        finished_at=(fields.get("finishedAt") or "") if status.final else "",
+        deleted="deleted" in fields,
+        late=bool(fields.get("late")),
+        warnings=workflow_warnings(own, of_tasks) if own or of_tasks else (),
+        reason=fields.get("reason") or "",
+        exit_code=int(fields["exitCode"]) if fields.get("exitCode") else None,
+        job_id=fields.get("job") or "",
+        revision=int(fields.get("jobRevision") or 0),
+        params=json.loads(fields["jobParams"]) if fields.get("jobParams") else {},
+        started_by=fields.get("jobStartedBy") or "",
+    )

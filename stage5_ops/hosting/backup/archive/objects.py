@@ -1,0 +1,72 @@
+"""The archive's objects as one tar stream. A member of the ZIP file for each would need memory for each. Internal."""
+
+import tarfile
+import tempfile
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from typing import IO, Any
+
+from stage5_ops.history.archive.objects import MissingObject, ObjectInfo, ObjectStore
+from stage5_ops.history.archive.objects.names import TASKS, is_name
+from stage5_ops.hosting.backup.errors import BadBackup
+from stage5_ops.hosting.backup.file import BLOCK
+
+BATCH, BATCH_BYTES = 64, 16 * BLOCK
+"""Small objects are restored in parallel: so many, or so much, at once."""
+
+
+def write_objects(objects: ObjectStore, out: IO[bytes], folder: Path) -> Iterator[ObjectInfo]:
+    """Copy all objects, and yield each. Those that are deleted meanwhile are left out. Large ones pass `folder`."""
+    with tarfile.open(fileobj=out, mode="w|", bufsize=65_536) as tar:
+        for found in objects.list(TASKS):
+            # The header needs the size, and an object can be replaced after it was listed.
+            with tempfile.SpooledTemporaryFile(BATCH_BYTES, dir=str(folder)) as copy:
+                try:
+                    for chunk in objects.stream(found.name):
+                        copy.write(chunk)
+                except MissingObject:
+                    continue
+                header = tarfile.TarInfo(found.name)
+                header.size, header.mtime, header.mode = copy.tell(), int(found.modified), 0o600
+                copy.seek(0)
+                tar.addfile(header, copy)
+            _forget_members(tar)
+            yield ObjectInfo(found.name, header.size, found.modified)
+
+
+def read_objects(source: IO[bytes], objects: ObjectStore) -> Iterator[int]:
+    """Put all objects into the store, and yield the size of each. Raises BadBackup and Unavailable."""
+    batch: dict[str, bytes] = {}
+    for header, content in _members(source):
+        if header.size > BATCH_BYTES:
+            objects.put_stream(header.name, iter(partial(content.read, BLOCK), b""))
+        else:
+            batch[header.name] = content.read()
+        if len(batch) >= BATCH or sum(map(len, batch.values())) >= BATCH_BYTES:
+            objects.put_many(batch)
+            batch = {}
+        yield header.size
+    objects.put_many(batch)
+
+
+def check_objects(source: IO[bytes]) -> None:
+    """Read all objects. Raises BadBackup, and the errors of tarfile."""
+    for _, content in _members(source):
+        while content.read(BLOCK):
+            pass
+
+
+def _members(source: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes]]]:
+    with tarfile.open(fileobj=source, mode="r|") as tar:
+        while header := tar.next():
+            content = tar.extractfile(header) if header.isreg() and is_name(header.name) else None
+            if content is None:
+                raise BadBackup("the backup's archive has a file that dts did not write. Use another backup")
+            yield header, content
+            _forget_members(tar)
+
+
+def _forget_members(tar: Any) -> None:
+    """Also as a stream, tarfile keeps every header in memory."""
+    tar.members.clear()

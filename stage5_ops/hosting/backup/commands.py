@@ -1,0 +1,251 @@
+"""`dts backup`, `dts restore` and `dts server resume`."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from common.domain.status import Answer
+from dts_tools.cli.errors import CommandError, Refused
+from dts_tools.cli.options import json_option, server_option
+from dts_tools.output.console import print_json, print_line, print_note, print_table, waiting
+from stage5_ops.base.data_option import data_option
+from stage5_ops.base.target_option import open_target
+
+if TYPE_CHECKING:
+    from stage5_ops.base.target import Target
+    from stage5_ops.hosting.backup.reports import Report
+
+file_argument = click.argument("file", type=click.Path(path_type=Path, readable=False, allow_dash=True))
+
+
+@click.command(short_help="Write a backup of a running system.")
+@file_argument
+@data_option
+@click.option("--with-keys", is_flag=True, help="Include the secret keys of the data directory.")
+@click.option("--without-archive", is_flag=True, help="Leave the archive out, because you back it up by other means.")
+@click.option("--allow-missing", is_flag=True, help="Exit with 0 even if the archive has lost output or files.")
+@click.option("--force", is_flag=True, help="Replace FILE if it exists.")
+@json_option
+@server_option
+@click.pass_context
+def backup(
+    ctx: click.Context,
+    file: Path,
+    data: Path | None,
+    with_keys: bool,
+    without_archive: bool,
+    force: bool,
+    as_json: bool,
+    redis_url: str | None,
+    allow_missing: bool = False,
+) -> None:
+    """Write everything that dts has stored to FILE, as it was at one moment. The system goes on working.
+
+    It reads the data directory in --data, else the Redis in DTS_REDIS_URL, that of `dts up`, or the default data
+    directory. The archive is that of the directory, or the one in DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES. FILE contains
+    the commands, environment, output and files of tasks, so only you can read it.
+
+    \b
+    Examples:
+      dts backup dts-$(date +%F).backup
+      dts backup dts.backup --data /srv/dts --with-keys --force
+
+    \b
+    Exit codes: 0 written · 1 written, but files are missing · 2 not written · 4 FILE exists · 5 no server
+    """
+    from stage5_ops.access.secrets.store import SecretStore
+    from stage5_ops.base.kept_untrusted import read_untrusted
+    from stage5_ops.hosting.backup.archive.choice import archive_to_save
+    from stage5_ops.hosting.backup.reports import saved_report
+    from stage5_ops.hosting.backup.saving import save
+    from stage5_ops.hosting.backup.secret_keys import read_secret_keys
+
+    _refuse_dash(file)
+    with _exit_codes(), open_target(ctx, data, redis_url) as target, waiting("connecting …") as progress:
+        if with_keys and not target.directory:
+            raise click.UsageError("--with-keys needs --data DIR, because the keys are in the server's data directory.")
+        secret_keys = read_secret_keys(target.directory) if with_keys and target.directory else {}
+        untrusted = read_untrusted(target.directory.path) if target.directory else None
+        with archive_to_save(target, without=without_archive) as archived:
+            saved = save(
+                target.store,
+                file,
+                progress,
+                secret_keys=secret_keys,
+                replace=force,
+                archived=archived,
+                untrusted=untrusted,
+            )
+        secrets = len(SecretStore(target.store).all())
+    _print(saved_report(file, target, saved, list(secret_keys), secrets), as_json=as_json)
+    if saved.manifest.archive and saved.manifest.archive.missing and not allow_missing:
+        raise CommandError(
+            f"{file} can be restored, but lacks output or files of tasks. Check that DTS_ARCHIVE_FILES is that of the "
+            "task-managers. If they are lost for good, add --allow-missing"
+        )
+
+
+@click.command(short_help="Restore a backup into a new directory or an empty Redis.")
+@file_argument
+@data_option
+@click.option("--check", is_flag=True, help="Only check FILE, and show what it contains.")
+@click.option("--without-archive", is_flag=True, help="Restore only Redis, for the archive that it had before.")
+@json_option
+@server_option
+@click.pass_context
+def restore(
+    ctx: click.Context,
+    file: Path,
+    data: Path | None,
+    check: bool,
+    without_archive: bool,
+    as_json: bool,
+    redis_url: str | None,
+) -> None:
+    """Restore FILE into the new data directory in --data, or into the empty Redis in DTS_REDIS_URL.
+
+    Without both, it creates the default data directory. A damaged file and a target that has data are refused before
+    anything is written. If a restore is interrupted, run it again.
+
+    The archive goes to DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES, which must be empty, or else into the data directory.
+
+    The restored system starts no task, schedule or notification until `dts server resume`.
+
+    \b
+    Examples:
+      dts restore dts.backup --data /srv/dts-restored
+      DTS_REDIS_URL=redis://redis-1.internal dts restore dts.backup
+      dts restore dts.backup --check
+
+    \b
+    Exit codes: 0 restored · 1 FILE is damaged or no backup · 2 wrong usage · 4 the target has data · 5 no server
+    """
+    from stage5_ops.access.secrets.server import secrets_without_key
+    from stage5_ops.base.data_directory import SECRET_KEYS
+    from stage5_ops.base.kept_untrusted import save_untrusted
+    from stage5_ops.hosting.backup.archive.choice import archive_to_restore
+    from stage5_ops.hosting.backup.contents import check_contents
+    from stage5_ops.hosting.backup.file import open_backup
+    from stage5_ops.hosting.backup.reports import checked_report, restored_report
+    from stage5_ops.hosting.backup.restoring import Restore
+    from stage5_ops.hosting.backup.secret_keys import check_secret_keys, write_secret_keys
+
+    _refuse_dash(file)
+    with _exit_codes(), waiting("checking the file …") as progress, open_backup(file, progress) as found:
+        check_contents(found, progress, archive=not without_archive)
+        secret_keys = found.secret_keys()
+        if not check:
+            with (
+                open_target(ctx, data, redis_url, create=True) as target,
+                archive_to_restore(target, found.manifest, progress, without=without_archive) as archive,
+            ):
+                work = Restore(found, target.store, target.client, progress, archive)
+                if target.directory:
+                    check_secret_keys(target.directory, secret_keys)
+                work.begin(target.name)
+                with _noting_interruption():
+                    if target.directory and found.manifest.archive_id:
+                        target.directory.record_archive(target.settings if target.settings.archive_url else None)
+                    work.write()
+                    if target.directory:
+                        write_secret_keys(target.directory, secret_keys)
+                        if found.manifest.untrusted:
+                            save_untrusted(target.directory.path, found.manifest.untrusted)
+                    _audit(target, "system.restore", found.manifest.created_at)
+                    restored = work.finish()
+                own = target.directory.keys / SECRET_KEYS if target.directory else None
+                locked = secrets_without_key(target.store, target.settings.secret_keys or own)
+    if check:
+        _print(checked_report(file, found.manifest, list(secret_keys)), as_json=as_json)
+    else:
+        _print(restored_report(target, found.manifest, restored, list(secret_keys), locked), as_json=as_json)
+
+
+@click.command(short_help="Let a restored system start its work.")
+@data_option
+@json_option
+@server_option
+@click.pass_context
+def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str | None) -> None:
+    """Let a system that was restored from a backup start tasks, schedules and notifications.
+
+    Stop the old system first, with all its agents; otherwise both run the same tasks. Tasks that were unfinished at
+    the time of the backup run again, unless you cancel them before.
+
+    \b
+    Examples:
+      dts server resume
+      dts server resume --data /srv/dts-restored
+
+    \b
+    Exit codes: 0 resumed, or it was not on hold · 4 the restore has not finished · 5 no server
+    """
+    from stage5_ops.hosting.backup.hold import HoldControl
+
+    with open_target(ctx, data, redis_url) as target:
+        hold, answer = target.store.hold(), HoldControl(target.store).resume()
+        if answer is Answer.STALE_STATE:
+            raise Refused(
+                f"the restore into {target.name} has not finished, so data is missing. "
+                "Stop dts there, and run `dts restore` again"
+            )
+        if answer is Answer.OK:
+            _audit(target, "system.resume", hold.backup_at if hold else "")
+    if as_json:
+        print_json({"resumed": answer is Answer.OK, "target": target.name})
+    elif answer is Answer.OK:
+        print_note(f"Resumed {target.name}: tasks, schedules and notifications can start.")
+    else:
+        print_note(f"{target.name} is not on hold; nothing was changed.")
+
+
+def _audit(target: "Target", verb: str, backup_at: str) -> None:
+    """Add an entry to the audit log. A backup is identified by its time."""
+    from common.clock import SystemClock
+    from dts_tools.cli.connection import Backend, record_audit
+
+    record_audit(Backend(target.store, target.store.redis, SystemClock()), verb, [backup_at or "unknown"])
+
+
+def _print(report: "Report", *, as_json: bool) -> None:
+    if as_json:
+        print_json(report.document)
+        return
+    for line in report.lines:
+        print_line(line)
+    if report.tasks:
+        print_table(("id", "status", "agent", "name"), report.tasks, elastic=["name"])
+    for note in report.notes:
+        print_note(note)
+
+
+def _refuse_dash(file: Path) -> None:
+    if str(file) == "-":
+        raise click.UsageError("a backup can't go through a pipe; name a file.")
+
+
+@contextmanager
+def _exit_codes() -> Iterator[None]:
+    from stage5_ops.hosting.backup.errors import BadBackup, TargetInUse
+
+    try:
+        yield
+    except TargetInUse as error:
+        raise Refused(str(error)) from error
+    except BadBackup as error:
+        raise CommandError(str(error)) from error
+
+
+@contextmanager
+def _noting_interruption() -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        print_note("The restore has not finished, and the target starts nothing. Run the same command again.")
+        raise
+
+
+COMMANDS = [backup, restore]

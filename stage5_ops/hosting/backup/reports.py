@@ -1,0 +1,166 @@
+"""What `dts backup` and `dts restore` print. Internal."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from common.domain.formatting import plural
+from common.domain.status import IN_PROGRESS, Status
+from common.domain.task import Task
+from stage5_ops.base.data_directory import SECRET_KEYS
+from stage5_ops.base.target import Target
+from stage5_ops.hosting.backup.file import KEYS, ArchiveContents, Manifest
+from stage5_ops.hosting.backup.restoring import Restored
+from stage5_ops.hosting.backup.saving import Saved
+
+SHOWN = 20
+"""How many unfinished tasks to print without --json."""
+SECRETS = "secret keys (the CA's key, the RPC secret, the keys that encrypt secrets)"
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """A result for --json, and the same as lines, rows of tasks, and notes for stderr."""
+
+    document: dict[str, Any]
+    lines: Sequence[str]
+    tasks: Sequence[Sequence[str]] = ()
+    notes: Sequence[str] = ()
+
+
+def saved_report(file: Path, target: Target, saved: Saved, secret_keys: Sequence[str], secrets: int = 0) -> Report:
+    """Describe what a new backup contains, and what it lacks. The store has so many `secrets`."""
+    size = file.stat().st_size
+    lines = [f"Backed up {target.name} to {file} ({size:,} bytes): {_contents(saved.manifest)}."]
+    lines += _archive_lines(saved.manifest)
+    if secret_keys:
+        lines.append(f"It contains the {SECRETS}. Keep it as safe as the server itself.")
+    elif target.directory:
+        lines.append(f"The {SECRETS} are left out; --with-keys includes them.")
+        lines.append("After a restore without them, agents that trust the server's own CA must join again.")
+    else:
+        lines.append("Settings and secret keys are not in Redis, so they are left out. Keep a copy of them, too.")
+    if secrets and KEYS + SECRET_KEYS not in secret_keys:
+        lines.append(
+            f"It has {plural(secrets, 'secret')}, encrypted. Without a copy of their key file, you have to set the "
+            "values again after a restore."
+        )
+    if saved.paused:
+        lines.append(f"{saved.paused}, so its other clients waited while the keys were copied.")
+    if saved.foreign:
+        lines.append(f"Left out: {plural(saved.foreign, 'key')} of other programs, namespaces or missing plug-ins.")
+    notes = [f"Warning: this worked only because nothing changed meanwhile: {saved.no_snapshot}."]
+    more = {"file": str(file), "bytes": size, "source": target.name, "foreignKeys": saved.foreign}
+    document = _document(saved.manifest, secret_keys) | more | {"snapshot": not saved.no_snapshot}
+    return Report(document, lines, notes=notes if saved.no_snapshot else ())
+
+
+def checked_report(file: Path, manifest: Manifest, secret_keys: Sequence[str]) -> Report:
+    """Describe what an intact backup contains."""
+    keys = f"{'with' if secret_keys else 'without'} secret keys"
+    line = f"{file} is intact. It is from {manifest.created_at}: {_contents(manifest)}, {keys}."
+    return Report(_document(manifest, secret_keys) | {"file": str(file)}, [line, *_archive_lines(manifest)])
+
+
+def restored_report(
+    target: Target, manifest: Manifest, restored: Restored, secret_keys: Sequence[str], locked: Sequence[str] = ()
+) -> Report:
+    """Describe what was restored, which tasks were unfinished, and the next steps. `locked` secrets lack their key."""
+    lines = [f"Restored the backup of {manifest.created_at} into {target.name}: {_contents(manifest)}."]
+    lines += _archive_lines(manifest) if restored.archive else _unrestored_archive_lines(target, manifest)
+    if restored.updates:
+        lines.append(f"Stored {plural(restored.updates, 'message')} with results and output that had waited.")
+    if manifest.namespace != target.settings.namespace:
+        lines.append(f"The namespace was {manifest.namespace!r}, and is {target.settings.namespace!r} now.")
+    if target.directory and not secret_keys:
+        lines.append("The backup has no secret keys, so the server makes new ones. Clients of its CA log in again.")
+        lines.append(
+            "Agents that trust its old CA must join again. Start the server with its old --listen and --name, and run "
+            f"`dts agent token{target.option}`. "
+            "Stop each agent, and run the printed command on its machine. They keep their names and labels."
+        )
+    elif secret_keys and not target.directory:
+        lines.append("Its secret keys were not restored: they belong in a data directory. See `dts docs backup`.")
+    if manifest.untrusted:
+        kept = "The new directory keeps that" if target.directory else "Start each new server with that option, too"
+        lines.append(f"The server ran with `--untrusted {manifest.untrusted}`. {kept}.")
+    if locked:
+        place = target.directory.keys / SECRET_KEYS if target.directory else "DTS_SECRET_KEYS of the task-managers"
+        lines.append(
+            f"These secrets need their key file, which belongs in {place}: {', '.join(locked)}. "
+            "If it is lost, set each one again: dts secret set NAME"
+        )
+    begun, waiting = sum(restored.counts[status] for status in IN_PROGRESS), restored.counts[Status.PENDING]
+    if begun + waiting:
+        first = f" The first {SHOWN}:" if begun + waiting > SHOWN else ""
+        lines.append(f"Unfinished: {begun:,} with agents, {waiting:,} waiting. They may have run since then.{first}")
+    else:
+        lines.append("No task was unfinished.")
+    rows = [(one.task_id, one.status, one.agent, one.spec.name) for one in restored.unfinished[:SHOWN]]
+    notes = [
+        "No task, schedule or notification starts until you resume this system. Next:",
+        f"  1. dts server{target.option}" if target.directory else "  1. start dts on this Redis",
+        "  2. make sure that the old system and its agents are stopped",
+        f"  3. dts server resume{target.option}",
+    ]
+    more = {"target": target.name, "counts": restored.counts, "storedUpdates": restored.updates, "hold": True}
+    more["archiveRestored"] = restored.archive
+    more["secretsWithoutKey"] = list(locked)
+    unfinished = {"unfinished": [_unfinished(task) for task in restored.unfinished]}
+    return Report(_document(manifest, secret_keys if target.directory else []) | more | unfinished, lines, rows, notes)
+
+
+def _unfinished(task: Task) -> dict[str, Any]:
+    return {"taskId": task.task_id, "status": task.status, "agent": task.agent or None, "name": task.spec.name or None}
+
+
+def _document(manifest: Manifest, secret_keys: Sequence[str]) -> dict[str, Any]:
+    return {
+        "format": manifest.format,
+        "createdAt": manifest.created_at,
+        "version": manifest.version,
+        "namespace": manifest.namespace,
+        "keys": manifest.keys,
+        "tasks": manifest.tasks,
+        "schedules": manifest.schedules,
+        "workflows": manifest.workflows,
+        "secretKeys": list(secret_keys),
+        "untrusted": manifest.untrusted,
+        "archive": _archive_document(manifest.archive) if manifest.archive else None,
+    }
+
+
+def _archive_document(contents: ArchiveContents) -> dict[str, Any]:
+    counts = {"tasks": contents.tasks, "auditEntries": contents.audit_entries, "files": contents.files}
+    return counts | {"bytes": contents.bytes, "missingOutput": contents.missing}
+
+
+def _archive_lines(manifest: Manifest) -> list[str]:
+    contents = manifest.archive
+    if not contents:
+        return ["The archive is left out. A restore needs your own copy of it."] if manifest.archive_id else []
+    files = f"{plural(contents.files, 'file')} ({contents.bytes:,} bytes)"
+    lines = [f"The archive has {plural(contents.tasks, 'task')} and {files}."]
+    if missing := contents.missing:
+        some = ", ".join(missing[:3]) + (", …" if len(missing) > 3 else "")
+        tasks = plural(len(missing), "task")
+        lines.append(f"Warning: the archive lacked output or files of {tasks}: {some}. Run `dts doctor`.")
+    return lines
+
+
+def _unrestored_archive_lines(target: Target, manifest: Manifest) -> list[str]:
+    if manifest.archive and manifest.archive.directory and not (target.directory or target.settings.archive_url):
+        line = (
+            f"The archive stays in {manifest.archive.directory}, so only the server of that directory can use this "
+            "Redis. For several servers, restore with DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES set."
+        )
+        return [line]
+    if manifest.archive_id:
+        return ["The archive was not restored. The task-managers need the one that this store had before."]
+    return []
+
+
+def _contents(manifest: Manifest) -> str:
+    counts = {"task": manifest.tasks, "schedule": manifest.schedules, "workflow": manifest.workflows}
+    return ", ".join(plural(number, noun) for noun, number in counts.items())

@@ -1,0 +1,184 @@
+"""Restores a backup into an empty store, and leaves that on hold. Internal.
+
+The hold is written first, marked as incomplete, and the mark is removed last. So an interrupted restore starts nothing,
+can't be resumed, and is recognized by the next one, which starts over.
+"""
+
+import secrets
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from redis import Redis, exceptions
+
+from common.domain.output import as_bytes
+from common.domain.status import IN_PROGRESS, Answer, Status
+from common.domain.task import Task
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from common.transports.redis.errors import find_error_rule
+from stage5_ops.history.archive.keys import ArchiveKeys
+from stage5_ops.hosting.backup.bus import store_waiting_updates
+from stage5_ops.hosting.backup.errors import BackupError, TargetInUse
+from stage5_ops.hosting.backup.file import BLOCK, BackupFile, Progress
+from stage5_ops.hosting.backup.hold import HoldControl
+from stage5_ops.hosting.backup.records import Command, Record
+from stage5_ops.hosting.backup.selection import KeySelection
+
+if TYPE_CHECKING:
+    from stage5_ops.hosting.backup.archive.restoring import ArchiveRestore
+
+BATCH = 1000
+"""About how many commands one transaction has."""
+PAGE = 200
+LISTED = 10_000
+"""The most unfinished tasks of each status to return."""
+ARCHIVE = "archive"
+"""The hold's field with the id of the archive that a restore has begun to fill. Only that one may be emptied again."""
+TAKEN_OVER = "another `dts restore` writes to this store, or Redis has failed over. Wait for its end, or try again"
+
+
+@dataclass(frozen=True, slots=True)
+class Restored:
+    """The result of a restore."""
+
+    counts: dict[Status, int]
+    unfinished: Sequence[Task]
+    """The tasks that were with agents, and then those that waited."""
+    updates: int
+    """How many messages of agents waited in the bus, and were stored now."""
+    archive: bool = False
+    """Whether the backup's archive was restored."""
+
+
+class Restore:
+    """One restore: call `begin`, `write` and `finish`. All raise BackupError and Unavailable.
+
+    The store's client must not repeat commands. `client` creates others for the same Redis. `archive` is the target's
+    archive, which gets that of the backup.
+    """
+
+    def __init__(
+        self,
+        backup: BackupFile,
+        store: TaskStore,
+        client: Callable[..., Redis],
+        progress: Progress,
+        archive: "ArchiveRestore | None" = None,
+    ) -> None:
+        self._backup, self._store, self._client, self._progress = backup, store, client, progress
+        self._redis, self._keys = store.redis, store.keys
+        self._selection, self._control = KeySelection(store.keys), HoldControl(store)
+        self._id = secrets.token_hex(8)
+        self._archive, self._archive_key = archive, ArchiveKeys(store.keys).id
+        self._archive_id = ""
+        """The id of the target's archive, if the backup's archive goes there."""
+
+    def begin(self, target: str) -> None:
+        """Put the store on hold. Raises TargetInUse, without writing, if it has data. `target` names it in messages."""
+        self._progress("checking the target …")
+        hold = self._store.hold()
+        if hold and not hold.complete:
+            if any(map(self._selection.is_sign_of_life, self._names())):
+                raise TargetInUse(f"agents are running on {target}. Stop all processes of dts there, and try again")
+        elif found := next(self._names(), None):
+            raise TargetInUse(
+                f"{target} {self._occupied_by(found)}. Nothing was changed. Restore into a new directory (--data), an "
+                "empty Redis, or another DTS_NAMESPACE, before any process of dts uses it"
+            )
+        if self._archive:
+            self._archive.check(self._interrupted_archive())
+            self._archive_id = self._archive.create() if self._backup.manifest.archive else ""
+        if self._control.begin_restore(self._id, self._backup.manifest.created_at) is not Answer.OK:
+            raise TargetInUse(f"another backup was restored into {target} just now. Choose another target")
+
+    def write(self) -> None:
+        """Delete what an interrupted restore has left, and write the archive and all keys."""
+        kept = [self._keys.hold, self._keys.epoch]
+        if self._archive and self._interrupted_archive():
+            self._archive.clear()
+        if self._archive_id:
+            mark = ("HSET", self._keys.hold, ARCHIVE, self._archive_id)
+            self._apply([mark, ("SET", self._archive_key, self._archive_id)])
+            kept.append(self._archive_key)
+        left = (name for name in self._names() if name not in kept)
+        while names := list(islice(left, BATCH)):
+            self._apply([("UNLINK", *map(as_bytes, names))])
+        if self._archive and (contents := self._backup.manifest.archive):
+            self._archive.write(self._backup, contents)
+        self._write_keys(kept)
+
+    def _write_keys(self, kept: Sequence[str]) -> None:
+        commands: list[Command] = []
+        size = done = 0
+        last = None
+        with self._backup.store() as lines:
+            for line in lines:
+                record = Record.parse(line)
+                if self._keys.namespace + record.name not in kept:
+                    commands += record.commands(self._keys.namespace)
+                size, done, last = size + len(line), done + (record.name != last), record.name
+                if len(commands) >= BATCH or size >= BLOCK:
+                    self._apply(commands)
+                    commands, size = [], 0
+                    self._progress(f"restoring keys: {done:,} of {self._backup.manifest.keys:,} …")
+        self._apply(commands)
+
+    def finish(self) -> Restored:
+        """Store the updates that waited, and mark the restore as complete."""
+        self._progress("storing results that waited …")
+        updates = store_waiting_updates(self._store, self._client)
+        statuses = [*(status for status in reversed(Status) if status in IN_PROGRESS), Status.PENDING]
+        unfinished = [task for status in statuses for task in self._listed(status)]
+        counts = self._store.counts()
+        if self._control.end_restore(self._id, led=self._backup.manifest.led) is not Answer.OK:
+            raise BackupError(TAKEN_OVER)
+        return Restored(counts, unfinished, updates, bool(self._archive_id))
+
+    def _interrupted_archive(self) -> str:
+        with redis_errors():
+            return str(self._redis.hget(self._keys.hold, ARCHIVE) or "")
+
+    def _occupied_by(self, key: str) -> str:
+        with redis_errors():
+            work = self._redis.exists(self._keys.all, self._keys.schedules, self._keys.tasks_queue)
+        if work:
+            return f"has data of dts already, like the key {key}"
+        return f"has no tasks or schedules, but a process of dts has used it, and left keys like {key}"
+
+    def _listed(self, status: Status) -> Iterator[Task]:
+        cursor = ""
+        for _ in range(LISTED // PAGE):
+            page = self._store.page(status, PAGE, cursor)
+            yield from page.tasks
+            if not (cursor := page.next_cursor):
+                return
+
+    def _names(self) -> Iterator[str]:
+        with redis_errors():
+            yield from filter(self._selection.is_ours, self._redis.scan_iter(self._selection.pattern, BATCH))
+
+    def _apply(self, commands: Sequence[Command]) -> None:
+        """Run commands in a transaction, if the hold still belongs to this restore."""
+        with redis_errors(), self._redis.pipeline() as pipe:
+            try:
+                pipe.watch(self._keys.hold)  # type: ignore[no-untyped-call]
+                if pipe.hget(self._keys.hold, "restoring") != self._id:
+                    raise BackupError(TAKEN_OVER)
+                pipe.multi()
+                for command in commands:
+                    pipe.execute_command(*command)  # type: ignore[no-untyped-call]
+                pipe.execute()
+            except exceptions.WatchError as error:
+                if error.__context__:
+                    # redis-py also reports a broken connection like this.
+                    raise error.__context__ from None
+                raise BackupError(TAKEN_OVER) from error
+            except exceptions.ResponseError as error:
+                if find_error_rule(error):
+                    raise
+                # The error's text has the command, which may have secrets.
+                raise BackupError("another process writes to this store. Stop dts there, and try again") from error
+        # Otherwise a failover could lose these keys, and the restore would go on without them.
+        self._store.await_replicas()

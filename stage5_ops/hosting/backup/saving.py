@@ -1,0 +1,150 @@
+"""Writes a backup of a running system. Internal."""
+
+import dataclasses
+import zipfile
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager, nullcontext
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from redis import exceptions
+from redis.connection import AbstractConnection
+
+from common.domain.timestamps import from_seconds
+from common.process.release import release
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.kept_untrusted import Untrusted
+from stage5_ops.history.archive.keys import ArchiveKeys
+from stage5_ops.hosting.backup.at_rest import store_at_rest
+from stage5_ops.hosting.backup.errors import BackupError
+from stage5_ops.hosting.backup.file import STORE, Manifest, Progress, new_backup, write_manifest
+from stage5_ops.hosting.backup.paused import dump_in_one_step
+from stage5_ops.hosting.backup.records import RecordReader
+from stage5_ops.hosting.backup.selection import KeySelection
+from stage5_ops.hosting.backup.snapshot import NoSnapshot, SyncRefused, snapshot_of
+
+if TYPE_CHECKING:
+    from stage5_ops.hosting.backup.archive.saving import ArchiveBackup
+
+
+@dataclass(frozen=True, slots=True)
+class Saved:
+    """The result of a backup."""
+
+    manifest: Manifest
+    foreign: int
+    """How many keys were left out because they belong to other programs or namespaces."""
+    no_snapshot: str
+    """Why the keys were read from the store itself, which did not change meanwhile; '' if there was a snapshot."""
+    paused: str = ""
+    """Why other clients had to wait for the snapshot; '' if they did not."""
+
+
+def save(
+    store: TaskStore,
+    path: Path,
+    progress: Progress = lambda _: None,
+    *,
+    secret_keys: Mapping[str, bytes] | None = None,
+    replace: bool = False,
+    archived: "ArchiveBackup | None" = None,
+    untrusted: Untrusted | None = None,
+) -> Saved:
+    """Write the state of the store at one moment to a new file. `secret_keys` are files of the data directory.
+
+    `archived` is the store's archive, to include it. Raises BackupError and Unavailable;
+    then no file was written or replaced.
+    """
+    with new_backup(path, replace=replace) as archive, archived or nullcontext():
+        taken = archived.release if archived else lambda: None
+        created_at = from_seconds(store.now())
+        with ExitStack() as stack:
+            no_snapshot = paused = ""
+            try:
+                source, paused = _open_snapshot(store, path.parent, progress, taken, stack)
+                stack.enter_context(_private_server_errors())
+            except NoSnapshot as error:
+                taken()
+                no_snapshot = str(error)
+                source, progress = stack.enter_context(store_at_rest(store.redis, no_snapshot, progress))
+            reader = RecordReader(source, store.keys.namespace)
+            manifest, foreign = _export(reader, store, archive, created_at, progress)
+        contents = archived.write(archive, path.parent, progress) if archived else None
+        manifest = dataclasses.replace(manifest, archive=contents, untrusted=untrusted)
+        for name, content in (secret_keys or {}).items():
+            archive.writestr(name, content)
+        write_manifest(archive, manifest)
+    return Saved(manifest, foreign, no_snapshot, paused)
+
+
+def _open_snapshot(
+    store: TaskStore, folder: Path, progress: Progress, taken: Callable[[], object], stack: ExitStack
+) -> tuple[AbstractConnection, str]:
+    """Return a connection to a copy of the store, and `Saved.paused`. Raises NoSnapshot."""
+    try:
+        return stack.enter_context(snapshot_of(store.redis, folder, progress, taken)), ""
+    except SyncRefused as refusal:
+        blocks = dump_in_one_step(store.redis, KeySelection(store.keys).pattern)
+        try:
+            return stack.enter_context(snapshot_of(store.redis, folder, progress, taken, blocks)), str(refusal)
+        except NoSnapshot as error:
+            advice = "Export a snapshot at your provider, and back that up: `dts docs backup#hosted-redis`"
+            raise NoSnapshot(f"{refusal}, and {error}. {advice}") from error
+
+
+def _has_keys(store: TaskStore) -> bool:
+    with redis_errors():
+        return bool(store.redis.dbsize())
+
+
+@contextmanager
+def _private_server_errors() -> Iterator[None]:
+    try:
+        yield
+    except (exceptions.ConnectionError, exceptions.TimeoutError) as error:
+        raise BackupError(
+            "the private server with the snapshot has ended. It needs as much free memory as Redis uses"
+        ) from error
+
+
+def _export(
+    reader: RecordReader, store: TaskStore, archive: zipfile.ZipFile, created_at: str, progress: Progress
+) -> tuple[Manifest, int]:
+    """Write the keys of dts. Returns their manifest, and the number of foreign keys."""
+    keys, selection = store.keys, KeySelection(store.keys)
+    total, tasks, schedules, workflows, held, restoring, fenced, current, archive_id, left = reader.ask(
+        [
+            ("DBSIZE",),
+            *(("ZCOUNT", key, "-inf", "+inf") for key in (keys.all, keys.schedules, keys.workflows)),
+            ("EXISTS", keys.hold),
+            ("HEXISTS", keys.hold, "restoring"),
+            *(("EXISTS", key) for key in (keys.epoch, keys.current_epoch)),
+            ("GET", ArchiveKeys(keys).id),
+            ("HVALS", ArchiveKeys(keys).counts),
+        ]
+    )
+    if restoring:
+        raise BackupError("a restore into this store has not finished, so data is missing. Run `dts restore` again")
+    # SCAN may return a key twice.
+    seen: set[str] = set()
+    written = foreign = 0
+    with archive.open(STORE, "w", force_zip64=True) as lines:
+        for batch in reader.names(selection.pattern):
+            new = [name for name in dict.fromkeys(batch) if name not in seen]
+            seen.update(new)
+            ours = [name for name in new if selection.is_ours(name)]
+            foreign += len(new) - len(ours)
+            last = None
+            for record in reader.records([name for name in ours if selection.is_data(name)]):
+                lines.write(record.line())
+                written, last = written + (record.name != last), record.name
+            progress(f"writing keys: {len(seen):,} of at most {total:,} …")
+    if not written and (foreign or (keys.namespace and _has_keys(store))):
+        raise BackupError(
+            f"this Redis has no data of dts in the namespace {keys.namespace!r}. Check DTS_NAMESPACE and DTS_REDIS_URL"
+        )
+    led = bool(current if held else fenced)
+    counts = written, tasks + sum(map(int, left)), schedules, workflows
+    return Manifest(created_at, release(), keys.namespace, led, *counts, (archive_id or b"").decode()), foreign

@@ -1,0 +1,118 @@
+"""Chooses the archive of a server: the one in its settings, the data directory's own, or none. Internal.
+
+The server's main process loads no SQL library, because the API and the local agent are forks of it.
+"""
+
+import logging
+from contextlib import closing
+from functools import partial
+from typing import Any
+
+from common.domain.errors import BadSetting
+from common.process.settings import Settings
+from common.store.limits import check_retention
+from common.store.tasks import TaskStore
+from common.transports.redis.client import connect
+from stage5_ops.base.children import run_in_fork
+from stage5_ops.base.data_directory import DataDirectory
+from stage5_ops.history.archive.binding import bound_id, check_binding
+from stage5_ops.history.archive.opening import open_archive
+
+log = logging.getLogger("dts.server")
+
+RETENTION = 86_400.0
+"""How many seconds ended tasks stay in Redis if there is an archive."""
+
+
+def load_settings(*, archive: bool, **overrides: Any) -> Settings:
+    """Like `Settings.load`, and check that they fit the server's archive. Raises BadSetting."""
+    settings = Settings.load(**overrides)
+    if settings.archive_url and not archive:
+        raise BadSetting("--no-archive and DTS_ARCHIVE_URL exclude each other")
+    if settings.redis_url or not archive:
+        check_retention(settings)
+    return settings
+
+
+def with_archive(directory: DataDirectory, settings: Settings, store: TaskStore, *, create: bool) -> Settings:
+    """Return the settings with the archive to use. `create`: whether to begin one in the directory, if there is none.
+
+    Call it under the directory's lock. Raises BadSetting if the store needs another archive, and Unavailable.
+    """
+    bound = bound_id(store.redis, store.keys)
+    if settings.archive_url:
+        _admit_external(directory, settings, store)
+    elif bound or create:
+        if bound:
+            _check_own(directory)
+        directory.record_archive(None)
+        settings = settings.model_copy(update=directory.own_archive())
+    else:
+        directory.update(archive={})
+        return settings
+    return (
+        settings if "retention" in settings.model_fields_set else settings.model_copy(update={"retention": RETENTION})
+    )
+
+
+def refuse_if_archived(directory: DataDirectory, store: TaskStore) -> None:
+    """For --no-archive. Raises BadSetting if the store has an archive, and Unavailable."""
+    if bound_id(store.redis, store.keys):
+        raise BadSetting(
+            "the store has an archive, so the server can't run with --no-archive. To switch the archive off, "
+            f"run `dts archive off{directory.option}` first"
+        )
+
+
+def log_archive(directory: DataDirectory, settings: Settings, *, shared_store: bool) -> None:
+    """Log where history is kept, and what limits follow from that."""
+    own = settings.archive_url == directory.own_archive()["archive_url"]
+    if not settings.archive_url:
+        how = "; `dts docs archive` says how to keep more" if shared_store else ""
+        log.warning("no archive: ended tasks are deleted after %g days%s", settings.retention / 86_400, how)
+    elif own and shared_store:
+        log.warning("the archive is in %s, so no other server can use this Redis", directory.archive)
+    else:
+        place = directory.archive if own else "DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES"
+        log.info("ended tasks are archived in %s for %g days", place, settings.archive_retention / 86_400)
+
+
+def _check_own(directory: DataDirectory) -> None:
+    """The task-manager compares the ids. This only keeps it from creating an empty database."""
+    state = directory.state()
+    if state.archive:
+        raise BadSetting(
+            f"the archive of {directory.path} is on other servers, but DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES are not "
+            "set. Set them again"
+        )
+    if directory.archive_database.exists():
+        return
+    if state.redis_url:
+        raise BadSetting(
+            "the Redis in DTS_REDIS_URL has an archive, and this server has none. Set DTS_ARCHIVE_URL and "
+            "DTS_ARCHIVE_FILES as on the other servers. If the archive is in another server's data directory, move it "
+            "to PostgreSQL and S3 first: `dts docs backup#move-to-other-servers`"
+        )
+    raise BadSetting(
+        f"the archive's database {directory.archive_database} is missing. Put it back, or restore a backup into a new "
+        f"directory: dts restore FILE --data NEW. "
+        f"To go on without the older history: dts archive off{directory.option}"
+    )
+
+
+def _admit_external(directory: DataDirectory, settings: Settings, store: TaskStore) -> None:
+    if directory.state().archive == directory.archive_settings(settings):
+        return
+    check = partial(_check_external, directory, settings, store)
+    if not run_in_fork(check):
+        # This raises the reason.
+        check()
+
+
+def _check_external(directory: DataDirectory, settings: Settings, store: TaskStore) -> None:
+    archive = open_archive(settings)
+    assert archive  # noqa: S101  the settings name one
+    with closing(archive), connect(settings.redis_url) as redis:
+        # Tasks must also run while the archive is away. The task-manager checks it when it is back.
+        check_binding(redis, store.keys, archive)
+    directory.record_archive(settings)

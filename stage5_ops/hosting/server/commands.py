@@ -1,0 +1,253 @@
+"""`dts server`, and the commands for its keys and its store's file."""
+
+import os
+import sys
+from contextlib import nullcontext
+from pathlib import Path
+from typing import Any, BinaryIO
+
+import click
+
+from common.domain.errors import BadSetting
+from dts_tools.cli.options import json_option
+from dts_tools.output.console import print_json
+from stage5_ops.base.data_option import data_option, default_path
+from stage5_ops.base.untrusted_option import untrusted_option
+from stage5_ops.hosting.backup.commands import resume
+
+FILE = click.Path(dir_okay=False, readable=False, path_type=Path)
+
+
+@click.group(invoke_without_command=True, short_help="Run all of dts, and keep its data.")
+@data_option
+@click.option("--listen", metavar="HOST:PORT", help="The address of console and API.  [default: 127.0.0.1:8080]")
+@click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
+@click.option("--separate-agent", is_flag=True, help="Leave the local agent to `dts server agent`.")
+@untrusted_option
+@click.option("--no-archive", is_flag=True, help="Keep ended tasks only in the store, for DTS_RETENTION.")
+@click.option("--certificate", type=FILE, help="Serve HTTPS with this certificate; it is read again if it changes.")
+@click.option("--key", type=FILE, help="The key of that certificate.")
+@click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
+@click.option("--behind-proxy", is_flag=True, help="Serve plain HTTP on any address, for a proxy that speaks HTTPS.")
+@click.option("--oidc-config", type=FILE, help="Let people log in with OpenID Connect; see `dts docs login`.")
+@click.option("--json", "as_json", is_flag=True, help="Log JSON, one object per line.")
+@click.pass_context
+def server(ctx: click.Context, /, data: Path | None, **given: Any) -> None:
+    """Run a store, a scheduler, a task-manager, the API with the console, and an agent, until Ctrl-C or SIGTERM.
+
+    Everything is kept in the data directory, ended tasks in an archive for 400 days. The first start writes an admin
+    token there, and prints what to do next.
+    On other addresses than loopback it speaks HTTPS, with its own CA unless you give it a certificate. If
+    DTS_REDIS_URL, DTS_ZOOKEEPER or DTS_KAFKA is set, it uses those servers. `dts docs server` has the details.
+
+    \b
+    Examples:
+      dts server
+      dts server --data /srv/dts --listen 0.0.0.0:8443 --name dts.example.com
+      dts server --listen 0.0.0.0:8443 --certificate fullchain.pem --key privkey.pem
+
+    \b
+    Exit codes: 0 stopped · 2 an option, the directory or the port can't be used · 5 the store is damaged or unsafe
+    """
+    if ctx.invoked_subcommand:
+        if data or any(given.values()):
+            raise click.UsageError(f"Write the options after `{ctx.invoked_subcommand}`, at the end of the command.")
+        return
+    if sys.platform != "linux":
+        raise click.UsageError("The server needs Linux. From other systems, use `dts login` with a server's address.")
+    if bool(given["certificate"]) != bool(given["key"]):
+        raise click.UsageError("--certificate and --key go together. If one file has both, name it twice.")
+    if given["no_agent"] and given["separate_agent"]:
+        raise click.UsageError("--no-agent and --separate-agent exclude each other.")
+    if given["untrusted"] and given["no_agent"]:
+        raise click.UsageError("With --no-agent, no tasks run here. Give --untrusted to each machine's agent instead.")
+    if given["untrusted"] and given["separate_agent"]:
+        raise click.UsageError("With --separate-agent, give --untrusted to `dts server agent` instead.")
+    _run(data, given)
+
+
+def _run(data: Path | None, given: dict[str, Any]) -> None:
+    from dts_start.quick import load_redis_without_metrics
+
+    load_redis_without_metrics()
+
+    from stage5_ops.base.data_directory import DataDirectory
+    from stage5_ops.hosting.server.archive import load_settings
+    from stage5_ops.hosting.server.server import Options, Server
+
+    directory, archive = DataDirectory(data), not given["no_archive"]
+    settings = load_settings(
+        archive=archive,
+        api_listen=given["listen"],
+        api_certificate=given["certificate"],
+        api_key=given["key"],
+        oidc_config=given["oidc_config"],
+        untrusted=given["untrusted"],
+        log_format="json" if given["as_json"] else None,
+    )
+    options = Options(not given["no_agent"], given["behind_proxy"], given["names"], given["separate_agent"], archive)
+    Server(directory, settings, options).run()
+
+
+@server.command(short_help="Run the server's agent as a process of its own.")
+@data_option
+@untrusted_option
+@click.option("--json", "as_json", is_flag=True, help="Log JSON, one object per line.")
+def agent(data: Path | None, as_json: bool, untrusted: str | None = None) -> None:
+    """Run the local agent of `dts server --separate-agent`, until Ctrl-C or SIGTERM. It outlives that server.
+
+    Run it as root, or as the server's user. `dts service install server` writes a unit for it.
+
+    \b
+    Examples:
+      dts server agent --data /srv/dts
+
+    \b
+    Exit codes: 0 stopped · 2 the directory or a setting can't be used · 77 the agent is revoked
+    """
+    if sys.platform != "linux":
+        raise click.UsageError("An agent needs Linux.")
+    from stage5_ops.hosting.server.local_agent.environment import drop_server_variables
+
+    if as_json:
+        os.environ["DTS_LOG_FORMAT"] = "json"
+    if drop_server_variables():
+        # It shares its environment file with the server. Only a new program has no copy of the secrets.
+        os.execv(sys.executable, sys.orig_argv)  # noqa: S606
+
+    from stage5_ops.hosting.server.local_agent.run import run_separately
+
+    run_separately((data or default_path()).absolute(), untrusted)
+
+
+@server.command(short_help="Cut the damaged part off the store's file.")
+@data_option
+@json_option
+def repair(data: Path | None, as_json: bool) -> None:
+    """Cut the store's file at its first damage, after making a copy. All later changes are lost.
+
+    The server repairs a half-written end by itself. Use this only if it refuses to start, and you have no newer
+    backup. Tasks whose ends are lost run again.
+
+    \b
+    Examples:
+      dts server repair --data /srv/dts
+
+    \b
+    Exit codes: 0 repaired, or not damaged · 2 the server runs, or this is not a data directory · 5 no room for the copy
+    """
+    from stage5_ops.base.data_directory import DataDirectory
+    from stage5_ops.base.valkey import Valkey
+
+    directory = DataDirectory(data)
+    directory.state()
+    with directory.lock("dts server repair"), Valkey(directory.valkey) as valkey:
+        done = valkey.repair(anywhere=True)
+    _report(done or "the store's newest file is not damaged; nothing was changed", {"repaired": bool(done)}, as_json)
+
+
+@server.group(short_help="Give further servers the keys of a store.")
+def keys() -> None:
+    """Manage the keys that all servers of one store need: the RPC secret, the CA, and the keys of secrets.
+
+    \b
+    Examples:
+      ssh first dts server keys export | dts server keys import
+    """
+
+
+@keys.command(short_help="Print the keys of this server.")
+@data_option
+@json_option
+def export(data: Path | None, as_json: bool) -> None:
+    """Print the keys as one line, for `dts server keys import`. Keep it as secret as an admin token.
+
+    \b
+    Examples:
+      ssh first dts server keys export | dts server keys import
+
+    \b
+    Exit codes: 0 printed · 2 the directory has no keys
+    """
+    from stage5_ops.base.data_directory import DataDirectory
+    from stage5_ops.hosting.server.shared_keys import SharedKeys
+
+    directory = DataDirectory(data)
+    directory.state()
+    shared = SharedKeys(directory.keys)
+    if not shared.read():
+        raise BadSetting(f"{directory.path} has no keys yet; the first start of `dts server` creates them")
+    _report(shared.export(), {"keys": shared.export()}, as_json)
+
+
+@keys.command("import", short_help="Take over the keys of another server.")
+@click.argument("file", type=click.File("rb"), default="-")
+@data_option
+@json_option
+def import_(file: BinaryIO, data: Path | None, as_json: bool) -> None:
+    """Read the output of `dts server keys export` from FILE or standard input. Creates the data directory if needed.
+
+    Keys that the directory had before are kept beside the new ones. If only the keys of secrets differ, they are added
+    to those that it has, and the server may keep running.
+
+    \b
+    Examples:
+      ssh first dts server keys export | dts server keys import
+
+    \b
+    Exit codes: 0 imported · 2 the input has no keys, or the server runs
+    """
+    from stage5_ops.base.data_directory import DataDirectory
+    from stage5_ops.hosting.server.shared_keys import SharedKeys, parse_export
+
+    found, directory = parse_export(file.readline() if file.isatty() else file.read()), DataDirectory(data)
+    directory.create()
+    shared, kept = SharedKeys(directory.keys), None
+    if shared.has_all_but_secret_keys(found):
+        shared.merge_secret_keys(found)
+    else:
+        with directory.lock("dts server keys import"):
+            kept = shared.replace(found)
+    text = f"imported {', '.join(sorted(found))} into {directory.keys}"
+    text += f"; the previous keys are in {kept}" if kept else ""
+    _report(text, {"imported": sorted(found), "previous": kept and str(kept)}, as_json)
+
+
+@keys.command(short_help="Let the store accept other keys.")
+@data_option
+@json_option
+def reset(data: Path | None, as_json: bool) -> None:
+    """Make the store forget its keys. It then belongs to those of the next server that starts.
+
+    Stop all servers first. The store is the one in DTS_REDIS_URL, or else that of the data directory. If the CA
+    changes, clients have to run `dts login` again.
+
+    \b
+    Examples:
+      dts server keys reset
+
+    \b
+    Exit codes: 0 done · 2 this is not a data directory · 5 Redis can't be reached
+    """
+    from common.process.settings import Settings
+    from common.store.keys import Keys
+    from common.transports.redis.client import connect, redis_errors
+    from stage5_ops.base.data_directory import DataDirectory
+    from stage5_ops.hosting.server.keys import ServerKeys
+
+    given = Settings.load()
+    store = nullcontext(given) if given.redis_url else DataDirectory(data).store()
+    with store as settings, connect(settings.redis_url) as redis, redis_errors():
+        removed = redis.delete(ServerKeys(Keys(settings.namespace)).fingerprints)
+    _report("the store will accept the keys of the next server that starts", {"reset": bool(removed)}, as_json)
+
+
+def _report(text: str, document: dict[str, Any], as_json: bool) -> None:
+    if as_json:
+        print_json(document)
+    else:
+        click.echo(text)
+
+
+server.add_command(resume)
+COMMANDS = [server]

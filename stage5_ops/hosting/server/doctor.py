@@ -1,0 +1,24 @@
+"""The part of this plug-in for `dts doctor --data`. Internal."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from common.process.environment import PREFIX
+from stage5_ops.base.data_directory import ARCHIVE_SETTINGS, DataDirectory
+from stage5_ops.base.data_option import directory_of_socket, own_directory
+
+__all__ = ["directory_of_socket", "directory_variables", "own_directory"]
+
+
+@contextmanager
+def directory_variables(path: Path) -> Iterator[dict[str, str]]:
+    """Yield the DTS_* variables that lead to the data of this directory. Raises BadSetting and Unavailable."""
+    directory = DataDirectory(path)
+    with directory.store() as settings:
+        found = {name: str(getattr(settings, name)) for name in ("redis_url", "namespace", *ARCHIVE_SETTINGS)}
+        if "home" not in settings.model_fields_set:
+            found["home"] = str(directory.path / "agent")
+        if not settings.oidc_config and (login_file := directory.state().oidc_config):
+            found["oidc_config"] = login_file
+        yield {PREFIX + name.upper(): value for name, value in found.items()}

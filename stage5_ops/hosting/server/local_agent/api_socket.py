@@ -1,0 +1,52 @@
+"""Serves the API on the socket in the data directory, for the local agent. Internal."""
+
+import os
+import socket
+import threading
+from contextlib import suppress
+from pathlib import Path
+
+from common.domain.errors import BadSetting
+from common.process.service import Service
+from stage4_api.api.app import Api
+from stage4_api.api.server import BACKLOG, STOP_WITHIN, Listener, Worker
+from stage5_ops.hosting.server.local_agent.files import SOCKET, socket_address
+
+THREADS = 16
+"""More than the connections of one agent."""
+KEEPALIVE = 75
+
+
+class ApiSocket(Service):
+    """Listens as soon as it is created. Requests need the same credentials as on the port. Raises BadSetting."""
+
+    name = "api-socket"
+
+    def __init__(self, data: Path, app: Api) -> None:
+        self._app, self._listener = app, Listener(socket.AF_UNIX, socket.SOCK_STREAM)
+        self._worker: Worker | None = None
+        self._thread: threading.Thread | None = None
+        try:
+            with socket_address(data) as address:
+                with suppress(FileNotFoundError):
+                    os.unlink(address)  # noqa: PTH108
+                self._listener.bind(address)
+            self._listener.listen(BACKLOG)
+        except OSError as error:
+            self._listener.close()
+            raise BadSetting(f"can't listen at {data / SOCKET}: {error.strerror}") from error
+
+    def step(self) -> float:
+        """Start the worker, or restart it if it has ended."""
+        if self._thread is None or not self._thread.is_alive():
+            self._worker = Worker(self._app, self._listener, THREADS, STOP_WITHIN, KEEPALIVE)
+            self._thread = threading.Thread(target=self._worker.init_process, name="api-socket-worker", daemon=True)
+            self._thread.start()
+        return 5.0
+
+    def close(self) -> None:
+        if self._worker and self._thread:
+            self._worker.stop()
+            self._thread.join(STOP_WITHIN + 3)
+        self._listener.cut()
+        self._listener.close()

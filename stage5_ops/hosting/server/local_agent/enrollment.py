@@ -1,0 +1,42 @@
+"""Enrolls the local agent at each start of the server. Internal."""
+
+import logging
+from dataclasses import replace
+from pathlib import Path
+
+from common.domain.errors import Rejected
+from common.process.settings import Settings
+from common.store.tasks import TaskStore
+from stage1_mvp.agent.reporter import StoreReport
+from stage1_mvp.agent.safety.spool import Spool
+from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.base.agent_api.protocol import credential_hash
+from stage5_ops.hosting.server.local_agent.files import LocalIdentity, read_identity, write_identity
+from stage5_ops.hosting.server.local_agent.run import revoked_message
+
+log = logging.getLogger("dts.server")
+
+
+def enroll(data: Path, settings: Settings, store: TaskStore, *, shares_user: bool) -> LocalIdentity | None:
+    """Give the local agent its name and labels. Returns None, and logs why, if it must not run.
+
+    Can be repeated after Unavailable. Also raises BadSetting and OSError.
+    """
+    before = read_identity(data)
+    if before is None:
+        # The direct agent of release 0.3.0 may have left results. An agent in its own unit has another home.
+        Spool(settings.home / "spool" / settings.agent, "none").replay(StoreReport(store, settings.agent))
+    identity = replace(before, agent=settings.agent) if before else LocalIdentity(settings.agent)
+    try:
+        stored = Identities(store.redis, store.keys).enroll_local(
+            identity.agent, settings.labels, credential_hash(identity.credential), shares_user=shares_user
+        )
+    except Rejected as error:
+        log.error("no tasks run on this machine: %s", error)  # noqa: TRY400  no bug
+        return None
+    if stored.revoked:
+        log.warning("%s", revoked_message(data))
+        return None
+    if identity != before:
+        write_identity(data, identity)
+    return identity

@@ -1,0 +1,122 @@
+"""The parts that the server runs, each in a fork of its process. They are the roles of stage 5. Internal.
+
+This module loads all their code before the forks, so that they share its memory and start at once.
+"""
+
+import logging
+import socket
+import threading
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+from redis import Redis, ResponseError
+
+from common.process import running
+from common.process.plugins import plugin_modules
+from common.process.service import ServiceHost
+from common.process.settings import Settings
+from common.startup.resources import Resources
+from common.transports.redis.client import connect
+from stage5_ops.__main__ import compose_api, compose_manager, compose_scheduler
+from stage5_ops.access.secrets.gate import SecretGate
+from stage5_ops.access.secrets.keyring import Keyring
+from stage5_ops.base.data_directory import SECRET_KEYS, DataDirectory
+from stage5_ops.base.valkey import Valkey
+from stage5_ops.hosting.server.cgroups import enter_agent_group
+from stage5_ops.hosting.server.local_agent.api_socket import ApiSocket
+from stage5_ops.hosting.server.local_agent.files import LocalIdentity
+from stage5_ops.hosting.server.local_agent.run import run_local_agent
+from stage5_ops.system.problems.outside.outage import OutageFile
+from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
+
+Client = Callable[..., Redis]
+API_MODULES = ("stage4_api.api.process", "stage5_ops.system.pages.blueprint", "stage5_ops.system.metrics.api")
+"""Modules that the API would otherwise load at each of its starts."""
+
+
+def roles(settings: Settings, valkey: Valkey | None, data: Path | None) -> dict[str, Callable[[], None]]:
+    """Return the functions that run the manager and the API until SIGTERM. They raise DtsError or StartupError.
+
+    `data` is the directory for the socket of the local agent, if there is one.
+    """
+    for module in API_MODULES:
+        import_module(module)
+    for part in ("operations", "services", "pages"):
+        plugin_modules(part)
+    client = _client(settings, valkey)
+    return {
+        "manager": partial(_run_manager_and_scheduler, settings, client),
+        "api": partial(_run_api, settings, client, data),
+    }
+
+
+def _run_manager_and_scheduler(settings: Settings, client: Client) -> None:
+    """They share a process, because each fork takes about 20 MiB (benchmarks/server.py). If one fails, both end."""
+    signals = running.start(settings, logging.getLogger("dts.manager"), "manager")
+    compose = partial(compose_scheduler, _later_metrics_port(settings, 2), client)
+    scheduler = ThreadPoolExecutor(1).submit(running.run, compose, signals)
+    scheduler.add_done_callback(lambda _: signals.stop.set())
+    running.run(partial(compose_manager, _later_metrics_port(settings, 1), client, watchdog=False), signals)
+    scheduler.result()
+
+
+def _later_metrics_port(settings: Settings, by: int) -> Settings:
+    """The parts can't share a port. If it is fixed, the API has it, and the others take the next ones."""
+
+    def later(address: str) -> str:
+        host, colon, port = address.rpartition(":")
+        return f"{host}{colon}{int(port) + by}" if port.isdecimal() and int(port) else address
+
+    moved = {"metrics_listen": later(settings.metrics_listen), "metrics_advertise": later(settings.metrics_advertise)}
+    return settings.model_copy(update=moved)
+
+
+def _run_api(settings: Settings, client: Client, data: Path | None) -> None:
+    signals = running.start(settings, logging.getLogger("dts.api"), "api")
+    running.run(partial(compose_api, settings, client, [partial(ApiSocket, data)] if data else []), signals)
+
+
+def run_agent(data: Path, identity: LocalIdentity, settings: Settings, cgroup: Path | None) -> None:
+    """Run the local agent until SIGTERM. `cgroup` is the parent for its control group."""
+    if cgroup:
+        enter_agent_group(cgroup)
+    run_local_agent(data, identity, settings)
+
+
+def run_watchdog(settings: Settings, valkey: Valkey | None, directory: DataDirectory) -> None:
+    """Report outages of the store until SIGTERM. Unlike the manager, this part starts without the store."""
+    running.setup_logging(settings, "server")
+    if "manager" not in settings.model_fields_set:
+        settings = settings.model_copy(update={"manager": socket.gethostname()})
+    resources = Resources(settings, _client(settings, valkey), settings.manager)
+    store, key_file = resources.store(), settings.secret_keys or directory.keys / SECRET_KEYS
+    store.secret_gate = SecretGate(store, Keyring(store, key_file, settings.manager))
+    file = OutageFile(directory.path / "outage.json")
+    watchdog = StoreWatchdog(store, settings, resources.clock, file, directory.path if valkey else None)
+    ServiceHost([watchdog], resources.clock).start()
+    threading.Event().wait()
+
+
+def _client(settings: Settings, valkey: Valkey | None) -> Client:
+    return partial(_embedded_client, valkey.url, valkey) if valkey else partial(connect, settings.redis_url)
+
+
+def _embedded_client(url: str, valkey: Valkey, **options: Any) -> Redis:
+    """Return a client that reports a full disk like a Redis that keeps running. With `appendfsync always` it exits."""
+    client = connect(url, **options)
+
+    class Connection(client.connection_pool.connection_class):  # type: ignore[misc,name-defined]  # chosen by `connect`
+        def _connect(self) -> Any:
+            try:
+                return super()._connect()
+            except OSError:
+                if valkey.disk_is_full():
+                    raise ResponseError("MISCONF the disk of the server's data directory is full") from None
+                raise
+
+    client.connection_pool.connection_class = Connection
+    return client

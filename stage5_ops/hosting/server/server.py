@@ -1,0 +1,295 @@
+"""Server: one run of `dts server`, from locking the data directory to the end of its last part. Internal."""
+
+import gc
+import logging
+import os
+import pwd
+import sys
+import time
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, redirect_stderr, suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from redis import Redis
+
+from common.domain.errors import BadSetting, Unavailable
+from common.domain.stage5.trust import RUN
+from common.process import logs, memory, running
+from common.process.release import release
+from common.process.settings import Settings
+from common.store.keys import Keys
+from common.store.limits import limits_of
+from common.store.tasks import TaskStore
+from common.transports.redis.client import check_server_safety, connect, redis_errors
+from common.transports.redis.safety import risks
+from stage1_mvp.agent.safety.fence import make_undumpable, set_process_name
+from stage1_mvp.agent.safety.init import fork_from_init
+from stage5_ops.access.secrets.server import ensure_key_file
+from stage5_ops.access.tokens.store import create_admin_token, new_secret
+from stage5_ops.agents.enrollment.join_tokens import JoinTokens
+from stage5_ops.automation.notifications.delivery.sender import default_receivers
+from stage5_ops.base.data_directory import SECRET_KEYS, SERVER, DataDirectory
+from stage5_ops.base.files import write_private
+from stage5_ops.base.kept_untrusted import keep_untrusted
+from stage5_ops.base.valkey import Valkey
+from stage5_ops.hosting.server.addresses import Address, rpc_host
+from stage5_ops.hosting.server.admission import Admission, check_store_kind
+from stage5_ops.hosting.server.archive import log_archive, refuse_if_archived, with_archive
+from stage5_ops.hosting.server.cgroups import vacate_own_group
+from stage5_ops.hosting.server.endpoint import Endpoint
+from stage5_ops.hosting.server.local_agent.enrollment import enroll
+from stage5_ops.hosting.server.local_agent.files import LocalIdentity
+from stage5_ops.hosting.server.parts import roles, run_agent, run_watchdog
+from stage5_ops.hosting.server.shared_keys import SharedKeys
+from stage5_ops.hosting.server.succession import end_own_term
+from stage5_ops.hosting.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
+
+log = logging.getLogger("dts.server")
+
+STOP_WITHIN = 15.0
+"""How many seconds a part gets to stop, beyond the time that its settings let it wait."""
+RENEW_INTERVAL = 3600.0
+FIRST_COMMANDS = ("dts submit --wait 'echo hello'", "dts schedule add hello --every 1h 'echo hello'")
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The options of `dts server` that are not settings."""
+
+    agent: bool = True
+    behind_proxy: bool = False
+    names: Sequence[str] = ()
+    separate_agent: bool = False
+    """Whether `dts server agent` runs the local agent."""
+    archive: bool = True
+
+
+class Server:
+    """Checks the settings when it is created. Raises BadSetting."""
+
+    def __init__(self, directory: DataDirectory, settings: Settings, options: Options) -> None:
+        self._directory, self._settings, self._options = directory, settings, options
+        self._embedded = not settings.redis_url
+        if not self._embedded:
+            running.check_redis(settings)
+        default_receivers(settings)
+        if settings.oidc_config:
+            from stage5_ops.access.login.config import checked_config
+
+            checked_config(settings.oidc_config)
+        self._endpoint = Endpoint(directory, settings, options.names, proxied=options.behind_proxy)
+        self._runs_agent = options.agent and not options.separate_agent
+        self._agent: LocalIdentity | None = None
+
+    def run(self) -> None:
+        """Run until a signal stops it. It takes over this process. Raises DtsError or OSError if it can't start."""
+        cgroup = vacate_own_group() if self._runs_agent and self._settings.cgroups == "auto" else None
+        fork_from_init()
+        # Tasks must not read passwords from the environment of the server's processes.
+        make_undumpable()
+        set_process_name(b"dts-server")
+        self._directory.create()
+        with ExitStack() as stack:
+            lock = stack.enter_context(self._directory.lock(SERVER))
+            check_store_kind(self._directory, self._settings)
+            self._endpoint.reserve(stack)
+            self._settings = keep_untrusted(self._settings, self._directory.path)
+            stack.enter_context(redirect_stderr(sys.stdout))
+            running.setup_logging(self._settings, "server")
+            store = "the embedded Valkey" if self._embedded else "the Redis in DTS_REDIS_URL"
+            log.info("dts %s starts, with %s as its store", release(), store)
+            supervisor = Supervisor([lock])
+            valkey = stack.enter_context(Valkey(self._directory.valkey, lock)) if self._embedded else None
+            if self._settings.notify_url:
+                # Before the store, which may not start.
+                gc.freeze()
+                watchdog = partial(run_watchdog, self._settings, valkey, self._directory)
+                supervisor.add(Part("watchdog", watchdog, STOP_WITHIN))
+                stack.callback(supervisor.stop, "watchdog")
+            if valkey:
+                self._start_valkey(supervisor, valkey)
+            if self._with_store(supervisor, self._admit) and self._with_store(supervisor, self._register):
+                stack.callback(self._stop, supervisor)
+                self._serve(supervisor, cgroup)
+
+    def _start_valkey(self, supervisor: Supervisor, valkey: Valkey) -> None:
+        while not (supervisor.has_room(valkey) or supervisor.stopping()):
+            supervisor.step(DISK_CHECK_INTERVAL)
+        valkey.start(supervisor.stopping)
+        supervisor.valkey = valkey
+        self._change(redis_url=valkey.url, redis_user="", redis_password="", redis_replicas=0)
+
+    def _with_store(self, supervisor: Supervisor, work: Callable[[TaskStore], None]) -> bool:
+        """Repeat `work` until the store is available for it. Returns False if the server was stopped first."""
+        settings, logged = self._settings, ""
+        while not supervisor.stopping():
+            try:
+                with connect(settings.redis_url) as redis:
+                    work(TaskStore(redis, Keys(settings.namespace), limits_of(settings)))
+                    return True
+            except Unavailable as error:
+                if logged != str(error):
+                    log.warning("waiting: %s", error)
+                logged = str(error)
+                supervisor.step(0.3)
+        return False
+
+    def _admit(self, store: TaskStore) -> None:
+        """Check that the store is the right one, and complete the settings."""
+        settings, redis = self._settings, store.redis
+        check_server_safety(redis, settings.durability, settings.namespace)
+        self._check_hold(store)
+        name = Admission(self._directory, settings, redis, embedded=self._embedded).admit()
+        if not self._options.archive:
+            refuse_if_archived(self._directory, store)
+        # With an external Redis there may be several servers, which can't share an archive in one data directory.
+        archived = with_archive(self._directory, settings, store, create=self._embedded and self._options.archive)
+        self._first_token(store)
+        if not settings.secret_keys:
+            ensure_key_file(self._directory.keys / SECRET_KEYS, store, alone=self._embedded)
+        _warn_unless_durable(redis)
+        self._settings = archived
+        self._complete_settings(name)
+        log_archive(self._directory, archived, shared_store=not self._embedded)
+
+    def _register(self, store: TaskStore) -> None:
+        """Store what agents need to join, and enroll the local one."""
+        end_own_term(store, self._settings)
+        JoinTokens(store.redis, store.keys).announce(self._endpoint.url, self._endpoint.fingerprint)
+        if self._options.agent:
+            shares_user = self._runs_agent and os.geteuid() != 0
+            self._agent = enroll(self._directory.path, self._settings, store, shares_user=shares_user)
+
+    def _check_hold(self, store: TaskStore) -> None:
+        """Warn if the store was restored and starts nothing. Raises BadSetting if that restore has not finished."""
+        hold = store.hold()
+        if hold and not hold.complete:
+            raise BadSetting("a restore into this store has not finished, so data is missing. Run `dts restore` again")
+        if hold:
+            option = self._directory.option
+            log.warning("restored from a backup: nothing starts until you run `dts server resume%s`", option)
+
+    def _first_token(self, store: TaskStore) -> None:
+        """Create the admin token at the first start. The file comes first, so that a crash loses no token."""
+        file = self._directory.admin_token
+        if not self._directory.state().token_created:
+            if not file.exists():
+                write_private(file, f"{new_secret()}\n".encode())
+            create_admin_token(store, file.read_text().strip())
+            self._directory.update(token_created=True)
+
+    def _serve(self, supervisor: Supervisor, cgroup: Path | None) -> None:
+        settings, data = self._settings, self._directory.path
+        running.setup_logging(settings, "server")
+        run = roles(settings, supervisor.valkey, data if self._options.agent else None)
+        # Otherwise the garbage collectors of the forks would write to the memory that they share, and so copy it.
+        gc.collect()
+        gc.freeze()
+        memory.trim()
+        supervisor.add(
+            Part("manager", run["manager"], STOP_WITHIN), Part("api", run["api"], STOP_WITHIN + settings.api_drain)
+        )
+        if not self._wait_until_ready(supervisor):
+            return
+        if self._agent and self._runs_agent:
+            # Only now, because it would warn that the API is away.
+            agent = partial(run_agent, data, self._agent, settings, cgroup)
+            supervisor.add(Part("agent", agent, STOP_WITHIN + settings.drain + settings.grace))
+            self._log_task_user()
+        self._announce()
+        renewed = time.monotonic()
+        while not supervisor.stopping():
+            supervisor.step(RENEW_INTERVAL)
+            if time.monotonic() - renewed >= RENEW_INTERVAL:
+                self._endpoint.renew()
+                renewed = time.monotonic()
+
+    def _complete_settings(self, name: str) -> None:
+        settings = self._settings
+        defaults: dict[str, Any] = dict.fromkeys(("agent", "scheduler", "manager", "api"), name)
+        defaults["home"] = self._directory.path / "agent"
+        if not self._embedded:
+            defaults["rpc_listen"] = str(Address(rpc_host(self._endpoint.address, settings), 0))
+        else:
+            # No other server could take over its clients.
+            defaults["api_drain"] = 0.0
+        self._change(
+            **{field: value for field, value in defaults.items() if field not in settings.model_fields_set},
+            **self._endpoint.settings(),
+            rpc_secret=SharedKeys(self._directory.keys).rpc_secret(),
+            secret_keys=settings.secret_keys or self._directory.keys / SECRET_KEYS,
+            api_require_token=True,
+            api_behind_proxy=self._options.behind_proxy or settings.api_behind_proxy,
+            # A client's token in this shell must not become an admin token that can't be revoked.
+            api_token="",
+        )
+        login_file = str(settings.oidc_config.absolute()) if settings.oidc_config else ""
+        self._directory.update(listen=str(self._endpoint.address), oidc_config=login_file)
+
+    def _wait_until_ready(self, supervisor: Supervisor) -> bool:
+        """Returns False if the server was stopped first. Raises BadSetting if a part refuses its settings."""
+        while not supervisor.stopping():
+            if self._endpoint.is_ready():
+                return True
+            supervisor.step(0.03)
+            if refused := [part.name for part in supervisor.parts if part.refused]:
+                raise BadSetting(f"the server has stopped, because its {refused[0]} can't run; the log says why")
+        return False
+
+    def _log_task_user(self) -> None:
+        path = self._directory.path
+        if self._settings.untrusted != RUN:
+            log.info("--untrusted is %s, so tasks that no admin wrote can't read %s", self._settings.untrusted, path)
+        elif os.geteuid() != 0:
+            log.warning("tasks run as this user, so they can read %s, with its token and keys", path)
+        elif any(map(_is_root, self._settings.users)):
+            log.warning("DTS_USERS allows tasks to run as root, so they can read %s, with its token and keys", path)
+        else:
+            log.info("tasks run without root (DTS_TASK_USER), so they can't read %s", path)
+
+    def _announce(self) -> None:
+        directory, endpoint = self._directory, self._endpoint
+        if endpoint.fingerprint:
+            log.info("the fingerprint of its CA is %s", endpoint.fingerprint)
+        log.info("ready: the console is at %s, the data directory is %s", endpoint.url, directory.path)
+        if directory.state().welcomed:
+            return
+        commands = (endpoint.login_command, *FIRST_COMMANDS)
+        if logs.is_json_format():
+            log.info("the admin token is in %s; next: %s", directory.admin_token, " && ".join(commands))
+        else:
+            lines = [f"Console:      {endpoint.url}", f"Admin token:  {directory.admin_token}", ""]
+            lines += ["Next, in another terminal:", *(f"  {command}" for command in commands)]
+            with suppress(OSError):
+                os.write(sys.stdout.fileno(), os.fsencode("\n" + "\n".join(lines) + "\n\n"))
+        with suppress(OSError):
+            directory.update(welcomed=True)
+
+    def _stop(self, supervisor: Supervisor) -> None:
+        waits = f"; running tasks get {self._settings.drain:g} s, or until a second signal" if self._runs_agent else ""
+        log.info("stopping%s", waits)
+        # The agent needs the others to report its last tasks, and the API needs the task-manager.
+        supervisor.stop("agent")
+        supervisor.stop("api")
+        supervisor.stop("manager")
+        log.info("stopped")
+
+    def _change(self, **values: Any) -> None:
+        self._settings = self._settings.model_copy(update=values)
+
+
+def _is_root(user: str) -> bool:
+    try:
+        return pwd.getpwnam(user).pw_uid == 0
+    except KeyError:
+        return False
+
+
+def _warn_unless_durable(redis: Redis) -> None:
+    with redis_errors():
+        found = list(risks(redis, redis.info(), "durable"))
+    if any(risk.setting == "persistence" and risk.certain for risk in found):
+        log.warning("this Redis can lose confirmed tasks in a power cut; `dts docs deployment` has its settings")

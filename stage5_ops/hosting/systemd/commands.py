@@ -1,0 +1,285 @@
+"""`dts service`: installs and removes the systemd units of the server and of an agent."""
+
+import os
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from dts_tools.cli.errors import NotFound, Refused
+from dts_tools.cli.options import json_option
+from dts_tools.output.console import print_json, print_note
+from stage5_ops.base.data_option import data_option, default_path
+from stage5_ops.base.untrusted_option import untrusted_option
+
+if TYPE_CHECKING:
+    from stage5_ops.hosting.systemd.units import Unit
+
+FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+
+
+def _install_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    for option in (
+        json_option,
+        click.option("--print", "only_print", is_flag=True, help="Print the unit, and change nothing."),
+        click.option("--env-file", type=FILE, help="Settings and secrets, as NAME=value. Default: see above."),
+        click.option("--now", is_flag=True, help="Start or restart it now, and start it at every boot."),
+        untrusted_option,
+    ):
+        command = option(command)
+    return command
+
+
+@click.group(short_help="Run the server or an agent under systemd.")
+def service() -> None:
+    """Run the server or an agent under systemd, which starts it at boot and after a crash.
+
+    \b
+    Examples:
+      dts service install server --now
+      dts service install agent https://dts.example.com:8443 TOKEN --now
+      dts service uninstall agent
+    """
+
+
+@service.group(short_help="Write a systemd unit.")
+def install() -> None:
+    """Write a systemd unit. Root gets a system service, whose tasks run without root; others get a user service.
+
+    \b
+    Examples:
+      dts service install server --now
+      dts service install agent --print
+    """
+
+
+@install.command("server", short_help="Install `dts server` as a service.")
+@data_option
+@click.option("--listen", metavar="HOST:PORT", help="The address of the API and the console.")
+@click.option("--certificate", type=FILE, help="The certificate for HTTPS.")
+@click.option("--key", type=FILE, help="The key of that certificate.")
+@click.option("--name", "names", metavar="HOST", multiple=True, help="A name by which clients reach it (repeatable).")
+@click.option("--behind-proxy", is_flag=True, help="Allow plain HTTP, because a proxy adds TLS.")
+@click.option("--no-agent", is_flag=True, help="Run no tasks on this machine.")
+@click.option("--no-archive", is_flag=True, help="Keep ended tasks only in the store, for DTS_RETENTION.")
+@click.option("--oidc-config", type=FILE, help="The login file; its client secret goes into the settings.")
+@click.option(
+    "--separate-agent/--no-separate-agent",
+    default=None,
+    help="Whether the local agent gets a unit of its own.  [default: yes; with --print no]",
+)
+@_install_options
+def install_server(
+    data: Path | None,
+    listen: str | None,
+    certificate: Path | None,
+    key: Path | None,
+    names: Sequence[str],
+    behind_proxy: bool,
+    no_agent: bool,
+    separate_agent: bool | None,
+    env_file: Path | None,
+    oidc_config: Path | None = None,
+    **how: Any,
+) -> None:
+    """Install `dts server`, with the options that you give here, as the service dts-server.
+
+    Its agent becomes the service dts-local-agent, which outlives a restart of the server. The settings of both are in
+    /etc/dts/server.env, or for a user in ~/.config/dts/server.env. To change options, run this command again with all
+    of them; only --untrusted is kept.
+
+    \b
+    Examples:
+      dts service install server --now
+      dts service install server --listen 0.0.0.0:8443 --now
+
+    \b
+    Exit codes: 0 installed · 2 wrong usage, or it didn't start · 4 another unit is in the way · 5 no systemd
+    """
+    from stage5_ops.access.login.config import checked_config
+    from stage5_ops.hosting.server.addresses import Address
+    from stage5_ops.hosting.systemd.installation import dts_program, uninstall_local_agent
+    from stage5_ops.hosting.systemd.scope import current_scope
+    from stage5_ops.hosting.systemd.units import LOCAL_AGENT, Unit
+
+    if bool(certificate) != bool(key):
+        raise click.UsageError("--certificate and --key belong together; give both.")
+    if no_agent and separate_agent:
+        raise click.UsageError("--no-agent and --separate-agent exclude each other.")
+    if no_agent and how.get("untrusted"):
+        raise click.UsageError("With --no-agent, no tasks run here. Give --untrusted to each machine's agent instead.")
+    # What --print shows must work as one file.
+    separate = not (no_agent or how["only_print"]) if separate_agent is None else separate_agent
+    scope, directory = current_scope(), (data or default_path()).absolute()
+    command = [dts_program(), "server", "--data", str(directory)]
+    if listen is not None:
+        command += ["--listen", str(Address.parse(listen))]
+    # Links are not resolved: a renewed certificate often has a new target.
+    files = [path.absolute() for path in (certificate, key) if path]
+    if files:
+        command += ["--certificate", str(files[0]), "--key", str(files[1])]
+    if oidc_config:
+        checked_config(oidc_config)
+        files.append(oidc_config.absolute())
+        command += ["--oidc-config", str(files[-1])]
+    command += [word for name in names for word in ("--name", name)]
+    command += ["--behind-proxy"] * behind_proxy + ["--no-agent"] * no_agent + ["--separate-agent"] * separate
+    command += ["--no-archive"] * how.pop("no_archive")
+    settings = (env_file or scope.config / "server.env").absolute()
+    units = [Unit(scope, "server", tuple(command), directory, settings)]
+    if separate:
+        home = scope.state / f"dts-{LOCAL_AGENT}" if scope.account else directory / "agent"
+        runs = (dts_program(), "server", "agent", "--data", str(directory))
+        units.append(Unit(scope, LOCAL_AGENT, runs, home, settings, joined=True))
+    _install(units, files, lambda: None if separate else uninstall_local_agent(scope), data_given=bool(data), **how)
+
+
+@install.command("agent", short_help="Install an agent as a service.")
+@click.argument("url", required=False)
+@click.argument("token", required=False)
+@click.option("--id", "name", help="With URL and TOKEN: the id of the agent.  [default: the host's name]")
+@click.option(
+    "--data",
+    type=click.Path(file_okay=False, path_type=Path),
+    metavar="DIR",
+    help="For its credential, work files, and results that are not yet reported.",
+)
+@_install_options
+def install_agent(
+    url: str | None, token: str | None, name: str | None, data: Path | None, env_file: Path | None, **how: Any
+) -> None:
+    """Install an agent as the service dts-agent. With the URL and TOKEN from `dts agent token`, it joins first.
+
+    Without them, it installs the agent that has joined with `dts agent join`. If there is none, it installs a direct
+    agent, which needs DTS_REDIS_URL and DTS_RPC_SECRET. Settings are in /etc/dts/agent.env, or for a user in
+    ~/.config/dts/agent.env. `dts docs agents` has the details.
+
+    \b
+    Examples:
+      dts service install agent https://dts.example.com:8443 TOKEN --now
+      dts service install agent --env-file /etc/dts/dts.env --print
+
+    \b
+    Exit codes: 0 installed · 2 wrong usage, or it didn't start · 4 another unit is in the way · 5 no systemd
+    """
+    from stage5_ops.hosting.systemd.installation import dts_program
+    from stage5_ops.hosting.systemd.scope import current_scope
+    from stage5_ops.hosting.systemd.units import Unit
+
+    if (url or name) and not token:
+        raise click.UsageError("To join, give both the URL and the TOKEN that `dts agent token` prints.")
+    scope = current_scope()
+    directory = (data or scope.state / "dts-agent").absolute()
+    joined = bool(token) or _has_joined(directory)
+    command: tuple[str, ...] = (sys.executable, "-P", "-m", "stage5_ops", "agent")
+    if joined:
+        command = (dts_program(), "agent", "run", "--data", str(directory))
+    unit = Unit(scope, "agent", command, directory, (env_file or scope.config / "agent.env").absolute(), joined)
+
+    def enroll() -> None:
+        if url and token:
+            options = {"data": directory, "id": name, "untrusted": how.get("untrusted")}
+            _join(url, token, [f"--{option}={value}" for option, value in options.items() if value])
+
+    _install([unit], (), enroll, data_given=data is not None, **how)
+
+
+@service.command(short_help="Stop a service and remove its unit.")
+@click.argument("role", type=click.Choice(["server", "agent"]))
+@json_option
+def uninstall(role: str, as_json: bool) -> None:
+    """Stop the service, and remove its unit; for a server, also that of its agent. Data, settings and accounts stay.
+
+    \b
+    Examples:
+      dts service uninstall server
+
+    \b
+    Exit codes: 0 removed · 2 no systemd · 3 not installed · 4 the unit was not written by dts
+    """
+    from stage5_ops.hosting.systemd import installation
+    from stage5_ops.hosting.systemd.scope import current_scope
+
+    with _exit_codes():
+        path = installation.uninstall(current_scope(), role)
+    if as_json:
+        print_json({"removed": str(path)})
+    else:
+        print_note(f"Stopped dts-{role}, and removed {path}. Its data and its settings are kept.")
+
+
+def _has_joined(directory: Path) -> bool:
+    from stage5_ops.agents.joined.directory import AgentDirectory
+
+    # With --print, the directory may be that of another user.
+    return os.access(directory, os.X_OK) and AgentDirectory(directory).membership() is not None
+
+
+def _join(url: str, token: str, options: Sequence[str]) -> None:
+    """Run `dts agent join --no-run`. If that fails, exit with its code."""
+    import subprocess
+
+    from stage5_ops.hosting.systemd.installation import dts_program
+
+    command = [dts_program(), "agent", "join", "--no-run", *options, "--", url, "-"]
+    given = sys.stdin.readline() if token == "-" else token  # noqa: S105
+    # Its advice on how to start the agent does not apply here.
+    if code := subprocess.run(command, input=given, text=True, stdout=subprocess.DEVNULL, check=False).returncode:
+        sys.exit(code)
+
+
+def _install(
+    units: Sequence["Unit"],
+    readable: Sequence[Path],
+    before_writing: Callable[[], None],
+    *,
+    data_given: bool,
+    now: bool,
+    only_print: bool,
+    as_json: bool,
+    untrusted: str | None = None,
+) -> None:
+    """Install a service, and after it the unit of its local agent. `before_writing` runs after all checks."""
+    from stage5_ops.hosting.systemd import installation
+    from stage5_ops.hosting.systemd.next_steps import next_steps
+
+    if only_print and now:
+        raise click.UsageError("--print changes nothing, so it can't be used with --now.")
+    untrusted = installation.choose_untrusted(units[0], untrusted)
+    units = [replace(unit, untrusted=untrusted) for unit in units]
+    first, paths = units[0], [str(unit.scope.unit_file(unit.role)) for unit in units]
+    summary = {"unit": paths[0], "data": str(first.data), "envFile": str(first.environment_file), "started": now}
+    summary |= {"agentUnit": paths[1]} if units[1:] else {}
+    if only_print:
+        # Like `systemctl cat`.
+        several = "\n".join(f"# {path}\n{unit.text()}" for path, unit in zip(paths, units, strict=True))
+        text = several if units[1:] else first.text()
+        print_json({**summary, "text": text}) if as_json else click.echo(text, nl=False)
+        return
+    with _exit_codes():
+        installation.install_all(units, readable, before_writing, data_given=data_given)
+    if names := installation.left_behind(first, os.environ):
+        print_note(f"The service doesn't get {', '.join(names)} from this shell. Set them in {first.environment_file}.")
+    for line in next_steps(units, {unit.name: installation.start(unit) for unit in units if now}):
+        print_note(line)
+    if as_json:
+        print_json(summary)
+
+
+@contextmanager
+def _exit_codes() -> Iterator[None]:
+    from stage5_ops.hosting.systemd.errors import NotInstalled, UnitConflict
+
+    try:
+        yield
+    except UnitConflict as error:
+        raise Refused(str(error)) from error
+    except NotInstalled as error:
+        raise NotFound(str(error)) from error
+
+
+COMMANDS = [service]

@@ -1,0 +1,112 @@
+"""The text of the systemd units for `dts server` and for an agent. Internal."""
+
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+from common.domain.errors import BadSetting
+from stage5_ops.hosting.systemd.scope import SYSTEM_STATE, Scope
+
+HEADER = "# Written by `dts service install`, which replaces this file. Make your changes with `systemctl edit`."
+LOCAL_AGENT = "local-agent"
+UNTRUSTED = "Environment=DTS_UNTRUSTED="
+REVOKED = 77
+"""The exit code of a joined agent that was revoked."""
+
+
+@dataclass(frozen=True, slots=True)
+class Unit:
+    """One service. All paths are absolute."""
+
+    scope: Scope
+    role: str
+    command: tuple[str, ...]
+    data: Path
+    """The server's data directory, or the agent's home."""
+    environment_file: Path
+    joined: bool = False
+    """Whether it is a joined agent. As a system service, that is root, so that it can run tasks as other users."""
+    untrusted: str | None = None
+
+    @property
+    def name(self) -> str:
+        """The name for `systemctl`."""
+        return f"dts-{self.role}"
+
+    @property
+    def has_state_directory(self) -> bool:
+        """Whether systemd creates `data` and gives it to the account, also if root has used it before."""
+        return bool(self.scope.account) and self.data == SYSTEM_STATE / self.name
+
+    @property
+    def data_line(self) -> str:
+        """The line that names the data directory."""
+        return f"RequiresMountsFor={_quoted(str(self.data))}"
+
+    def text(self) -> str:
+        """Return the unit file. Raises `BadSetting` for a value that a unit can't contain."""
+        system = bool(self.scope.account)
+        program, *arguments = map(_quoted, self.command)
+        lines = [
+            HEADER,
+            "[Unit]",
+            f"Description=dts {self.role}",
+            *(("After=network-online.target", "Wants=network-online.target") if system else ()),
+            # At a shutdown it stops first, and can still report. It does not stop or restart with the server.
+            *(["After=dts-server.service"] if self.role == LOCAL_AGENT else ()),
+            self.data_line,
+            "StartLimitIntervalSec=0",
+            "",
+            "[Service]",
+            "Type=exec",
+            f"ExecStart={' '.join((program, *(one.replace('$', '$$') for one in arguments)))}",
+            *([f"Environment={_quoted(f'DTS_HOME={self.data}')}"] if self._direct_agent else ()),
+            *([UNTRUSTED + self.untrusted] if self.untrusted else ()),
+            # systemd reads this value as a pattern, and without quotes.
+            "EnvironmentFile=" + re.sub(r"([\\*?\[])", r"\\\1", _escaped(str(self.environment_file))),
+            "Restart=always",
+            "RestartSec=5",
+            *([f"RestartPreventExitStatus={REVOKED}"] if self.joined else ()),
+            "# Only the main process gets SIGTERM, so that running tasks can end: longer than DTS_DRAIN and DTS_GRACE.",
+            "KillMode=mixed",
+            "TimeoutStopSec=120",
+            "# Each task gets a control group. If the kernel kills one because memory is short, the others continue.",
+            "Delegate=yes",
+            "OOMPolicy=continue",
+            *(self._account_lines() if system else ()),
+            "",
+            "[Install]",
+            f"WantedBy={'multi-user' if system else 'default'}.target",
+        ]
+        return "\n".join(lines) + "\n"
+
+    @property
+    def _direct_agent(self) -> bool:
+        return self.role == "agent" and not self.joined
+
+    def _account_lines(self) -> list[str]:
+        state = (f"StateDirectory={self.name}", "StateDirectoryMode=0700") if self.has_state_directory else ()
+        # Add nothing that covers a part of /proc or forbids namespaces: the sandbox of tasks needs both.
+        # NoNewPrivileges, and the options that imply it, make Postfix's sendmail hang: its postdrop is setgid.
+        if self.joined:
+            return ["# Tasks run as DTS_TASK_USER, or as a user in DTS_USERS.", "User=root", *state]
+        runs_tasks = not {"--no-agent", "--separate-agent"} & set(self.command)
+        return [
+            f"User={self.scope.account}",
+            *state,
+            *(() if runs_tasks else ["NoNewPrivileges=yes"]),
+            "# Nothing in this service can write to /usr, /boot and /etc.",
+            "ProtectSystem=full",
+        ]
+
+
+def _escaped(text: str) -> str:
+    if not text.isprintable():
+        raise BadSetting(f"{text!r} contains a control character, which a systemd unit can't hold. Use another name")
+    return text.replace("%", "%%")
+
+
+def _quoted(text: str) -> str:
+    if re.fullmatch(r"[\w@+=:,./\[\]-]+", text):
+        return text
+    return '"' + _escaped(text).replace("\\", "\\\\").replace('"', '\\"') + '"'

@@ -1,1 +1,0 @@
-"""Internal. Sessions: how they are stored, checked, listed and ended."""

@@ -1,0 +1,111 @@
+"""The metrics of an agent: its tasks, the results of attempts, and the time left on its lease."""
+
+from collections.abc import Callable, Sequence
+
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+
+from common.clock import Clock
+from common.contracts import Report
+from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
+from common.domain.result import Reason
+from common.domain.task import Task
+from common.process.settings import Settings
+from stage1_mvp.agent.running_tasks import RunningTasks
+from stage2_zk.agent.inbox import AssignedAttempts
+from stage5_ops.system.metrics.base import SECONDS
+
+GAUGES = {
+    "dts_agent_slots": "Slots of the agent.",
+    "dts_agent_running": "Running tasks.",
+    "dts_agent_waiting": "Assigned attempts that have not started yet.",
+}
+"""The gauges that schedulers export for joined agents, too."""
+
+
+class EndMetrics:
+    """Counts ended attempts, their run times and their output."""
+
+    def __init__(self, own: CollectorRegistry) -> None:
+        self.attempts = Counter(
+            "dts_agent_attempts",
+            "Ended attempts; the type is empty if the agent doesn't know it.",
+            ["type", "status", "reason"],
+            registry=own,
+        )
+        self.output = Counter("dts_agent_output_bytes", "Output of tasks.", registry=own)
+        self.run = Histogram(
+            "dts_agent_run_seconds", "Run time of attempts.", ["status"], buckets=SECONDS, registry=own
+        )
+
+    def count(self, ends: Sequence[FinishedAttempt]) -> None:
+        for end in ends:
+            result = end.result
+            self.attempts.labels(_type(end), result.status, result.reason or "").inc()
+            self.run.labels(result.status).observe(end.seconds)
+            self.output.inc(result.output_bytes)
+
+
+class AgentMetrics(EndMetrics):
+    """The metrics of one boot. Gauges are computed when Prometheus reads them."""
+
+    def __init__(
+        self, own: CollectorRegistry, clock: Clock, runs: RunningTasks, assigned: AssignedAttempts, settings: Settings
+    ) -> None:
+        super().__init__(own)
+        self._clock, self._until = clock, 0.0
+        _gauge(own, "dts_agent_slots", GAUGES["dts_agent_slots"], lambda: settings.slots)
+        _gauge(own, "dts_agent_running", GAUGES["dts_agent_running"], runs.busy)
+        _gauge(
+            own, "dts_agent_unreported", "Ended attempts whose result has not been reported yet.", lambda: _ended(runs)
+        )
+        _gauge(own, "dts_agent_waiting", GAUGES["dts_agent_waiting"], lambda: len(assigned))
+        _gauge(own, "dts_agent_lease_margin_seconds", "Time left until the agent's lease expires.", self._margin)
+        _gauge(own, "dts_agent_lease_seconds", "Full duration of the agent's lease.", lambda: settings.lease)
+
+    def recording(self, on_deadline: Callable[[float], None]) -> Callable[[float], None]:
+        """Wrap the function that a LeaseKeeper calls with the end of the lease, and store that time."""
+
+        def promised(until: float) -> None:
+            self._until = until
+            on_deadline(until)
+
+        return promised
+
+    def _margin(self) -> float:
+        return self._until - self._clock.monotonic()
+
+
+class MeteredReport:
+    """A Report that counts what it has sent."""
+
+    def __init__(self, report: Report, seen: AgentMetrics) -> None:
+        self._report, self._metrics = report, seen
+
+    def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
+        self._report.started(attempts)
+
+    def logs(self, chunks: Sequence[LogChunk]) -> None:
+        self._report.logs(chunks)
+
+    def finished(self, ends: Sequence[FinishedAttempt]) -> None:
+        self._report.finished(ends)
+        # Count only after the call: if it fails, the ends are reported again.
+        self._metrics.count(ends)
+
+    def returned(self, attempts: Sequence[Task | Attempt]) -> None:
+        self._report.returned(attempts)
+
+
+def _gauge(own: CollectorRegistry, name: str, about: str, look: Callable[[], float]) -> None:
+    Gauge(name, about, registry=own).set_function(look)
+
+
+def _type(end: FinishedAttempt) -> str:
+    # Clients can submit any type, and each would create new time series. So count only types that the agent knows.
+    if end.result.reason is Reason.UNKNOWN_TYPE or not isinstance(end.task, Task):
+        return ""
+    return end.task.spec.type
+
+
+def _ended(runs: RunningTasks) -> int:
+    return len(runs.held()) - len(runs.running())

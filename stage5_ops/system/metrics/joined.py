@@ -1,0 +1,38 @@
+"""The metrics of joined agents, which open no port. Internal.
+
+They have the names of a direct agent's metrics, summed over all joined agents, so that sums over agents include them.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any
+
+from prometheus_client import CollectorRegistry, Gauge
+
+from common.domain.messages import Heartbeat
+from common.store.writing import ScriptObserver
+from stage5_ops.agents.gateway.manager.attempts import ENDS
+from stage5_ops.system.metrics.agent import GAUGES, EndMetrics
+
+
+def export_joined_load(own: CollectorRegistry, heartbeats: Callable[[], Iterable[Heartbeat]]) -> None:
+    """Export the slots and tasks in these heartbeats. For schedulers; only the leader has any."""
+
+    def export(name: str, of: Callable[[Heartbeat], int]) -> None:
+        Gauge(name, GAUGES[name], registry=own).set_function(lambda: sum(map(of, heartbeats())))
+
+    export("dts_agent_slots", lambda beat: beat.running + beat.free)
+    export("dts_agent_running", lambda beat: beat.running)
+    export("dts_agent_waiting", lambda beat: len(beat.waiting))
+
+
+class JoinedEndMetrics:
+    """A Witness that counts ENDS, and passes all else to `then`. For task-managers."""
+
+    def __init__(self, own: CollectorRegistry, then: ScriptObserver) -> None:
+        self._ends, self._then = EndMetrics(own), then
+
+    def __call__(self, verb: str, answers: Sequence[Any]) -> None:
+        if verb == ENDS:
+            self._ends.count(answers)
+        else:
+            self._then(verb, answers)

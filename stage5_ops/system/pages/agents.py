@@ -1,0 +1,111 @@
+"""The pages of agents: their load, state and tasks, with buttons to drain, resume and revoke them."""
+
+from contextlib import suppress
+from typing import cast
+
+from flask import Response, request
+
+from common.domain.errors import DtsError, Unavailable
+from common.domain.overview import Agent
+from common.domain.phrases import phrase
+from common.domain.query import Query
+from common.domain.status import IN_PROGRESS, Answer, Status
+from common.service.documents import task_document
+from common.service.operations import Document, role_of
+from common.service.store_service import StoreService
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.requests import parse_path
+from stage4_api.api.routes import retry_once
+from stage5_ops.agents.enrollment.operations import Enrollment
+from stage5_ops.console.alarms import is_stopping
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.security import safe_return_path
+from stage5_ops.console.task_summary import last_line, reason
+
+SHOWN, FAILURES = 50, 10
+"""How many of its tasks and failures an agent's page shows."""
+_NEVER_RAN: Document = {
+    **dict.fromkeys(("labels", "load", "unready", "slots", "host", "seenOn", "pid", "version", "seenAt", "startedAt")),
+    "state": "gone",
+    "stopped": False,
+    "holds": 0,
+    "types": (),
+    "lacks": (),
+}
+
+
+def list_agents(visit: PageRequest) -> Response:
+    """List all agents that ever ran or joined, offline ones last."""
+    seen = _agents(visit)
+    ordered = sorted(seen, key=lambda one: (one["state"] == "gone", one["agent"]))
+    return visit.page("agents.html", live=True, agents=ordered)
+
+
+def show_agent(visit: PageRequest) -> Response:
+    """Show an agent with its tasks and recent failures."""
+    name = _agent(visit)
+    one = next((one for one in _agents(visit) if one["agent"] == name), None)
+    if one is None:
+        raise Problem(NOT_FOUND, phrase("page.no-agent", "there has never been an agent {}", repr(name)))
+    find = visit.context.service.find
+    tasks = find(Query(tuple(IN_PROGRESS), agents=(name,)), SHOWN, "").tasks
+    failures = None
+    # They may be in an archive that is away.
+    with suppress(Unavailable):
+        failures = list(map(task_document, find(Query((Status.FAILED,), agents=(name,)), FAILURES, "").tasks))
+    return visit.page(
+        "agent.html",
+        live=True,
+        one=one,
+        tasks=[task_document(task) for task in tasks],
+        failures=failures,
+        reason=reason,
+        last_line=last_line,
+    )
+
+
+def drain(visit: PageRequest) -> Response:
+    """Stop giving new tasks to an agent. Its current tasks continue."""
+    agent = _agent(visit)
+    return _action_response(visit, "drain", agent, retry_once(lambda: visit.context.service.drain(agent, visit.by)))
+
+
+def resume(visit: PageRequest) -> Response:
+    """Give new tasks to an agent again."""
+    agent = _agent(visit)
+    return _action_response(visit, "resume", agent, retry_once(lambda: visit.context.service.resume(agent, visit.by)))
+
+
+def _action_response(visit: PageRequest, verb: str, agent: str, answer: Answer) -> Response:
+    if answer is Answer.NOT_FOUND:
+        raise Problem(NOT_FOUND, phrase("page.no-agent", "there has never been an agent {}", repr(agent)))
+    kind = "good" if answer is Answer.OK else "note"
+    return visit.then(
+        safe_return_path(request.form.get("back", "/agents")), FlashMessage(f"{verb}.{answer}", kind, {"agent": agent})
+    )
+
+
+def _agents(visit: PageRequest) -> list[Document]:
+    """Return all agents, each with its `identity` if it has joined; also those that have joined but never run."""
+    seen = {one["agent"]: one for one in visit.overview()["agents"]}
+    try:
+        joined = {one["agent"]: one for one in Enrollment.on(visit.context.service).list_joined_agents()}
+    except DtsError:
+        # Task-managers of an earlier version don't know joined agents.
+        joined = {}
+    for name, identity in joined.items():
+        one = seen.get(name) or cast(Agent, _NEVER_RAN | {"agent": name})
+        seen[name] = one | {"labels": one["labels"] or identity["labels"]}
+    return [{**one, "identity": joined.get(name), "stopping": is_stopping(one)} for name, one in seen.items()]
+
+
+def _agent(visit: PageRequest) -> str:
+    return parse_path({"agent": visit.path["agent"]})["agent"]
+
+
+PAGES = [
+    PageRoute("GET", "/agents", role_of(StoreService.overview), list_agents),
+    PageRoute("GET", "/agents/<agent>", role_of(StoreService.overview), show_agent),
+    PageRoute("POST", "/agents/<agent>/drain", role_of(StoreService.drain), drain),
+    PageRoute("POST", "/agents/<agent>/resume", role_of(StoreService.resume), resume),
+]

@@ -1,0 +1,268 @@
+"""Adds the console to the application of task-api. Every request passes the same checks before its page."""
+
+import logging
+from collections.abc import Callable
+from contextlib import nullcontext
+from dataclasses import replace
+from functools import cache
+from math import ceil
+from threading import BoundedSemaphore
+
+from flask import Blueprint, Response, g, request
+from jinja2 import ChainableUndefined, ChoiceLoader, Environment, FileSystemLoader, PackageLoader, select_autoescape
+from werkzeug.exceptions import HTTPException
+
+from common.domain.errors import DtsError
+from common.domain.phrases import phrase
+from common.domain.timestamps import seconds_between
+from common.process.plugins import plugin_modules
+from common.process.settings import Settings
+from common.service.schedule_documents import command_of
+from common.service.tasks import TaskService
+from stage4_api.api.app import Api
+from stage4_api.api.problems import (
+    BAD_REQUEST,
+    BY_STATUS,
+    INTERNAL,
+    NOT_FOUND,
+    UNANSWERED,
+    UNAVAILABLE,
+    Problem,
+    problem_from_error,
+)
+from stage4_api.api.routes import problem_response
+from stage4_api.api.task_watcher import TaskWatcher
+from stage5_ops.automation.late_runs.operations import StoreLateRuns
+from stage5_ops.automation.late_runs.overview import NAMED
+from stage5_ops.base.runs import RunRef
+from stage5_ops.console import assets
+from stage5_ops.console.alarms import Alarm, is_lost, late
+from stage5_ops.console.alerts import alert_poller
+from stage5_ops.console.caching_service import CachingService
+from stage5_ops.console.catalogue import LANGUAGES
+from stage5_ops.console.formats import (
+    escape_form_value,
+    format_bytes,
+    format_code,
+    format_duration,
+    format_elapsed,
+    format_json,
+    format_number,
+    format_relative_time,
+    format_time_of_day,
+    show_invisible,
+)
+from stage5_ops.console.live import LOOK, SINCE, follow
+from stage5_ops.console.menu import Menu
+from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute, redirect_to
+from stage5_ops.console.page_versions import PageVersions
+from stage5_ops.console.render_cache import RenderCache
+from stage5_ops.console.security import (
+    NoSession,
+    authorize_request,
+    finish_response,
+    is_cross_site,
+    login_path,
+    origin,
+    request_catalogue,
+    submitted_fields,
+)
+from stage5_ops.console.sessions import Signer, new_session
+from stage5_ops.console.task_summary import reason, shown_with
+from stage5_ops.console.translation import translated
+from stage5_ops.system.pages import (
+    agents,
+    audit,
+    dead_letters,
+    login,
+    overview,
+    runbooks,
+    schedule_form,
+    schedules,
+    submission,
+    system,
+    task,
+    tasks,
+    workflows,
+)
+
+log = logging.getLogger("dts.console")
+
+PAGES = [
+    *overview.PAGES,
+    *tasks.PAGES,
+    *submission.PAGES,
+    *task.PAGES,
+    *schedule_form.PAGES,
+    *schedules.PAGES,
+    *workflows.PAGES,
+    *(page for module in plugin_modules("pages") for page in module.PAGES),
+    *agents.PAGES,
+    *system.PAGES,
+    *dead_letters.PAGES,
+    *audit.PAGES,
+    *runbooks.PAGES,
+    *login.PAGES,
+]
+
+
+def add_to(app: Api, settings: Settings) -> Console:
+    """Serve the console at `/` of the API."""
+    service = CachingService(app.context.service, app.context.clock)
+    # Pages have their own places, so that they are served while requests of the API wait for a server that is away.
+    context = replace(app.context, service=service, working=BoundedSemaphore(settings.api_threads))
+    alerts = alert_poller(settings.prometheus_url, context.clock) if settings.prometheus_url else None
+    sheets, marks = RenderCache(context.clock), PageVersions(service, context.clock)
+    follower = TaskWatcher(marks.read, context.clock, LOOK)
+    app.followers.append(follower)
+    seal = Signer(settings.rpc_secret)
+    console = Console(
+        context, app.access, settings, seal, _templates(), sheets, marks, follower, alerts, _late_runs,
+        login.has_logged_out,
+    )  # fmt: skip
+    blueprint = Blueprint("console", __name__)
+    for page in PAGES:
+        _add(blueprint, page, console)
+    assets.add_to(blueprint)
+    blueprint.after_request(lambda response: finish_response(console, response))
+    _handle_errors(blueprint, console)
+    app.register_blueprint(blueprint)
+    _handle_unknown_paths(app, console)
+    return console
+
+
+def _late_runs(service: TaskService) -> list[Alarm]:
+    try:
+        return late(StoreLateRuns.on(service).late_runs(NAMED).document())
+    except DtsError:
+        return []
+
+
+def _add(blueprint: Blueprint, page: PageRoute, console: Console) -> None:
+    def view(**path: str) -> Response:
+        if is_cross_site() and request.method == "GET" and not _has_session():
+            return _reload_page(console)
+        if SINCE in request.headers and request.method == "GET" and page.role:
+            return follow(console, page, path)
+        # Requests without a session don't take a worker, so that they can't block others.
+        with console.context.working if page.role else nullcontext():
+            visit = authorize_request(console, page)
+            visit.path = path
+            return page.handler(visit)
+
+    name = f"{page.method} {page.path}".replace(".", "_")
+    blueprint.add_url_rule(page.path, name, view, methods=[page.method], provide_automatic_options=False)
+
+
+def _has_session() -> bool:
+    return any(name.startswith("dts_session_") for name in request.cookies)
+
+
+def _reload_page(console: Console) -> Response:
+    """Reload the page: after a link from another site, the browser's first request comes without the session."""
+    text = console.pages.get_template("again.html").render(t=request_catalogue(request))
+    return Response(text, content_type="text/html; charset=utf-8")
+
+
+@cache
+def _templates() -> Environment:
+    """Return the templates. All consoles of a process share them, because compiling them takes long."""
+    folders = [folder for module in plugin_modules("templates") for folder in module.__path__]
+    pages = Environment(
+        loader=ChoiceLoader(
+            [*map(PackageLoader, ("stage5_ops.console", "stage5_ops.system.pages")), FileSystemLoader(folders)]
+        ),
+        autoescape=select_autoescape(default=True),
+        # Fields may be missing in answers of a task-manager with another version.
+        undefined=ChainableUndefined,
+        finalize=show_invisible,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    pages.filters |= {
+        "clock": format_time_of_day,
+        "exact": escape_form_value,
+        "moment": format_relative_time,
+        "number": format_number,
+        "run_ref": RunRef.find,
+        "shown_with": shown_with,
+        "size": format_bytes,
+        "span": format_duration,
+        "with_code": format_code,
+    }
+    pages.filters |= {"text_of": format_json, "elapsed": format_elapsed, "translated": translated}
+    pages.globals |= {
+        "languages": LANGUAGES,
+        "main_menu": Menu(PAGES),
+        "asset": assets.path_of,
+        "here": _current_url,
+        "origin": origin,
+        "lost": is_lost,
+        "took": seconds_between,
+    }
+    pages.globals |= {"command_of": command_of, "reason": reason}
+    for module in plugin_modules("pages"):
+        pages.globals |= getattr(module, "TEMPLATE_GLOBALS", {})
+    return pages
+
+
+def _current_url() -> str:
+    return request.full_path.rstrip("?") if request.method == "GET" else "/"
+
+
+def _handle_errors(blueprint: Blueprint, console: Console) -> None:
+    @blueprint.errorhandler(NoSession)
+    def again(ended: NoSession) -> Response:
+        if request.headers.get(LIVE):
+            return Response("the session has ended", 401, content_type="text/plain")
+        if kept := submitted_fields():
+            return login.show_login_again(g.visit, kept)
+        if ended.why:
+            visit: PageRequest = g.visit
+            return visit.then(login_path(), FlashMessage(ended.why, "note"))
+        return redirect_to(login_path())
+
+    _add_handler(blueprint.errorhandler(Problem), console, lambda problem: problem)
+    _add_handler(blueprint.errorhandler(DtsError), console, problem_from_error)
+
+    @blueprint.errorhandler(HTTPException)
+    def library(error: HTTPException) -> Response:
+        kind = BY_STATUS.get(error.code or 500, BAD_REQUEST)
+        return error_page(console, Problem(kind, error.description or kind.title))
+
+    @blueprint.errorhandler(Exception)
+    def bug(error: Exception) -> Response:
+        log.error("request %s ended with an error that dts did not expect", g.request_id, exc_info=error)
+        return error_page(
+            console, Problem(INTERNAL, phrase("page.bug", "see the log of this process for request {}", g.request_id))
+        )
+
+
+def _add_handler(handler: Callable[..., object], console: Console, problem_for: Callable[..., Problem]) -> None:
+    handler(lambda error: error_page(console, problem_for(error)))
+
+
+def _handle_unknown_paths(app: Api, console: Console) -> None:
+    @app.errorhandler(404)
+    def unknown_path(error: HTTPException) -> Response:
+        problem = Problem(NOT_FOUND, error.description or NOT_FOUND.title)
+        if request.path.startswith("/api/") or not request.accept_mimetypes.accept_html:
+            return problem_response(problem)
+        return finish_response(
+            console, error_page(console, Problem(NOT_FOUND, phrase("page.no-page", "there is no such page")), "no-page")
+        )
+
+
+def error_page(console: Console, problem: Problem, text_id: str = "") -> Response:
+    """Return the error page: what is wrong, and what to do. `text_id` is that of its title, if not the problem's."""
+    visit: PageRequest | None = g.get("visit")
+    if visit is None:
+        now = console.context.clock.time()
+        visit = PageRequest(console, new_session(console.seal, now), request_catalogue(request), None, "")
+    # While servers are away, the page asks again, and then shows what was wanted.
+    again = request.method == "GET"
+    live = "again" if again and problem.kind in (UNAVAILABLE, UNANSWERED) else ""
+    response = visit.page("problem.html", problem.kind.status, problem=problem, code=text_id, live=live, again=again)
+    if problem.retry_after is not None:
+        response.headers["Retry-After"] = str(max(1, ceil(problem.retry_after)))
+    return response

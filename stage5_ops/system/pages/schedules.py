@@ -1,0 +1,130 @@
+"""The pages of schedules: their last results and next times, with buttons to pause, run and delete them."""
+
+from urllib.parse import urlencode
+
+from flask import Response, request
+
+from common.domain.errors import DtsError, InvalidSchedule
+from common.domain.phrases import phrase
+from common.domain.responses import ChangeResult
+from common.domain.schedules.schedule import to_utc
+from common.domain.status import Answer
+from common.domain.text import trimmed
+from common.service.operations import role_of
+from common.service.store_service import StoreService
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.requests import parse_path
+from stage4_api.api.routes import retry_once
+from stage5_ops.base.runs import RunRef
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.sources import refuse_if_from_git
+from stage5_ops.console.translation import translated
+
+LISTED = 100
+
+
+def list_schedules(visit: PageRequest) -> Response:
+    """Show a page of the schedules that match the search, sorted by id, with their last results."""
+    search, cursor = (trimmed(request.args.get(name, ""))[:200] for name in ("search", "cursor"))
+    failing = bool(request.args.get("failing"))
+    try:
+        found = visit.context.service.find_schedules(search, failing, LISTED, cursor)
+    except DtsError:
+        # Task-managers of 0.2.0 can only list them.
+        page, following = visit.context.service.schedules(LISTED, cursor)
+        found = {"schedules": page, "cursor": following, "total": None}
+
+    def link(**changed: object) -> str:
+        asked = {"search": search, "failing": int(failing)} | changed
+        return f"/schedules?{urlencode({name: value for name, value in asked.items() if value})}".rstrip("?")
+
+    return visit.page(
+        "schedules.html", live=True, found=found, search=search, failing=failing, cursor=cursor, link=link
+    )
+
+
+def show(visit: PageRequest) -> Response:
+    """Show one schedule."""
+    schedule_id = id_of(visit)
+    found = visit.context.service.schedule(schedule_id)
+    if found is None:
+        raise unknown(schedule_id)
+    return visit.page("schedule.html", live=True, schedule=found)
+
+
+def pause(visit: PageRequest) -> Response:
+    """Pause a schedule until it is resumed."""
+    schedule_id = id_of(visit)
+    return _done(visit, "pause", retry_once(lambda: visit.context.service.pause_schedule(schedule_id, visit.by)))
+
+
+def resume(visit: PageRequest) -> Response:
+    """Resume a paused schedule."""
+    schedule_id = id_of(visit)
+    return _done(visit, "unpause", retry_once(lambda: visit.context.service.resume_schedule(schedule_id, visit.by)))
+
+
+def run(visit: PageRequest) -> Response:
+    """Start a run now and show its task. If it waits for another run, stay on this page."""
+    schedule_id, at = id_of(visit), visit.context.clock.time()
+    changed = retry_once(lambda: visit.context.service.run_schedule(schedule_id, visit.by, at))
+    if changed.answer is Answer.OK and changed.document and not changed.document["waits"]:
+        return visit.then(RunRef.of(changed.document).page, FlashMessage("run.OK"))
+    return _done(visit, "run", ChangeResult(Answer.SAME) if changed.answer.done else changed)
+
+
+def backfill(visit: PageRequest) -> Response:
+    """Create the missing runs of a past period."""
+    schedule_id = id_of(visit)
+    try:
+        # The browser sends no time zone. The page says that the times are in UTC.
+        first, last = (to_utc(f"{request.form.get(name, '')}Z") for name in ("from", "until"))
+        changed = retry_once(lambda: visit.context.service.backfill_schedule(schedule_id, first, last, visit.by))
+    except InvalidSchedule as error:
+        why = translated(str(error), visit.words)
+        return visit.then(f"/schedules/{schedule_id}", FlashMessage("backfill.wrong", "note", {"why": why}))
+    if changed.answer is Answer.NOT_FOUND:
+        raise unknown(schedule_id)
+    filled = changed.document or {}
+    count = len(filled.get("taskIds") or filled.get("workflowIds") or ())
+    return visit.then(
+        f"/schedules/{schedule_id}", FlashMessage("backfill.OK", "good" if count else "note", {"n": count})
+    )
+
+
+def delete(visit: PageRequest) -> Response:
+    """Delete a schedule. Its tasks stay."""
+    schedule_id = id_of(visit)
+    refuse_if_from_git(visit, visit.context.service.schedule(schedule_id))
+    if retry_once(lambda: visit.context.service.delete_schedule(schedule_id, visit.by)) is Answer.NOT_FOUND:
+        raise unknown(schedule_id)
+    return visit.then("/schedules", FlashMessage("delete.OK", values={"id": schedule_id}))
+
+
+def id_of(visit: PageRequest) -> str:
+    """Return the schedule's id from the path. Raises Problem if it is invalid."""
+    return parse_path({"scheduleId": visit.path["schedule_id"]})["scheduleId"]
+
+
+def unknown(schedule_id: str) -> Problem:
+    """Return the error for an unknown schedule."""
+    return Problem(NOT_FOUND, phrase("page.no-schedule", "there is no schedule {}", repr(schedule_id)))
+
+
+def _done(visit: PageRequest, verb: str, changed: ChangeResult) -> Response:
+    schedule_id = id_of(visit)
+    if changed.answer is Answer.NOT_FOUND:
+        raise unknown(schedule_id)
+    kind = "good" if changed.answer is Answer.OK else "note"
+    return visit.then(f"/schedules/{schedule_id}", FlashMessage(f"{verb}.{changed.answer}", kind))
+
+
+PAGES = [
+    PageRoute("GET", "/schedules", role_of(StoreService.find_schedules), list_schedules),
+    PageRoute("GET", "/schedules/<schedule_id>", role_of(StoreService.schedule), show),
+    PageRoute("POST", "/schedules/<schedule_id>/pause", role_of(StoreService.pause_schedule), pause),
+    PageRoute("POST", "/schedules/<schedule_id>/resume", role_of(StoreService.resume_schedule), resume),
+    PageRoute("POST", "/schedules/<schedule_id>/run", role_of(StoreService.run_schedule), run),
+    PageRoute("POST", "/schedules/<schedule_id>/backfill", role_of(StoreService.backfill_schedule), backfill),
+    PageRoute("POST", "/schedules/<schedule_id>/delete", role_of(StoreService.delete_schedule), delete),
+]

@@ -1,0 +1,1 @@
+"""Problems: lasting conditions that need a person."""

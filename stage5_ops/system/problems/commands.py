@@ -1,0 +1,184 @@
+"""`dts status` and `dts silence`. Internal."""
+
+import shlex
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+from click.core import ParameterSource
+
+from dts_tools.cli.context_keys import API_URL
+from dts_tools.cli.errors import NotFound, Unreachable
+from dts_tools.cli.options import SECONDS, json_option, tasks_option
+from dts_tools.output.console import Cell, on_terminal, print_details, print_json, print_line, print_note, print_table
+from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.base.data_option import data_option, default_path
+
+if TYPE_CHECKING:
+    from dts_tools.cli.connection import TaskConnection
+
+COLUMNS = ("problemId", "since", "silencedUntil", "summary", "advice")
+
+
+@click.command(short_help="Show what is wrong, and what to do.")
+@json_option
+@tasks_option
+@data_option
+@click.pass_context
+def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path | None) -> None:
+    """List the problems that need a person, like a lost agent, a stuck schedule or a full disk (stage 5).
+
+    It uses your login, or on the server's machine its data directory. `dts docs troubleshooting` explains each kind.
+    In a pipe the columns are: id, since, silenced until, summary, what to do.
+    `dts silence ID --for 1d` stops the messages about a problem.
+
+    \b
+    Examples:
+      dts status
+      dts status --data /var/lib/dts-server
+      dts status --json | jq -r '.problems[] | select(.silencedUntil == null).summary'
+
+    \b
+    Exit codes: 0 no problems · 1 problems, also silenced ones · 2 the server is too old, or not of stage 5 ·
+    4 not allowed · 5 no server
+    """
+    from dts_client.problems import PATH
+    from dts_tools.cli.problem_notes import NO_RECEIVER
+
+    with _open(ctx, redis_url, data) as place:
+        found = place.api.ask("GET", PATH) if place.api else _operations(place).problems().document()
+        now = place.clock.time()
+    problems = found["problems"]
+    if as_json:
+        print_json(found)
+    elif not problems:
+        print_note(Cell("No problems.", "green"))
+    elif on_terminal():
+        for problem in problems:
+            print_details(_details(problem, now))
+            print_line("")
+    else:
+        print_table(COLUMNS, ([problem[name] or "-" for name in COLUMNS] for problem in problems))
+    if found["checkedAt"] and not found["hasReceiver"]:
+        print_note(NO_RECEIVER)
+    ctx.exit(ExitCode.FAILED if problems else ExitCode.OK)
+
+
+@click.command(short_help="Stop the messages about a problem for a time.")
+@click.argument("problem_id", metavar="PROBLEM")
+@click.option("--for", "length", type=SECONDS, help="How long, like 2h or 7d; at most 365d.")
+@click.option("--end", is_flag=True, help="End the silence now.")
+@json_option
+@tasks_option
+@data_option
+@click.pass_context
+def silence(
+    ctx: click.Context, /, problem_id: str, length: float | None, end: bool, as_json: bool, **where: Any
+) -> None:
+    """Send no messages about PROBLEM for a time, and hide its banner. `dts status` still lists it, with its id.
+
+    It needs the role admin.
+
+    \b
+    Examples:
+      dts silence agent-lost:db1 --for 2d
+      dts silence agent-lost:db1 --end
+
+    \b
+    Exit codes: 0 done · 2 wrong usage · 3 there is no such problem · 4 not allowed · 5 no server
+    """
+    from common.domain.status import Answer
+    from dts_client.problems import request_silence
+    from stage5_ops.base.problems import LONGEST_SILENCE
+
+    if end == (length is not None):
+        raise click.UsageError("give either --for with a duration, like --for 2h, or --end.")
+    if length is not None and not 1 <= length <= LONGEST_SILENCE:
+        raise click.UsageError("--for takes from 1s to 365d.")
+    seconds = length or 0
+    with _open(ctx, **where) as place:
+        if place.api:
+            exists = request_silence(place.api, problem_id, seconds)
+        else:
+            exists = _operations(place).silence_problem(problem_id, seconds, "cli") is not Answer.NOT_FOUND
+    if not exists:
+        raise NotFound(f"there is no problem {problem_id!r}; it may have ended. `dts status` lists the ids")
+    if as_json:
+        print_json({"problemId": problem_id, "seconds": seconds})
+    elif end:
+        print_note(f"{problem_id} is no longer silenced.")
+    else:
+        print_note(f"Silenced. To undo this, run `dts silence {shlex.quote(problem_id)} --end`.")
+
+
+def _details(problem: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:
+    from dts_tools.cli.views.times import ago
+
+    yield "problem", Cell(problem["summary"], "yellow" if problem["silencedUntil"] else "bold red")
+    yield "what to do", problem["advice"]
+    if problem["since"]:
+        yield "began", ago(problem["since"], now)
+    if problem["silencedUntil"]:
+        yield "silenced", f"until {problem['silencedUntil']}"
+    yield "id", problem["problemId"]
+    yield "more", f"dts docs troubleshooting#{problem['kind']}"
+
+
+def _operations(place: Any) -> Any:
+    from stage5_ops.system.problems.operations import StoreProblems
+
+    return StoreProblems.on(place.service)
+
+
+@contextmanager
+def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator["TaskConnection"]:
+    """Open --data, or the server that other commands use, or else the default data directory."""
+    from dts_client.http import Misdirected, Refused
+    from dts_tools.cli.connection import open_tasks
+    from stage5_ops.base.refusals import WrongInput
+
+    if data and (ctx.meta.get(API_URL) or ctx.get_parameter_source("redis_url") is ParameterSource.COMMANDLINE):
+        raise click.UsageError("--data can't be combined with --api-url or --redis-url: name one server.")
+    if not data and not _has_server(ctx, redis_url):
+        data = default_path()
+        if not (data / "server.json").exists():
+            raise Unreachable("no server is set. Run `dts login URL`, or on the server's machine add --data DIR")
+    try:
+        with _open_directory(data) if data else open_tasks(ctx, redis_url) as place:
+            yield place
+    except Refused as refused:
+        if refused.code != "NOT_FOUND" or isinstance(refused, Misdirected):
+            raise
+        raise WrongInput("this API can't list problems: upgrade it to a `dts server` newer than 0.5.0") from None
+
+
+def _has_server(ctx: click.Context, redis_url: str | None) -> bool:
+    from dts_tools.cli.api_settings import api_login, local_cluster_env
+
+    if ctx.obj or redis_url or api_login(ctx.meta.get(API_URL), redis_url):
+        return True
+    from common.process.settings import Settings
+
+    settings = Settings.load()
+    return bool(settings.redis_url or local_cluster_env(settings.home))
+
+
+@contextmanager
+def _open_directory(data: Path) -> Iterator["TaskConnection"]:
+    from common.clock import SystemClock
+    from common.domain.tracing import called_by
+    from dts_tools.cli.connection import Connection, current_caller
+    from stage5_ops.access.tokens.direct import service_of_directory
+    from stage5_ops.base.data_directory import DataDirectory
+
+    directory = DataDirectory(data)
+    if not directory.has_server():
+        advice = f"Start its service, or run `dts server{directory.option}`"
+        raise Unreachable(f"the server of {directory.path} is not running, so no task starts. {advice}")
+    with service_of_directory(data) as service, called_by(current_caller()):
+        yield Connection(service, SystemClock())
+
+
+COMMANDS = [status, silence]

@@ -1,0 +1,148 @@
+"""AgentCheck: finds lost and unready agents with the runs that they hold up, and runs that fit no agent. Internal."""
+
+import shlex
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from functools import cache, partial
+
+from common.domain.phrases import Phrase, phrase
+from common.domain.workflows.expansion import AGENT_LABEL
+from common.store.tasks import TaskStore
+from common.strategies.pool import Requirements, fits
+from stage2_zk.scheduler.placement import rejection_reason
+from stage5_ops.base.problems import Problem
+from stage5_ops.base.problems import ProblemKind as Kind
+from stage5_ops.system.problems.finding.fleet import QUARANTINED, Agent, Fleet, FleetReader, State
+from stage5_ops.system.problems.finding.survey import Survey, minute, sentences
+from stage5_ops.system.problems.finding.waiting import Waiting, WaitingReader, cancel_command, holding_up
+
+AT_FAULT = {State.LOST: Kind.AGENT_LOST, State.UNREADY: Kind.AGENT_UNREADY}
+
+
+class AgentCheck:
+    """Each waiting task belongs to one problem at most: that of the agent that is nearest to running it."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._agents, self._tasks = FleetReader(store), WaitingReader(store)
+        self.fleet = Fleet({})
+        """As it was last read."""
+
+    def find(self, survey: Survey) -> Iterator[Problem]:
+        self.fleet = self._agents.read(survey)
+        # A restored system knows the agents of the old one, which have had no reason to connect yet.
+        if Kind.ON_HOLD in survey.found:
+            return
+        tasks, damaged = self._tasks.read()
+        for problem in survey.known.values():
+            if problem.kind is Kind.NO_AGENT_FITS and any(run.id in damaged for run in problem.runs):
+                yield problem
+        yield from self._by_cause(survey, tasks)
+
+    def _by_cause(self, survey: Survey, tasks: Sequence[Waiting]) -> Iterator[Problem]:
+        nearest, subject_of = cache(self._nearest), cache(partial(_subject, survey))
+        by_agent: defaultdict[str, list[Waiting]] = defaultdict(list)
+        unfit: defaultdict[str, list[Waiting]] = defaultdict(list)
+        placeable = []
+        for waiting in tasks:
+            agent = nearest(waiting.requirements)
+            if waiting.task.unreachable_since:
+                by_agent[waiting.task.agent].append(waiting)
+            elif not agent or agent.state in (State.DRAINED, State.STOPPED):
+                unfit[subject_of(waiting.requirements, agent.name if agent else "")].append(waiting)
+            elif agent.state is State.READY:
+                placeable.append(waiting)
+            else:
+                by_agent[agent.name].append(waiting)
+        for name, agent in self.fleet.agents.items():
+            yield from _problems_of(survey, agent, by_agent.get(name, ()))
+        for subject, held in unfit.items():
+            yield holding_up(survey, self._no_fit(subject, held[0], nearest(held[0].requirements)), held)
+        # One that was only kept from the round before has its runs already.
+        if survey.halt and not survey.halt.runs:
+            yield holding_up(survey, survey.halt, placeable)
+
+    def _nearest(self, requirements: Requirements) -> Agent | None:
+        return nearest_of(
+            [agent for agent in self.fleet.with_labels(requirements[1]) if fits(agent.abilities, requirements)]
+        )
+
+    def _no_fit(self, subject: str, oldest: Waiting, agent: Agent | None) -> Problem:
+        labels = oldest.requirements[1]
+        if agent and agent.state is State.DRAINED and agent.seen_at:
+            text = "Agent {} is drained and not running, and no other agent can do its work."
+            summary = phrase("found.retired", text, agent.name)
+            text = "Add an agent like it, or start it and run `dts agent resume {}`."
+            advice = phrase("found.retired-do", text, agent.name)
+        elif agent and agent.state is State.DRAINED:
+            summary = phrase("found.drained", "Agent {} is drained, and no other agent can do its work.", agent.name)
+            advice = phrase("found.drained-do", "Run `dts agent resume {}`, or add an agent like it.", agent.name)
+        elif agent:
+            text = "Agent {} was stopped, and no other agent can do its work."
+            summary = phrase("found.stopped", text, agent.name)
+            advice = phrase("found.stopped-do", "Start the agent on the machine {}.", agent.host)
+        elif other := nearest_of(self.fleet.with_labels(labels)):
+            _, why = rejection_reason(oldest.task, other.abilities)
+            summary = phrase("found.unfit", "No agent fits ({}: {}).", other.name, why)
+            advice = phrase("found.unfit-do", "Change that agent, or add one that fits: `dts agent token`.")
+        else:
+            pairs = [f"{label}={value}" for label, value in labels]
+            if pairs:
+                summary = phrase("found.no-label", "No agent has the label {}.", " + ".join(pairs))
+            else:
+                summary = phrase("found.no-agent", "No agent is running.")
+            advice = _add_agent(oldest)
+        cancel = phrase("found.cancel", "To give a run up: `{}`.", cancel_command(oldest.run))
+        return Problem(Kind.NO_AGENT_FITS, subject, summary, sentences(advice, cancel), page=oldest.run.page)
+
+
+def nearest_of(agents: Sequence[Agent]) -> Agent | None:
+    """Return the agent that is nearest to taking tasks. Of several that are away, that is the one that left last."""
+    usable = (agent for agent in agents if agent.state is not State.REVOKED)
+    return max(usable, key=lambda agent: (-agent.state.value, agent.seen_at), default=None)
+
+
+def _add_agent(waiting: Waiting) -> Phrase:
+    labels = [f"{label}={value}" for label, value in waiting.requirements[1] if label != AGENT_LABEL]
+    command = "dts agent token" + "".join(f" --label {shlex.quote(label)}" for label in labels)
+    return phrase("found.add-agent", "Add such a machine; `{}` prints the command for it.", command)
+
+
+def _subject(survey: Survey, requirements: Requirements, agent: str) -> str:
+    """Return the agent that was stopped or drained, or else what the task asks for. A known subject is kept."""
+    task_type, labels, *_ = requirements
+    asked = ",".join(f"{label}={value}" for label, value in sorted(labels)) or f"type={task_type}"
+    return agent if agent and not survey.earlier(Kind.NO_AGENT_FITS, asked) else asked
+
+
+def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iterator[Problem]:
+    name = agent.name
+    awaited = [waiting.task for waiting in tasks if waiting.task.unreachable_since] if agent.seen_at else []
+    if awaited or agent.state is State.LOST:
+        yield holding_up(survey, _lost(agent, max((task.wait_until for task in awaited), default="")), tasks)
+        yield from survey.reported(Kind.AGENT_UNREADY, name)
+    elif agent.state is State.UNREADY:
+        summary = phrase("found.unready", "Agent {} can't start tasks: {}.", name, agent.unready)
+        if agent.unready == QUARANTINED:
+            text = "Read its log on the machine {}, and remove the cause. Then run `dts agent resume {}`."
+            advice = phrase("found.quarantined-do", text, agent.host, name)
+        else:
+            text = "Fix that on the machine {}. The agent then takes tasks again by itself."
+            advice = phrase("found.unready-do", text, agent.host)
+        yield holding_up(survey, Problem(Kind.AGENT_UNREADY, name, summary, advice, page="/agents"), tasks)
+    elif agent.state is State.UNKNOWN:
+        survey.explained.update(waiting.run.member for waiting in tasks)
+        for kind in (*AT_FAULT.values(), Kind.NO_AGENT_FITS):
+            yield from survey.earlier(kind, name)
+
+
+def _lost(agent: Agent, awaited_until: str) -> Problem:
+    name = agent.name
+    summary = phrase("found.lost", "Agent {} is lost: it has not answered since {}.", name, minute(agent.seen_at))
+    check = phrase("found.lost-do", "Check that the machine {} is on and connected, and start its agent.", agent.host)
+    if awaited_until:
+        text = "Tasks may still run there, so dts waits until {}. If the machine is off, run `dts agent lost {}`."
+        otherwise, page = phrase("found.awaited-do", text, minute(awaited_until), name), f"/agents/{name}/lost"
+    else:
+        command = f"dts agent {'revoke' if agent.joined else 'drain'} {name}"
+        otherwise, page = phrase("found.gone-do", "If it is gone for good, run `{}`.", command), "/agents"
+    return Problem(Kind.AGENT_LOST, name, summary, sentences(check, otherwise), page=page)

@@ -1,0 +1,63 @@
+"""The problems of the whole system: a hold, a server or leader that is missing, and the archive. Internal."""
+
+from collections.abc import Iterator
+
+from common.domain.phrases import phrase
+from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.system.problems.finding.survey import Survey
+
+BEHIND, CAUGHT_UP = 300.0, 60.0
+"""For how many seconds a task has waited for the archive when that problem begins, and when it ends."""
+
+
+def hold(survey: Survey) -> Iterator[Problem]:
+    """Yield the hold of a restored system."""
+    if not (held := survey.store.hold()):
+        return
+    if held.complete:
+        summary = phrase("found.hold", "This system was restored from a backup, and starts no task or schedule.")
+        advice = phrase("found.hold-do", "Make sure that the old system is off, then run `dts server resume`.")
+    else:
+        summary = phrase("found.restore", "A restore has not finished, so data is missing.")
+        advice = phrase("found.restore-do", "Stop dts, and run `dts restore` again.")
+    yield Problem(ProblemKind.ON_HOLD, "", summary, advice, since=held.since)
+
+
+def servers(survey: Survey) -> Iterator[Problem]:
+    """Yield a registry or bus that is down, and a missing leader."""
+    cluster = survey.cluster
+    down = {server.get("kind", server["name"]): server["why"] for server in cluster["health"] if not server["ok"]}
+    for name, why in down.items():
+        summary = phrase("found.server", "{} does not answer: {}.", name, why)
+        advice = phrase("found.server-do", "Restart it, or check the network. Running tasks continue.")
+        yield Problem(ProblemKind.SERVER_DOWN, name, summary, advice, page="/system")
+    # Without the registry, the schedulers are unknown.
+    if cluster["schedulers"] is None:
+        yield from survey.reported(ProblemKind.NO_LEADER)
+    elif not cluster["leader"] and ProblemKind.ON_HOLD not in survey.found:
+        summary = phrase("found.leader", "No scheduler is leading, so tasks are accepted but not started.")
+        advice = phrase("found.leader-do", "Restart `dts server`, or start a scheduler. Its log says why it stopped.")
+        yield Problem(ProblemKind.NO_LEADER, "", summary, advice, page="/system")
+
+
+def archive(survey: Survey) -> Iterator[Problem]:
+    """Yield an archive that is unavailable or behind, and tasks that it refuses."""
+    if not (state := survey.cluster.get("archive")):
+        return
+    # A full disk still answers, but writing to it fails.
+    errors = [part["why"] for part in state["parts"] if not part["ok"]] + [state["why"] if state["waiting"] else ""]
+    if errors[0]:
+        summary = phrase("found.archive", "The archive is unavailable: {}.", errors[0])
+        text = "Repair its database or disk. Tasks continue, and ended ones wait in the store until then (now {})."
+        advice = phrase("found.archive-do", text, state["waiting"])
+        yield Problem(ProblemKind.ARCHIVE_FAILING, "", summary, advice, page="/system")
+        yield from survey.reported(ProblemKind.ARCHIVE_BEHIND)
+    elif state["seconds"] > (CAUGHT_UP if survey.earlier(ProblemKind.ARCHIVE_BEHIND) else BEHIND):
+        summary = phrase("found.behind", "The archive is behind; ended tasks that wait for it: {}.", state["waiting"])
+        text = "Check the load of its database and disk. Nothing is lost, but these tasks use the store's memory."
+        yield Problem(ProblemKind.ARCHIVE_BEHIND, "", summary, phrase("found.behind-do", text), page="/system")
+    if state["failed"]:
+        text = "Tasks that can't be archived: {} ({})."
+        summary = phrase("found.unarchived", text, state["failed"], state["failure"])
+        advice = phrase("found.unarchived-do", "They stay in the store. Run `dts doctor` on the server for details.")
+        yield Problem(ProblemKind.ARCHIVE_FAILING, "tasks", summary, advice, page="/system")

@@ -1,0 +1,128 @@
+"""Fleet: the state of each agent, and which tasks it can run, or could before it went away. Internal."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from functools import cached_property
+
+from common.contracts import Candidate
+from common.domain.formatting import json_object
+from common.domain.phrases import decode_phrases, phrase, with_phrases
+from common.domain.stage5.trust import kinds_refused
+from common.domain.versions import fields_lacking
+from common.domain.workflows.expansion import AGENT_LABEL
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from stage5_ops.agents.presence.keys import GatewayKeys
+from stage5_ops.base.agent_api.protocol import STOPPING
+from stage5_ops.base.problems import ProblemKind
+from stage5_ops.system.problems.finding.survey import Survey
+
+SCRIPTS = f"{__package__}.scripts"
+RETURNS_WITHIN = 60.0
+"""How many seconds a joined agent has to come back after an outage of the server."""
+PROBATION = 120.0
+"""For how many seconds the problem of a quarantine outlasts it, because the next one often follows."""
+QUARANTINED = phrase("found.quarantined", "it is in quarantine, because it keeps crashing or starts no tasks")
+_LEASE = ("boot", "host", "joined", "labels", "types", "users", "fields", "version", "untrusted")
+_HEALTH = ("unready", "unreadyId", "silent", "revoked")
+
+
+class State(Enum):
+    """The earlier its state is listed, the sooner an agent is expected to take tasks."""
+
+    READY = auto()
+    UNKNOWN = auto()
+    """It may be about to come back, or its record is damaged."""
+    UNREADY = auto()
+    LOST = auto()
+    DRAINED = auto()
+    STOPPED = auto()
+    REVOKED = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Agent:
+    """An agent that has had a lease."""
+
+    name: str
+    state: State
+    abilities: Candidate
+    host: str
+    joined: bool
+    unready: str
+    seen_at: str
+    """Only if it has no lease."""
+
+
+@dataclass(frozen=True)
+class Fleet:
+    """All agents, sorted by name."""
+
+    agents: Mapping[str, Agent]
+
+    def with_labels(self, labels: Iterable[tuple[str, str]]) -> list[Agent]:
+        """Return the agents that have all these labels."""
+        groups = sorted((self._by_label.get(label, {}) for label in labels), key=len) or [self.agents]
+        return [agent for name, agent in groups[0].items() if all(name in group for group in groups)]
+
+    @cached_property
+    def _by_label(self) -> Mapping[tuple[str, str], Mapping[str, Agent]]:
+        found: dict[tuple[str, str], dict[str, Agent]] = {}
+        for name, agent in self.agents.items():
+            for label in agent.abilities.labels.items():
+                found.setdefault(label, {})[name] = agent
+        return found
+
+
+class FleetReader:
+    """Decodes only the records that have changed since the last round."""
+
+    def __init__(self, store: TaskStore) -> None:
+        keys, self._scripts = store.keys, Scripts(store.redis, store.keys, SCRIPTS)
+        self._keys = [keys.seen_agents, keys.drained, keys.quarantined, GatewayKeys(keys).leases, keys.agent("")]
+        self._decoded: dict[tuple[str, ...], tuple[Agent, float]] = {}
+
+    def read(self, survey: Survey) -> Fleet:
+        drained, quarantined, *rows = self._scripts.call("agents", "", self._keys, [*_LEASE, *_HEALTH])
+        self._decoded = {row: self._decoded.get(row) or (_agent(*row), survey.now) for row in map(tuple, sorted(rows))}
+        agents = {}
+        for agent, since in self._decoded.values():
+            # The leader gives no agent up while the API is down.
+            overdue = agent.state is State.UNKNOWN and agent.seen_at and abs(survey.now - since) > RETURNS_WITHIN
+            agents[agent.name] = replace(agent, state=State.LOST) if overdue else agent
+        for name, until in zip(quarantined[::2], quarantined[1::2], strict=True):
+            known = survey.earlier(ProblemKind.AGENT_UNREADY, name)
+            lasts = float(until) / 1000 + (PROBATION if known else 0) > survey.now
+            if lasts and name in agents and agents[name].state in (State.READY, State.UNKNOWN, State.LOST):
+                agents[name] = replace(agents[name], state=State.UNREADY, unready=QUARANTINED)
+        for name in agents.keys() & drained:
+            if agents[name].state is not State.REVOKED:
+                agents[name] = replace(agents[name], state=State.DRAINED)
+        return Fleet(agents)
+
+
+def _agent(name: str, lease: str, seen: str = "", expected: str = "") -> Agent:
+    fields = {field: str(value) for field, value in json_object(lease or seen).items() if value}
+    unready = with_phrases(fields.get("unready", ""), decode_phrases(fields.get("unreadyId")))
+    if "revoked" in fields:
+        state = State.REVOKED
+    elif "stopped" in fields or unready == STOPPING:
+        state = State.STOPPED
+    elif expected or "silent" in fields or not (lease or "at" in fields):
+        state = State.UNKNOWN
+    elif lease:
+        state = State.UNREADY if unready else State.READY
+    else:
+        state = State.LOST
+    labels = {label: str(value) for label, value in json_object(fields.get("labels", "{}")).items()}
+    abilities = Candidate(
+        name,
+        boot="",
+        slots=1,
+        labels=labels | {AGENT_LABEL: name},
+        types=frozenset(filter(None, fields.get("types", "").split(","))),
+        users=frozenset(fields.get("users", "").split(",")),
+        lacks=kinds_refused(fields) | (fields_lacking(fields) if lease else frozenset()),
+    )
+    return Agent(name, state, abilities, fields.get("host", name), "joined" in fields, unready, fields.get("at", ""))

@@ -1,0 +1,80 @@
+"""NotificationCheck: finds the receivers that don't accept their messages. Internal."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from common.domain.phrases import phrase
+from common.domain.timestamps import to_seconds_or_zero
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from common.transports.redis.hashes import read_hashes
+from stage5_ops.automation.notifications.keys import NotificationKeys
+from stage5_ops.automation.notifications.operations import redact_url
+from stage5_ops.automation.notifications.streaks import TEST
+from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.system.problems.finding.survey import DAY, Survey
+
+NEWEST = 500
+"""How many notifications a round looks at, beside those that wait."""
+
+
+@dataclass(slots=True)
+class Receiver:
+    """Times are in seconds since 1970."""
+
+    name: str
+    """Without the secret parts of its URL."""
+    tried_at: float = 0.0
+    accepted_at: float = 0.0
+    refused: tuple[float, str] = (0.0, "")
+    """When the newest message that it has not accepted was created, and the error."""
+
+
+class NotificationCheck:
+    """A receiver fails until it accepts a message, or nothing was sent to it for a day."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._redis, self._keys = store.redis, NotificationKeys(store.keys)
+        self._ended: set[str] = set()
+        self._receivers: dict[tuple[str, str], Receiver] = {}
+
+    def find(self, survey: Survey) -> Iterator[Problem]:
+        self._read()
+        self._receivers = {key: known for key, known in self._receivers.items() if survey.now - known.tried_at < DAY}
+        for (url, _), receiver in self._receivers.items():
+            created, error = receiver.refused
+            if created > receiver.accepted_at:
+                summary = phrase("found.notify", "Notifications to {} are not delivered: {}.", receiver.name, error)
+                text = "Repair the receiver, then run `{}`. For an old address, this ends a day after the last try."
+                advice = phrase("found.notify-do", text, "dts notify test URL" if url else "dts notify test")
+                yield Problem(ProblemKind.NOTIFICATIONS_FAILING, receiver.name, summary, advice, page="/notifications")
+
+    def _read(self) -> None:
+        keys = self._keys
+        with redis_errors():
+            ids = set(map(str, self._redis.zrange(keys.notifications, -NEWEST, -1)))
+            if len(ids) == NEWEST:
+                for due in (keys.notifications_due, keys.notifications_due_0_3, keys.notifications_due_0_6):
+                    ids.update(map(str, self._redis.zrange(due, -NEWEST, -1)))
+        self._ended &= ids
+        unread = sorted(ids - self._ended)
+        for name, fields in zip(unread, read_hashes(self._redis, [*map(keys.notification, unread)]), strict=True):
+            if isinstance(fields, dict):
+                if fields.get("state") != "waiting":
+                    self._ended.add(name)
+                self._note(fields)
+
+    def _note(self, fields: Mapping[str, str]) -> None:
+        url, tried_at = fields.get("url", ""), to_seconds_or_zero(fields.get("triedAt"))
+        try:
+            name = urlsplit(url).hostname or redact_url(url)
+        except ValueError:
+            return
+        receiver = self._receivers.setdefault((url, fields.get("default", "")), Receiver(name))
+        receiver.tried_at = max(receiver.tried_at, tried_at)
+        if fields.get("state") == "sent":
+            receiver.accepted_at = max(receiver.accepted_at, tried_at)
+        # Whoever sends a test sees its error.
+        elif fields.get("error") and fields.get("event") != TEST:
+            receiver.refused = max(receiver.refused, (to_seconds_or_zero(fields.get("createdAt")), fields["error"]))

@@ -1,0 +1,183 @@
+"""ScheduleCheck: finds the schedules that can't fire, or that skip their times because of one run. Internal."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import NamedTuple
+
+from common.domain.errors import Rejected
+from common.domain.formatting import json_object
+from common.domain.phrases import decode_phrases, find_phrase, phrase, with_phrases
+from common.domain.timestamps import to_seconds_or_zero
+from common.domain.workflows.workflow import Workflow
+from common.service.admission import scheduled_run
+from common.store.agents import scored_members
+from common.store.scheduling import StoredSchedule
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.problems import Problem
+from stage5_ops.base.problems import ProblemKind as Kind
+from stage5_ops.base.runs import RunRef
+from stage5_ops.system.problems.finding.agents import AT_FAULT, AgentCheck, nearest_of
+from stage5_ops.system.problems.finding.fleet import SCRIPTS
+from stage5_ops.system.problems.finding.survey import DAY, Survey, listed, minute, sentences
+from stage5_ops.system.problems.finding.waiting import cancel_command
+
+OVERDUE = 120
+"""After how many seconds the leader should have started or skipped a time."""
+PART = 500
+"""How many schedules one script reads. Redis serves nobody else meanwhile."""
+
+
+class Suspect(NamedTuple):
+    """A schedule with `trouble`, one that skips times while `run` has not ended, or else one with an overdue time."""
+
+    id: str
+    paused: str
+    """As JSON: true, false, or until when."""
+    trouble: str
+    trouble_id: str
+    run: str = ""
+    created_at: str = ""
+    job: str = ""
+    started: str = ""
+
+    def is_paused(self, now: float) -> bool:
+        return self.paused != "false" and (self.paused == "true" or to_seconds_or_zero(self.paused.strip('"')) > now)
+
+
+class ScheduleCheck:
+    """Runs after `agents`, and leaves out what their problems explain."""
+
+    def __init__(self, store: TaskStore, agents: AgentCheck) -> None:
+        self._store, self._agents, self._scripts = store, agents, Scripts(store.redis, store.keys, SCRIPTS)
+        self._first_skips: dict[str, float] = {}
+        self._next_checks: dict[str, float] = {}
+        self._suspects: dict[str, Suspect] = {}
+
+    def find(self, survey: Survey) -> Iterator[Problem]:
+        self._read(survey)
+        suspects = [suspect for suspect in self._suspects.values() if not suspect.is_paused(survey.now)]
+        runs = {suspect.run for suspect in suspects}
+        self._first_skips = {run: at for run, at in self._first_skips.items() if run in runs}
+        for suspect in suspects:
+            if suspect.run:
+                yield from self._stuck(survey, suspect)
+        yield from self._broken(survey, [suspect for suspect in suspects if suspect.trouble])
+        yield from _overdue(survey, sorted(suspect.id for suspect in suspects if not (suspect.run or suspect.trouble)))
+
+    def _read(self, survey: Survey) -> None:
+        keys = self._store.keys
+        with redis_errors():
+            next_checks = dict(scored_members(self._store.redis.zrange(keys.schedules, 0, -1, withscores=True)))
+        # Each skipped time and each trouble moves the leader's next check, so the other schedules need not be read.
+        overdue = 1000 * (survey.now - OVERDUE)
+        same = {name for name, at in next_checks.items() if self._next_checks.get(name) == at and at > overdue}
+        suspects = {name: old for name, old in self._suspects.items() if name in same and old.run in survey.explained}
+        ids = [name for name in next_checks if name not in same or (name in self._suspects and name not in suspects)]
+        prefixes = [keys.schedule_prefix, keys.task_prefix, keys.workflow_prefix]
+        for first in range(0, len(ids), PART):
+            rows = self._scripts.call("schedules", "", prefixes, [1000 * OVERDUE, *ids[first : first + PART]])
+            suspects |= {row[0]: Suspect(*row) for row in rows}
+        self._next_checks, self._suspects = next_checks, suspects
+
+    def _stuck(self, survey: Survey, suspect: Suspect) -> Iterator[Problem]:
+        if (survey.halt or suspect.run in survey.explained) and not survey.reported(Kind.SCHEDULE_STUCK, suspect.id):
+            return
+        run, created = RunRef.parse(suspect.run), minute(suspect.created_at)
+        if not suspect.started:
+            text = "The schedule {} skips its times, because its run of {} has not started."
+            summary = phrase("found.never-started", text, suspect.id, created)
+        elif self._has_skipped_for_a_day(suspect, survey.now):
+            text = "The schedule {} has skipped its times for over a day, because its run of {} has not ended."
+            summary = phrase("found.hangs", text, suspect.id, created)
+        else:
+            return
+        text = "`{}` shows the run. To give it up, so that the schedule goes on: `{}`."
+        survey.explained.update((suspect.run, f"schedule:{suspect.id}"))
+        yield Problem(
+            Kind.SCHEDULE_STUCK,
+            suspect.id,
+            summary,
+            phrase("found.stuck-do", text, run.show_command, cancel_command(run)),
+            page=run.page,
+            runs=(run,),
+            schedules=(suspect.id,),
+            jobs=(suspect.job,) if suspect.job else (),
+        )
+
+    def _has_skipped_for_a_day(self, suspect: Suspect, now: float) -> bool:
+        created = to_seconds_or_zero(suspect.created_at)
+        if now - created < DAY:
+            return False
+        if suspect.run not in self._first_skips:
+            with redis_errors():
+                history = self._store.redis.lrange(self._store.keys.schedule_history(suspect.id), 0, -1)
+            first = now
+            for entry in map(json_object, reversed(history)):
+                if entry.get("outcome") == "fired":
+                    break
+                if entry.get("outcome") in ("skipped", "missed"):
+                    first = to_seconds_or_zero(entry.get("at"))
+            else:
+                # The history is full of skipped times, so they follow each other closely.
+                first = created
+            self._first_skips[suspect.run] = first
+        return now - self._first_skips[suspect.run] >= DAY
+
+    def _broken(self, survey: Survey, suspects: list[Suspect]) -> Iterator[Problem]:
+        held: dict[str, dict[str, tuple[str, ...]]] = {}
+        for suspect, stored in zip(suspects, self._store.schedules([suspect.id for suspect in suspects]), strict=True):
+            if not stored:
+                continue
+            name, why = suspect.id, with_phrases(suspect.trouble, decode_phrases(suspect.trouble_id))
+            job = json_object(stored.fields.get("spec", "")).get("job")
+            jobs = (str(job),) if job else ()
+            survey.explained.add(f"schedule:{name}")
+            if (cause := self._cause(stored, why)) in survey.found and not survey.reported(Kind.SCHEDULE_BROKEN, name):
+                held.setdefault(cause, {})[name] = jobs
+                continue
+            summary = phrase("found.broken", "The schedule {} can't start its runs: {}.", name, why)
+            text = "Fix that, and it goes on by itself. `dts schedule show {}` shows its definition."
+            advice, page = phrase("found.broken-do", text, name), f"/schedules/{name}"
+            yield Problem(Kind.SCHEDULE_BROKEN, name, summary, advice, page=page, schedules=(name,), jobs=jobs)
+        for cause, schedules in held.items():
+            problem = survey.found[cause]
+            if names := sorted(schedules.keys() - problem.schedules):
+                waiting = phrase("found.schedules-wait", "Schedules that wait for it: {}.", listed(names))
+                yield replace(
+                    problem,
+                    summary=sentences(problem.summary, waiting),
+                    schedules=(*problem.schedules, *names),
+                    jobs=tuple(sorted(set(problem.jobs).union(*schedules.values()))),
+                )
+
+    def _cause(self, stored: StoredSchedule, why: str) -> str:
+        """If a step with `onEach` has no agent because one is lost or unready, return the id of that problem."""
+        if not (no_agent := find_phrase(why, "trouble.no-agent")):
+            return ""
+        try:
+            run = scheduled_run(self._store, stored.schedule, stored.due, stored.due.state.waiting[0])
+        except (Rejected, ValueError, IndexError):
+            return ""
+        step = run.tasks.get(no_agent.values[0]) if isinstance(run, Workflow) else None
+        if not step:
+            return ""
+        agent = nearest_of(self._agents.fleet.with_labels(step.labels.items()))
+        return f"{AT_FAULT[agent.state]}:{agent.name}" if agent and agent.state in AT_FAULT else ""
+
+
+def _overdue(survey: Survey, names: list[str]) -> Iterator[Problem]:
+    """Yield one problem for all schedules whose times get no run, although nothing is wrong with them."""
+    if not names:
+        return
+    survey.explained.update(f"schedule:{name}" for name in names)
+    if survey.halt:
+        halt = survey.found[survey.halt.id]
+        yield replace(halt, schedules=tuple(sorted({*halt.schedules, *names})))
+        yield from survey.reported(Kind.SCHEDULE_BROKEN)
+        return
+    summary = phrase("found.overdue", "These schedules are due, but get no runs: {}.", listed(names))
+    text = "If the queue is full, cancel waiting tasks or raise DTS_PENDING_BOUND. Otherwise read the scheduler's log."
+    advice = phrase("found.overdue-do", text)
+    yield Problem(Kind.SCHEDULE_BROKEN, "", summary, advice, page="/tasks?status=PENDING", schedules=tuple(names))

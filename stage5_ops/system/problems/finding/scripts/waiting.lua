@@ -1,0 +1,27 @@
+-- waiting: lists the tasks that wait for an agent. It writes nothing.
+-- KEYS    8 queue:pending  9 queue:delayed  10 tasks:unplaceable  11 tasks:unreachable  12 the prefix of task hashes
+-- ARGV    3 the most tasks to read of each list  4 for how many ms the leader sets a task aside at most
+-- Returns a JSON object: id -> a text that changes with the task
+local found, most = {}, tonumber(ARGV[3])
+if redis.call('EXISTS', index.PENDING, KEYS[11]) == 0 then
+  return '{}'
+end
+
+-- Adds those tasks that have the status, and a value in the field. Damaged ones are added, too.
+local function add(ids, status, field)
+  for _, id in ipairs(ids) do
+    if not found[id] then
+      local task = fields(KEYS[12] .. id, 'status', 'updatedAt', field)
+      if task[1] == status and (task[3] or '') ~= '' or task[1] and not index[task[1]] then
+        found[id] = task[1] .. (task[2] or '')
+      end
+    end
+  end
+end
+
+add(redis.call('ZRANGE', KEYS[11], 0, most - 1), 'RUNNING', 'unreachableSince')
+add(redis.call('ZRANGE', KEYS[10], -most, -1), 'PENDING', 'waiting')
+-- tasks:unplaceable expires while no scheduler leads.
+add(redis.call('ZRANGEBYSCORE', KEYS[9], '-inf', now + ARGV[4], 'LIMIT', 0, most), 'PENDING', 'waiting')
+add(redis.call('ZRANGE', KEYS[8], 0, most - 1), 'PENDING', 'status')
+return cjson.encode(found)

@@ -1,0 +1,93 @@
+"""Disks and memory that are nearly full. Internal."""
+
+import shutil
+import socket
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import unquote, urlsplit
+
+from redis.exceptions import ResponseError
+
+from common.domain.formatting import format_size
+from common.domain.phrases import phrase
+from common.process.settings import Settings
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.base.sqlite_urls import sqlite_file
+from stage5_ops.system.problems.finding.fleet import Fleet, State
+from stage5_ops.system.problems.finding.survey import Survey
+
+LOW_SHARE, LOW_BYTES = 0.1, 2 * 2**30
+"""A disk is nearly full if its free space is below both."""
+LOW_MEMORY = 0.2
+RECOVERED = 1.5
+"""A problem ends when this multiple of its threshold is free."""
+
+
+def disks(survey: Survey, fleet: Fleet) -> Iterator[Problem]:
+    """Check the disks of this machine, and those that agents report in their heartbeats."""
+    host, sizes = socket.gethostname(), set()
+    for subject, path in server_disks(survey.settings):
+        size, _, free = shutil.disk_usage(path)
+        sizes.add(size)
+        if _is_low(survey, subject, free, size):
+            text = "The disk of {} on the server {} is nearly full: {} of {} free."
+            summary = phrase("found.disk", text, str(path), host, format_size(free), format_size(size))
+            text = "Free some space, but keep the files of dts. It can't store runs on a full disk."
+            yield Problem(ProblemKind.DISK_FULL, subject, summary, phrase("found.disk-do", text), page="/system")
+    loads = survey.cluster.get("loads") or {}
+    for name, agent in fleet.agents.items():
+        disk = loads[name].get("disk") if name in loads else None
+        covered = agent.state in (State.LOST, State.UNREADY) and not survey.reported(ProblemKind.DISK_FULL, name)
+        if covered or agent.state in (State.DRAINED, State.REVOKED, State.STOPPED):
+            continue
+        if not disk:
+            yield from survey.earlier(ProblemKind.DISK_FULL, name)
+        # The server's own agent usually works on the server's disk.
+        elif not (agent.host == host and disk[1] in sizes) and _is_low(survey, name, *disk):
+            text = "The disk of agent {} is nearly full: {} of {} free."
+            summary = phrase("found.agent-disk", text, name, format_size(disk[0]), format_size(disk[1]))
+            text = "Free some space on the machine {}, on the disk of the agent's work directory."
+            advice = phrase("found.agent-disk-do", text, agent.host)
+            yield Problem(ProblemKind.DISK_FULL, name, summary, advice, page="/agents")
+
+
+def memory(survey: Survey) -> Iterator[Problem]:
+    """Check the store's memory against its maxmemory, or else that of its machine."""
+    try:
+        with redis_errors():
+            info = survey.store.redis.info("memory")
+    except ResponseError:
+        # INFO may be forbidden, or not supported by an imitation of Redis.
+        return
+    used, limit = info.get("used_memory", 0), info.get("maxmemory") or info.get("total_system_memory")
+    if limit and limit - used < limit * LOW_MEMORY * (RECOVERED if survey.earlier(ProblemKind.MEMORY_FULL) else 1):
+        text = "The store's memory is nearly full: {} of {} used."
+        summary = phrase("found.memory", text, format_size(used), format_size(limit))
+        if info.get("maxmemory"):
+            advice = phrase("found.maxmemory-do", "Raise maxmemory of Redis, or shorten DTS_RETENTION.")
+        else:
+            advice = phrase("found.memory-do", "Give its machine more memory, or shorten DTS_RETENTION.")
+        yield Problem(ProblemKind.MEMORY_FULL, "", summary, advice, page="/system")
+
+
+def _is_low(survey: Survey, subject: str, free: int, size: int) -> bool:
+    low = min(size * LOW_SHARE, LOW_BYTES)
+    return free < low or (free < low * RECOVERED and bool(survey.earlier(ProblemKind.DISK_FULL, subject)))
+
+
+def server_disks(settings: Settings) -> list[tuple[str, Path]]:
+    """Return a subject and a directory for each disk of this machine that has data. No agent has such a name."""
+    store, files = urlsplit(settings.redis_url), settings.archive_files
+    paths = {
+        # The socket of the embedded store is beside its data.
+        "server:store": Path(unquote(store.path)) if store.scheme == "unix" else None,
+        "server:archive": sqlite_file(settings.archive_url) if settings.archive_url else None,
+        "server:files": Path(files) if files and "://" not in files else None,
+    }
+    by_device: dict[int, tuple[str, Path]] = {}
+    for subject, path in paths.items():
+        if path:
+            directory = next(place for place in (path, *path.absolute().parents) if place.is_dir()).resolve()
+            by_device.setdefault(directory.stat().st_dev, (subject, directory))
+    return list(by_device.values())

@@ -1,0 +1,77 @@
+"""Survey: what the checks of one round share. Internal."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+
+from common.domain.phrases import phrase
+from common.domain.timestamps import to_seconds_or_none
+from common.process.settings import Settings
+from common.store.tasks import TaskStore
+from stage5_ops.base.overview import FullCluster
+from stage5_ops.base.problems import Problem, ProblemKind
+
+DAY = 86_400.0
+NAMED = 3
+"""How many names a sentence lists."""
+
+
+@dataclass
+class Survey:
+    """One round. `known` has the problems of the round before, and `found` those of the earlier checks, by id."""
+
+    store: TaskStore
+    settings: Settings
+    state: Callable[[], FullCluster]
+    now: float
+    known: Mapping[str, Problem]
+    found: dict[str, Problem] = field(default_factory=dict)
+    explained: set[str] = field(default_factory=set)
+    """The runs and schedules that a found problem holds up, like `task:<id>` and `schedule:<id>`."""
+
+    @cached_property
+    def cluster(self) -> FullCluster:
+        """The state of the cluster. May block for a second."""
+        return self.state()
+
+    @cached_property
+    def halt(self) -> Problem | None:
+        """The problem because of which no run starts. Only for the checks after those of the cluster."""
+        kinds = ProblemKind.ON_HOLD, ProblemKind.SERVER_DOWN, ProblemKind.NO_LEADER
+        return next((problem for problem in self.found.values() if problem.kind in kinds), None)
+
+    @cached_property
+    def _by_subject(self) -> Mapping[tuple[ProblemKind, str], Problem]:
+        return {(problem.kind, problem.subject): problem for problem in self.known.values()}
+
+    def earlier(self, kind: ProblemKind, subject: str = "") -> list[Problem]:
+        """Return this problem as the round before had it; empty if it did not."""
+        problem = self._by_subject.get((kind, subject))
+        return [problem] if problem else []
+
+    def reported(self, kind: ProblemKind, subject: str = "") -> list[Problem]:
+        """Like `earlier`, if it is old enough to have been sent, and without its runs.
+
+        When a worse problem covers such a one, it stays in the list, because its end would be sent as a repair.
+        """
+        return [
+            replace(problem, runs=(), schedules=(), jobs=())
+            for problem in self.earlier(kind, subject)
+            if self.now - (to_seconds_or_none(problem.since) or self.now) > self.settings.problem_after
+        ]
+
+
+def listed(names: Sequence[str]) -> str:
+    """Return the first names, and how many others there are."""
+    first = ", ".join(names[:NAMED])
+    return phrase("found.more", "{} and {} more", first, len(names) - NAMED) if len(names) > NAMED else first
+
+
+def sentences(first: str, second: str) -> str:
+    """Join two sentences, and keep their ids."""
+    return phrase("found.sentences", "{} {}", first, second)
+
+
+def minute(stamp: str) -> str:
+    """Return a timestamp as a sentence shows it."""
+    return f"{stamp[:10]} {stamp[11:16]} UTC"

@@ -1,0 +1,16 @@
+"""The Redis keys of problems. Internal."""
+
+from common.store.keys import Keys
+
+KEYS = {
+    "problems": ("hash", "the last scan as JSON: its problems and who was notified; until when problems are silenced"),
+    "problems:wanted": ("string", "exists while a command waits for a new scan; expires"),
+}
+"""The type and content of each key, for `dts doctor` and the documentation."""
+
+
+class ProblemKeys:
+    """Builds these keys in the namespace of `keys`. Thread-safe."""
+
+    def __init__(self, keys: Keys) -> None:
+        self.problems, self.wanted = (keys.namespace + name for name in KEYS)

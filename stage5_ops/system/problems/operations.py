@@ -1,0 +1,78 @@
+"""The operations on problems. Internal."""
+
+import threading
+from dataclasses import replace
+
+from common.clock import SystemClock
+from common.domain.errors import Rejected
+from common.domain.phrases import phrase
+from common.domain.status import Answer
+from common.process.tokens import Role
+from common.service.codecs import ANSWER, Codec
+from common.service.operations import Operations, changes, reads
+from stage5_ops.base.problems import LONGEST_SILENCE, Problem, ProblemKind, ProblemList
+from stage5_ops.system.problems.store import ProblemStore
+
+RECENT = 2.0
+"""A stored list is used if it is at most so many seconds old."""
+ABANDONED = 60.0
+"""If it is older than this, no task-manager scans, and nobody waits for one."""
+WAIT = 10.0
+"""How many seconds a command waits for a new scan."""
+
+
+class StoreProblems(Operations):
+    """The operations on problems."""
+
+    @reads(Role.VIEWER, "GET /api/v1/problems", fresh=0.4, result=Codec(ProblemList.document, ProblemList.of))
+    def problems(self) -> ProblemList:
+        """List what needs a person now, causes first, including problems that are silenced or too new for a message.
+
+        If that can't be checked, the list has a problem of the kind `check-failing`. Outside a task-manager, this
+        blocks for some seconds, until one has scanned.
+        """
+        # Imported here, because a task-api needs only the declarations.
+        from stage5_ops.system.problems.scan import scan_of
+
+        scan = scan_of(self._store)
+        return scan.current() if scan else self._from_next_scan()
+
+    @reads(Role.VIEWER, result=Codec(ProblemList.document, ProblemList.of))
+    def stored_problems(self) -> ProblemList:
+        """Return the list of the last scan at once, however old it is."""
+        return ProblemStore(self._store).read().listed()
+
+    @changes("problem.silence", Role.ADMIN, "POST /api/v1/problems:silence", result=ANSWER)
+    def silence_problem(self, problem_id: str, seconds: float, by: str) -> Answer:
+        """Send no message or reminder about a problem for so many seconds; 0 ends its silence. It stays in the list.
+
+        Returns OK, SAME if there was no silence to end, or NOT_FOUND. Raises Rejected for an invalid duration.
+        """
+        if seconds != 0 and not 1 <= seconds <= LONGEST_SILENCE:
+            raise Rejected(phrase("scan.silence-length", "a silence must last from 1 second to 365 days; 0 ends it"))
+        store = ProblemStore(self._store)
+        if problem_id in store.read().silences or any(found.id == problem_id for found in self.problems().problems):
+            return store.silence(problem_id, seconds, by)
+        return Answer.NOT_FOUND
+
+    def _from_next_scan(self) -> ProblemList:
+        store, clock = ProblemStore(self._store), SystemClock()
+        last = store.read()
+        age = abs(self._store.now() - last.at)
+        if age <= RECENT:
+            return last.listed()
+        if age <= ABANDONED:
+            store.request_scan(WAIT)
+            end = clock.monotonic() + WAIT
+            while clock.monotonic() < end:
+                clock.wait(threading.Event(), 0.1)
+                if (scan := store.read()).at != last.at:
+                    return scan.listed()
+        listed = last.listed()
+        summary = phrase("scan.none", "No task-manager checks for problems, so this list may be out of date.")
+        advice = phrase("scan.none-do", "Start `dts server`, or a task-manager of stage 5 that is newer than 0.5.0.")
+        unchecked = Problem(ProblemKind.CHECK_FAILING, "", summary, advice, since=listed.checked_at, page="/system")
+        return replace(listed, problems=[unchecked, *listed.problems])
+
+
+OPERATIONS = [StoreProblems]

@@ -1,0 +1,131 @@
+"""StoreWatchdog: sends the problem `store-down` directly, because other notifications need the store. Internal."""
+
+import hashlib
+import logging
+from collections.abc import Sequence
+from dataclasses import replace
+from math import inf
+from pathlib import Path
+
+from common.clock import Clock
+from common.domain.errors import Unavailable
+from common.domain.notify import secret_of
+from common.domain.timestamps import from_seconds, to_seconds
+from common.process.service import Service
+from common.process.settings import Settings
+from common.store.tasks import TaskStore
+from stage5_ops.automation.notifications.delivery.sender import NotificationSender, default_receivers
+from stage5_ops.automation.notifications.delivery.webhooks import NotSent
+from stage5_ops.automation.notifications.store import TRIED_FOR
+from stage5_ops.system.problems.messages import PROBLEM, REMIND_AFTER, RESOLVED, problem_body, receivers_of
+from stage5_ops.system.problems.outside.kept_secrets import KeptSecrets
+from stage5_ops.system.problems.outside.outage import LONGEST_ERROR, Outage, OutageFile
+from stage5_ops.system.problems.outside.probe import check_writable
+from stage5_ops.system.problems.scan import SETTLED
+
+log = logging.getLogger("dts.problems")
+
+INTERVAL, INTERVAL_WHILE_DOWN = 30.0, 2.0
+"""Seconds between two checks, unless the delay is short."""
+
+
+class StoreWatchdog(Service):
+    """Each server runs one. Several servers can't agree without the store, so each sends its own messages."""
+
+    name = "watchdog"
+
+    def __init__(
+        self,
+        store: TaskStore,
+        settings: Settings,
+        clock: Clock,
+        file: OutageFile | None = None,
+        directory: Path | None = None,
+    ) -> None:
+        """`directory` is the data directory, if the store is in it. Raises BadSetting."""
+        self._store, self._clock, self._file, self._directory = store, clock, file, directory
+        self._server, self._delay = settings.manager, settings.problem_after
+        self._interval = min(INTERVAL, self._delay / 4)
+        defaults = default_receivers(settings)
+        self._events = {defaults.index(receiver): events for receiver, events in receivers_of([defaults])}
+        names = [name for index in self._events if (name := secret_of(defaults[index].url))]
+        self._secrets = KeptSecrets(store, names, self._server)
+        self._sender = NotificationSender(settings, clock, reveal=self._secrets.reveal)
+        self._outage = file.load() if file else None
+        # These times are monotonic, so that a jump of the clock sends nothing.
+        self._last_failure = clock.monotonic()
+        self._first_failure = self._last_failure if self._outage and not self._outage.ended_at else None
+        self._next_tries: dict[int, float] = {}
+        self._send_errors: dict[int, str] = {}
+
+    def step(self) -> float:
+        try:
+            check_writable(self._store)
+            self._secrets.refresh()
+        except Unavailable as error:
+            self._on_failure(str(error)[:LONGEST_ERROR])
+            down = True
+        else:
+            self._on_success()
+            down = False
+        for receiver, events in self._events.items():
+            if self._outage and self._clock.monotonic() >= self._next_tries.get(receiver, -inf):
+                self._notify(self._outage, receiver, events, down=down)
+        return min(self._interval, INTERVAL_WHILE_DOWN) if down else self._interval
+
+    def _on_failure(self, error: str) -> None:
+        self._last_failure = now = self._clock.monotonic()
+        if self._first_failure is None:
+            self._first_failure = now
+        if now - self._first_failure >= self._delay and (self._outage is None or self._outage.ended_at):
+            self._record(Outage(self._timestamp(self._first_failure), error))
+
+    def _on_success(self) -> None:
+        # A store that comes and goes has one outage.
+        if self._clock.monotonic() - self._last_failure < min(self._delay, SETTLED):
+            return
+        self._first_failure = None
+        if not (outage := self._outage):
+            return
+        if not outage.ended_at:
+            self._record(replace(outage, ended_at=self._timestamp(self._last_failure)))
+        elif outage.resolved.issuperset(self._events) or self._clock.time() - to_seconds(outage.ended_at) > TRIED_FOR:
+            self._record(None)
+
+    def _notify(self, outage: Outage, receiver: int, events: Sequence[str], *, down: bool) -> None:
+        """Send this receiver's next message, if one is due. The problem always comes before its end."""
+        now, last = self._clock.time(), outage.notified_at.get(receiver)
+        if last is None or (down and not outage.ended_at and abs(now - last) >= REMIND_AFTER):
+            if PROBLEM not in events or self._send(outage, receiver, PROBLEM):
+                self._record(replace(outage, notified_at={**outage.notified_at, receiver: now}))
+        elif outage.ended_at and receiver not in outage.resolved:  # noqa: SIM102  the same form as above
+            if RESOLVED not in events or self._send(outage, receiver, RESOLVED):
+                self._record(replace(outage, resolved=outage.resolved | {receiver}))
+
+    def _send(self, outage: Outage, receiver: int, event: str) -> bool:
+        """Returns False if the message must be tried again."""
+        problem, last = outage.problem(self._server, self._directory), outage.notified_at.get(receiver)
+        at = outage.ended_at or from_seconds(self._clock.time())
+        body = problem_body(problem, event, at, reminder=event == PROBLEM and last is not None)
+        # All tries have the same id, so that the receiver can drop a duplicate.
+        message_id = hashlib.sha256(f"{self._server} {outage.since} {receiver} {event} {last}".encode()).hexdigest()
+        try:
+            self._sender.send(message_id[:32], "", body, default=receiver)
+        except NotSent as error:
+            if self._send_errors.get(receiver) != str(error):
+                log.warning("can't report store-down to receiver %d of DTS_NOTIFY_URL: %s", receiver + 1, error)
+            self._send_errors[receiver] = str(error)
+            pause = max(self._interval, min(error.again_after, TRIED_FOR))
+            self._next_tries[receiver] = self._clock.monotonic() + pause
+            return error.final
+        self._send_errors.pop(receiver, None)
+        log.info("sent `%s` for store-down to receiver %d of DTS_NOTIFY_URL", event, receiver + 1)
+        return True
+
+    def _record(self, outage: Outage | None) -> None:
+        self._outage = outage
+        if self._file:
+            self._file.save(outage)
+
+    def _timestamp(self, monotonic: float) -> str:
+        return from_seconds(self._clock.time() - (self._clock.monotonic() - monotonic))

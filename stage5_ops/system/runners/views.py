@@ -1,0 +1,173 @@
+"""Internal. What a runner sees of its jobs and their runs: parameters, status and output, but not the definition.
+
+Everything here lists what is shown, so a field that is added later stays hidden until it is added here.
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import fields, replace
+from typing import Any, TypeVar, cast
+
+from common.domain.phrases import Phrase, id_of, phrase
+from common.domain.result import Reason, Result, exit_result, stopped_result
+from common.domain.stage5.run_warnings import ARTIFACT_DROPPED, LEFT_OUT, RESTARTED, Warnings
+from common.domain.status import Status
+from common.domain.task import UNPLACEABLE, Task, TaskSpec
+from common.service.operations import Document
+from dts_client.status import RunWarning, warning_documents, warnings_of
+from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started
+
+AnyJob = TypeVar("AnyJob", JobDocument, BriefJobDocument)
+AnyRun = TypeVar("AnyRun", bound=Mapping[str, Any])
+_SPEC = (
+    "name", "type", "tags", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "output_limit",
+    "output_encoding", "on_agent_lost", "priority", "start_at", "delay", "start_by", "start_within",
+    "late_after", "max_lost",
+)  # fmt: skip
+_FOREIGN_SPEC = ("name", "tags", "output_encoding")
+"""For a step that runs the job of somebody else. Its output can't be read without the encoding."""
+_APPROVAL = ("state", "role", "within", "scope", "askedAt", "until", "decidedBy", "decidedAt", "comment", "retriedBy")
+_TASK = frozenset({
+    "task_id", "status", "attempt", "agent", "failures", "lost", "cancel_requested", "created_at", "updated_at",
+    "due_at", "expires_at", "started_at", "finished_at", "wait_until", "unreachable_since", "late_at", "late",
+})  # fmt: skip
+_HISTORY = ("at", "verb", "from", "to", "attempt", "by", "agent", "reason", "exitCode")
+_DECISION = ("chosen", "at", "until", "expires", "unreachableSince", "lateAt", "lateSince", "comment", "approver")
+_WORKFLOW = (
+    "workflowId", "status", "cancelled", "createdAt", "createdBy", "startedAt", "finishedAt", "counts", "job", "lateAt",
+    "late", "warnings",
+)  # fmt: skip
+_WORKFLOW_TASK = (
+    "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",
+    "approval", "warnings",
+)  # fmt: skip
+_JOB = frozenset({
+    "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",
+    "runs",
+})  # fmt: skip
+_OWN_WAITS = (
+    "next-attempt",
+    "delayed",
+    "undecided",
+    "approval.operator",
+    "approval.admin",
+    "approval.rejected",
+    "approval.expired",
+)
+"""Other reasons to wait name agents, limits or other tasks."""
+
+_SIGNALLED = 128
+"""The exit code of a process that a signal has ended is this plus the signal's number."""
+_HIDDEN_ERROR = phrase("runner.error", "an operator can see the details")
+_NO_AGENT = phrase("runner.no-agent", "no agent can run it now; ask an operator")
+_UNPLACEABLE = Phrase(UNPLACEABLE + _NO_AGENT, "unplaceable", _NO_AGENT)
+"""Clients recognize it by its beginning."""
+_ITS_TURN = phrase("runner.waits", "it waits for its turn")
+_CHOSEN = phrase("runner.chosen", "the agent could run it, and had a free slot")
+_WARNINGS = {
+    LEFT_OUT: phrase("runner.left-out", "a machine was left out; an operator can see which one"),
+    ARTIFACT_DROPPED: phrase("runner.artifact", "an artifact was not kept; an operator can see the details"),
+    RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),
+}
+
+
+def task_view(task: Task, *, own_workflow: bool, own_job: bool = True) -> Task:
+    """Return a run's task. `own_workflow`: whether it is part of a workflow that is itself a run of the runner."""
+    names = (*(_SPEC if own_job else _FOREIGN_SPEC), *(("needs", "when") if own_workflow else ()))
+    spec = TaskSpec.model_construct(content="", **{name: getattr(task.spec, name) for name in names})
+    job, result = task.job, task.result
+    if job and job.approval:
+        job = replace(job, approval=_only(job.approval, _APPROVAL) | {"scheduledBy": [], "writtenBy": []})
+    if result and result.error:
+        result = replace(result, error=_error(result, task.spec.timeout, own_workflow=own_workflow))
+    return Task(
+        spec=spec,
+        job=job,
+        result=result,
+        warnings=_warnings(task.warnings),
+        workflow=task.workflow if own_workflow else "",
+        waiting=task.waiting and _why_waiting(task.waiting, own_workflow=own_workflow),
+        **{one.name: getattr(task, one.name) for one in fields(task) if one.name in _TASK},
+    )
+
+
+def history_view(history: Iterable[Document]) -> list[Document]:
+    """Return a task's history, without the scheduler's reasons."""
+    return [_only(entry, _HISTORY) for entry in history]
+
+
+def decision_view(decision: Document, task: Task) -> Document:
+    """Return the last decision on a task from `task_view`, without the other agents."""
+    because = decision["because"]
+    if task.status is Status.PENDING or "chosen" not in decision:
+        because = _why_waiting(because, own_workflow=bool(task.workflow))
+    elif task.unreachable_since:
+        because = phrase("runner.unreachable", "its agent is unreachable, and the command may still be running there")
+    else:
+        because = _CHOSEN
+    return _only(decision, _DECISION) | {"because": because}
+
+
+def workflow_view(workflow: Document) -> Document:
+    """Return a run's workflow. The page of each task has more about its error."""
+    tasks = [
+        run_view(_only(task, _WORKFLOW_TASK))
+        | {"error": _without_notes(task["error"] or "") if _is_plain(task) else None}
+        for task in workflow["tasks"]
+    ]
+    return run_view(_only(workflow, _WORKFLOW)) | {"tasks": tasks}
+
+
+def job_view(job: AnyJob) -> AnyJob:
+    """Return a job, or its entry in a list. Hidden fields are empty."""
+    shown = {name: value if name in _JOB else None for name, value in job.items()}
+    return cast(AnyJob, shown | {"updatedBy": "", "runs": [run_view(run) for run in job["runs"]]})
+
+
+def run_view(run: AnyRun) -> AnyRun:
+    """Return the document of a run with the warnings that a runner may see."""
+    return cast(AnyRun, {**run, "warnings": warning_documents(_warnings(warnings_of(run)))})
+
+
+def start_view(started: Started) -> Started:
+    """Return the answer to a request for a run, without what it says about agents."""
+    warning = {"warning": _UNPLACEABLE} if started.get("warning") else {}
+    return cast(Started, _only(started, ("answer", "taskId", "workflowId", "problems")) | warning)
+
+
+def _warnings(warnings: Warnings) -> Warnings:
+    """Keep only the kinds: the messages name other agents, files and settings."""
+    kinds = dict.fromkeys(warning.kind for warning in warnings)
+    return tuple(RunWarning(kind, _WARNINGS.get(kind, _HIDDEN_ERROR)) for kind in kinds)
+
+
+def _error(result: Result, timeout: float, *, own_workflow: bool) -> str:
+    """Word the error again from its reason: the stored one can name secrets, paths, users, limits and other tasks."""
+    if result.reason is Reason.EXIT_CODE and result.exit_code:
+        return exit_result(result.exit_code).error
+    if result.reason is Reason.SIGNAL and (result.exit_code or 0) > _SIGNALLED:
+        return exit_result(_SIGNALLED - (result.exit_code or 0)).error
+    if result.reason is Reason.TIMEOUT:
+        return stopped_result(result.reason, None, timeout).error
+    if result.reason in (Reason.CANCELLED, Reason.EXPIRED) or (result.reason is Reason.SKIPPED and own_workflow):
+        return _without_notes(result.error)
+    return _HIDDEN_ERROR
+
+
+def _without_notes(error: str) -> str:
+    """Agents and the store append their notes after a semicolon. An error without notes keeps its phrase id."""
+    return error.partition("; ")[0] if "; " in error else error
+
+
+def _why_waiting(why: str, *, own_workflow: bool) -> str:
+    if id_of(why) in _OWN_WAITS or (id_of(why) == "needs" and own_workflow):
+        return why
+    return _UNPLACEABLE if why.startswith(UNPLACEABLE) else _ITS_TURN
+
+
+def _is_plain(task: Document) -> bool:
+    closed = task.get("approval") in ("rejected", "expired")
+    return bool(task["skipped"] or closed or id_of(task["error"]) == "exit-code")
+
+
+def _only(document: Mapping[str, Any], names: Iterable[str]) -> Document:
+    return {name: document[name] for name in names if name in document}

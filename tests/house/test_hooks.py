@@ -1,0 +1,43 @@
+"""The entry points `dts.hooks` are strings. mypy reads this file, and so compares each object with its `Hook`."""
+
+from typing import TypeVar
+
+from common.process.plugins import Hook, installed_entry_points
+from common.service import stage5
+from dts_tools.course import sandboxed
+from dts_tools.doctor.history import archived
+from stage4_api.api import access
+from stage5_ops.access.login.access import create_logins
+from stage5_ops.access.tokens.access import TokenCache
+from stage5_ops.agents.sandbox.tools import ToolSandbox
+from stage5_ops.agents.unreachable.store import unreachable_agents
+from stage5_ops.automation.admission import Admission
+from stage5_ops.automation.calendars.working_days import expiring_calendars, read_calendar
+from stage5_ops.automation.jobs.resolver import Resolver
+from stage5_ops.history.archive.command_store import command_store
+from stage5_ops.history.archive.history_records import open_records
+from stage5_ops.system.runners.access import Rules
+
+T = TypeVar("T")
+
+
+def _loaded(hook: Hook[T], expected: T) -> object:
+    assert hook.target is expected
+    return expected
+
+
+def test_each_hook_loads_an_object_of_its_type() -> None:
+    checked = {
+        _loaded(stage5._ADMISSION, Admission),
+        _loaded(stage5._JOBS, Resolver),
+        _loaded(stage5._READ_CALENDAR, read_calendar),
+        _loaded(stage5.EXPIRING_CALENDARS, expiring_calendars),
+        _loaded(stage5.UNREACHABLE_AGENTS, unreachable_agents),
+        _loaded(stage5.COMMAND_STORE, command_store),
+        _loaded(access._STORED_TOKENS, TokenCache),
+        _loaded(access._LOGINS, create_logins),
+        _loaded(access._RUNNER_RULES, Rules),
+        _loaded(archived._OPEN_RECORDS, open_records),
+        _loaded(sandboxed._SANDBOX, ToolSandbox),
+    }
+    assert checked == {entry.load() for entry in installed_entry_points().select(group="dts.hooks")}

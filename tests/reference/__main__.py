@@ -1,0 +1,23 @@
+"""`make reference`: rewrites the generated tables in docs/ from the code."""
+
+import click
+
+from tests.house.pages import ROOT
+from tests.reference.blocks import PAGES, regenerated
+from tests.reference.tables import GENERATORS
+
+
+def main() -> None:
+    for page in PAGES:
+        before = page.read_text(encoding="utf-8")
+        try:
+            after = regenerated(before, GENERATORS)
+        except ValueError as error:
+            raise SystemExit(f"{page.relative_to(ROOT)}: {error}") from error
+        if after != before:
+            page.write_text(after, encoding="utf-8")
+            click.echo(f"updated {page.relative_to(ROOT)}")
+
+
+if __name__ == "__main__":
+    main()

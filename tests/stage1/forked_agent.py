@@ -1,0 +1,29 @@
+"""Stage 1 as tests/forks.py starts it: with a crash point, and with frequent renewals of a long lease."""
+
+import os
+import sys
+from dataclasses import replace
+
+from common.process import failpoints
+from stage1_mvp.__main__ import main as stage_1
+from stage1_mvp.agent.backend import RedisBackend
+from stage1_mvp.agent.safety.lease import LeaseTiming
+
+_timing = RedisBackend.timing
+
+
+def renewing_often(backend: RedisBackend) -> LeaseTiming:
+    """Replaces `RedisBackend.timing`, so that an agent soon notices that its long lease is lost."""
+    usual = _timing(backend)
+    return replace(usual, renew_after=min(usual.renew_after, 0.5))
+
+
+def main() -> None:
+    RedisBackend.timing = renewing_often  # type: ignore[assignment,method-assign]
+    if point := os.environ.get(failpoints.VARIABLE):
+        # The modules were loaded before the variable was set.
+        off, armed = failpoints.failpoint, failpoints._chosen(point)
+        for name, module in sys.modules.items():
+            if name.startswith("stage1_mvp.") and vars(module).get("failpoint") is off:
+                vars(module)["failpoint"] = armed
+    stage_1()

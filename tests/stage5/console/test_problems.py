@@ -1,0 +1,140 @@
+"""The list of problems in `dts status`, the client, the metric and the console."""
+
+import json
+from collections.abc import Iterator
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+from prometheus_client import CollectorRegistry
+
+from common.clock import SystemClock
+from common.process.settings import Settings
+from dts_client import Client
+from dts_client.errors import Rejected
+from dts_tools.cli.connection import Backend
+from dts_tools.cli.root import root
+from dts_tools.lab.until import until
+from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.system.problems.metrics import ProblemMetrics
+from stage5_ops.system.problems.scan import ProblemScan
+from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
+from tests.stage5.console.test_alarms import banner
+
+
+@pytest.fixture
+def no_leader(backend: ConsoleBackend) -> ProblemScan:
+    backend.service.around = {"leader": None}
+    scan = backend.service.find_problems(backend.store)
+    scan.scan()
+    return scan
+
+
+@pytest.fixture
+def client(make_api: MakeApi) -> Iterator[Client]:
+    with Client(make_api().serve()) as opened:
+        yield opened
+
+
+def dts(backend: ConsoleBackend, *words: str, stdin: str = "") -> Result:
+    return CliRunner().invoke(root, words, obj=Backend(backend.store, backend.redis, SystemClock()), input=stdin)
+
+
+def finds(backend: ConsoleBackend, *problems: Problem) -> None:
+    backend.service.scan = ProblemScan(backend.store, lambda *_: problems, Settings.load({}), SystemClock(), "m")
+    backend.service.scan.scan()
+
+
+def test_nothing_is_green_while_nobody_checks(backend: ConsoleBackend, browser: Browser, client: Client) -> None:
+    shown = dts(backend, "status")
+    assert (shown.exit_code, shown.stdout.split("\t")[0], shown.stderr) == (1, "check-failing", "")
+    assert [problem["kind"] for problem in client.problems()] == ["check-failing"]
+    assert "No task-manager checks" in browser.get("/problems").text
+    ProblemMetrics(registry := CollectorRegistry(), backend.store).read()
+    assert registry.get_sample_value("dts_problems", {"kind": "check-failing", "silenced": "false"}) == 1
+
+
+def test_status_names_the_ways_to_a_server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.system.problems.commands.default_path", lambda: tmp_path)
+    env = {"DTS_HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path)}
+    shown = CliRunner().invoke(root, ["status"], env=env)
+    assert (shown.exit_code, "dts login URL" in shown.stderr) == (5, True)
+    (tmp_path / "server.json").write_text('{"format": 1}')
+    shown = CliRunner().invoke(root, ["status"], env=env)
+    assert (shown.exit_code, "is not running" in shown.stderr) == (5, True)
+
+
+@pytest.mark.parametrize("url", ["", "https://example.com/hook"])
+def test_people_are_warned_if_nobody_would_be_notified(backend: ConsoleBackend, browser: Browser, url: str) -> None:
+    backend.service.find_problems(backend.store, notify_url=url).scan()
+    status = dts(backend, "status")
+    imported = dts(backend, "schedule", "import", "-", "--user", stdin="0 0 * * * date\n")
+    assert (status.exit_code, status.stdout, imported.exit_code) == (0, "", 0)
+    for text in (status.stderr, imported.stderr, browser.get("/").text):
+        assert ("nobody is notified" in text) == (not url)
+
+
+@pytest.mark.usefixtures("no_leader")
+def test_a_silenced_problem_leaves_the_banner_but_not_the_list(backend: ConsoleBackend, browser: Browser) -> None:
+    assert "调度器" in banner(browser.get("/", **{"Accept-Language": "zh"}).text)
+    assert browser.post("/problems/silence", problem="no-leader", seconds="soon").status == 400
+    page = browser.followed(browser.post("/problems/silence", problem="no-leader", seconds="3600")).text
+    assert "End the silence" in page
+    page = browser.get("/").text
+    assert (banner(page), "Silenced problems: 1." in page) == ("", True)
+    shown = dts(backend, "status", "--json")
+    assert (shown.exit_code, bool(json.loads(shown.stdout)["problems"][0]["silencedUntil"])) == (1, True)
+    ProblemMetrics(registry := CollectorRegistry(), backend.store).read()
+    assert registry.get_sample_value("dts_problems", {"kind": "no-leader", "silenced": "true"}) == 1
+    assert dts(backend, "silence", "no-leader", "--end").exit_code == 0
+    until(lambda: "No scheduler" in banner(browser.get("/").text))
+
+
+@pytest.mark.usefixtures("no_leader")
+def test_a_silence_needs_a_problem_and_a_duration(backend: ConsoleBackend, client: Client) -> None:
+    for options in ("", "--for 0", "--for nan", "--for 400d", "--for 1h --end"):
+        assert dts(backend, "silence", "no-leader", *options.split()).exit_code == 2
+    assert dts(backend, "silence", "other", "--for", "1h").exit_code == 3
+    for seconds in (-0.5, 10**9):
+        with pytest.raises(Rejected):
+            client.silence_problem("no-leader", seconds)
+    assert not client.silence_problem("other", 600)
+    assert not client.problems()[0]["silencedUntil"]
+    assert client.silence_problem("no-leader", 600)
+    assert client.problems()[0]["silencedUntil"]
+
+
+def test_the_banner_has_three_problems_whose_texts_stay_text(backend: ConsoleBackend, browser: Browser) -> None:
+    finds(backend, *(Problem(ProblemKind.AGENT_UNREADY, name, "<b>{x}", "Run `<i>`.") for name in "abcde"))
+    page = browser.get("/").text
+    assert (page.count("&lt;b&gt;{x}"), page.count("<code>&lt;i&gt;</code>")) == (3, 3)
+    assert "More problems: 2." in page
+    assert browser.get("/problems").text.count("&lt;b&gt;{x}") == 5
+
+
+@pytest.mark.parametrize(("kind", "stuck"), [(ProblemKind.AGENT_LOST, True), (ProblemKind.RUN_LATE, False)])
+def test_a_schedule_is_stuck_only_if_its_run_cannot_go_on(
+    backend: ConsoleBackend, browser: Browser, kind: ProblemKind, stuck: bool
+) -> None:
+    dts(backend, "schedule", "add", "nightly", "--cron", "0 0 * * *", "date")
+    finds(backend, Problem(kind, "db1", "It is off.", "Start it.", schedules=["nightly"]))
+    assert ("\tstuck\t" in dts(backend, "schedule", "list").stdout) == stuck
+    assert ("stuck\tIt is off." in dts(backend, "schedule", "show", "nightly").stdout) == stuck
+    for path in ("/schedules", "/schedules/nightly", "/schedules?failing=1", "/overview"):
+        assert (">Stuck<" in browser.get(path).text) == stuck
+    printed = dts(backend, "schedule", "show", "nightly", "--json").stdout
+    assert dts(backend, "schedule", "apply", "-", stdin=printed).exit_code == 0
+
+
+def test_each_kind_has_a_page_of_the_manual(browser: Browser) -> None:
+    assert [kind for kind in ProblemKind if browser.get(f"/troubleshooting/{kind}").status != 200] == []
+    assert browser.get("/troubleshooting/nothing").status == 404
+
+
+@pytest.mark.usefixtures("no_leader")
+def test_old_programs_get_the_alarms_that_they_know(backend: ConsoleBackend) -> None:
+    backend.service.around["schedulers"] = []
+    old, seen = import_module("stage5_ops.console.alarms"), backend.service.overview()
+    for overview in (seen, {name: part for name, part in seen.items() if name != "problems"}):
+        assert old.alarms(overview, None, 0) == [old.Alarm("no-leader", "noleader", path="/system")]

@@ -1,0 +1,44 @@
+"""The process that tests/stage5/processes.py forks from. Its crash point is in the file `failpoint` of a fork's cwd."""
+
+import atexit
+import ctypes
+import importlib
+import os
+import pkgutil
+import re
+import sys
+
+import dts_start
+from common.process import failpoints
+from stage5_ops.base.children import die_with
+from tests.patience import LIMITS, PATIENCE
+
+os.environ[failpoints.VARIABLE] = "@failpoint"
+importlib.reload(failpoints)
+
+for package in map(importlib.import_module, ("stage5_ops", "stage4_api.api", "dts_tools.cli", "dts_client")):
+    for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
+        if not re.search(r"\.(__main__|lesson|migrations\.)", module.name):
+            importlib.import_module(module.name)
+for name in ("stage5_ops.__main__", "alembic.command", "psycopg", "sqlalchemy.dialects.sqlite"):
+    importlib.import_module(name)
+for module_name, _, name in (limit.rpartition(".") for limit in LIMITS):
+    setattr(sys.modules[module_name], name, PATIENCE)
+
+
+def main() -> None:
+    """Run `dts` or `stage5_ops`, whichever the first argument names, in the network namespace $TEST_NETWORK."""
+    die_with(os.getppid())
+    atexit.register(sys.stdout.flush)
+    if network := os.environ.pop("TEST_NETWORK", ""):
+        with open(network) as namespace:  # noqa: PTH123
+            assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
+    sys.argv = list(sys.argv[1:])
+    try:
+        (dts_start.command if sys.argv[0] == "dts" else sys.modules["stage5_ops.__main__"].main)()
+    except SystemExit as leaving:
+        if isinstance(code := leaving.code or 0, int):
+            # To free all these modules would take longer than most commands.
+            atexit._run_exitfuncs()
+            os._exit(code)
+        raise
