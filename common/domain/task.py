@@ -17,6 +17,7 @@ from common.domain.notify_headers import check_not_hidden
 from common.domain.result import Result
 from common.domain.stage5.approval import ONLY_JOBS
 from common.domain.stage5.attempt_paths import NO_PATHS, AttemptPaths
+from common.domain.stage5.files import check_projects
 from common.domain.stage5.job_run import JobRun, MayBeRun
 from common.domain.stage5.run_warnings import Warnings
 from common.domain.stage5.secret_values import NO_SECRETS, SecretValues
@@ -69,6 +70,10 @@ class Submission(TaskSpec, MayBeRun):
     @classmethod
     def _headers_given(cls, notify: NotifyValue | None) -> NotifyValue | None:
         return check_not_hidden(notify)
+
+    def _check_dependencies(self) -> None:
+        super()._check_dependencies()
+        check_projects({"": self})
 
     @classmethod
     def parse(cls, raw: bytes | str) -> Self:

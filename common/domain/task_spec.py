@@ -28,6 +28,7 @@ from common.domain.names import (
 from common.domain.notify import NotifyField
 from common.domain.phrases import phrase
 from common.domain.stage5.fields import LateAfter
+from common.domain.stage5.files import BundleId
 from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT
 from common.domain.text import INVISIBLE
 
@@ -40,7 +41,7 @@ MAX_TIMEOUT = 30 * 86_400.0
 _set = object.__setattr__
 _LATER = (
     *("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs"),
-    *("user", "secrets", "secret_files", "reuse", "dependencies", "late_after", "sandbox", "max_lost"),
+    *("user", "secrets", "secret_files", "reuse", "dependencies", "late_after", "sandbox", "max_lost", "files"),
 )
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
@@ -88,14 +89,16 @@ class TaskSpec(BaseModel):
     `notify` says who is notified when the task fails (common.domain.notify).
 
     With `reuse`, a CALL task runs in a long-lived worker process instead of a process of its own. With
-    `dependencies="inline"`, a PYTHON script runs with the packages that its PEP 723 header names.
+    `dependencies="inline"`, a PYTHON script runs with the packages that its PEP 723 header names. With
+    `dependencies="project"`, a SHELL, PYTHON or CALL task runs with the packages of the project in its `files`.
 
     Only stage 5 takes `user`, the account that runs the task, and `on_agent_lost="wait"`, with which the task keeps
     running while its agent is unreachable. So it is with `secrets` and `secret_files`, which map variables to the names
     of secrets: the variable gets the value, or the path of a private file with the value. And with `late_after`: a
     task that has not ended so many seconds after it was due is reported as late. And with `sandbox`, which keeps
     the task away from the other processes and files of its machine. And with `max_lost`, which replaces DTS_MAX_LOST,
-    and also counts attempts that their agent stopped: with 1, only a retry starts the command again.
+    and also counts attempts that their agent stopped: with 1, only a retry starts the command again. And with
+    `files`, the id of an uploaded bundle: each attempt gets a private copy of its files.
     """
 
     model_config = DOCUMENT_CONFIG
@@ -134,10 +137,11 @@ class TaskSpec(BaseModel):
     secrets: dict[EnvName, SecretName] = Field(default_factory=dict, max_length=50)
     secret_files: dict[EnvName, SecretName] = Field(default_factory=dict, max_length=50)
     reuse: bool = False
-    dependencies: Literal["inline"] | None = None
+    dependencies: Literal["inline", "project"] | None = None
     late_after: LateAfter | None = None
     sandbox: bool = False
     max_lost: int | None = Field(default=None, ge=1, le=1000)
+    files: BundleId = ""
 
     @property
     def secret_names(self) -> list[str]:
@@ -193,16 +197,19 @@ class TaskSpec(BaseModel):
         if self.reuse or self.dependencies:
             self._check_type()
         if self.dependencies:
-            self._check_header()
+            self._check_dependencies()
         return self
 
     def _check_type(self) -> None:
-        for name, type_ in (("reuse", CALL), ("dependencies", "PYTHON")):
-            if getattr(self, name) and self.type != type_:
-                why = phrase("field.other-type", "only {} tasks take it, and this task's type is {}", type_, self.type)
-                raise ValueError(in_field(name, why))
+        installing = ["SHELL", "PYTHON", CALL] if self.dependencies == "project" else ["PYTHON"]
+        for name, types in (("reuse", [CALL]), ("dependencies", installing)):
+            if getattr(self, name) and self.type not in types:
+                english = "only {} tasks take it, and this task's type is {}"
+                raise ValueError(in_field(name, phrase("field.other-type", english, ", ".join(types), self.type)))
 
-    def _check_header(self) -> None:
+    def _check_dependencies(self) -> None:
+        if self.dependencies != "inline":
+            return
         # Loaded late, because few tasks need its libraries.
         from common.domain.script_header import read_header
 

@@ -22,6 +22,7 @@ from common.domain.task import TaskSpec
 WAIT, USER, MAX_LOST = "onAgentLost:wait", "user", "maxLost"
 SECRETS, SECRET_FILES = "secrets", "secretFiles"
 REUSE, DEPENDENCIES, SANDBOX = "reuse", "dependencies", "sandbox"
+FILES, PROJECT = "files", "dependencies:project"
 STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     WAIT: lambda spec: spec.on_agent_lost == "wait",
     USER: lambda spec: spec.user,
@@ -30,6 +31,8 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     DEPENDENCIES: lambda spec: spec.dependencies,
     SANDBOX: lambda spec: spec.sandbox,
     MAX_LOST: lambda spec: spec.max_lost,
+    FILES: lambda spec: spec.files,
+    PROJECT: lambda spec: spec.dependencies == "project",
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
 LATE_AFTER, CALENDAR = "lateAfter", "calendar"
@@ -70,6 +73,7 @@ FEATURES = {
 }
 """The features that an older scheduler or task-manager would break, and how to name them to users."""
 _FIELD_FEATURES = frozenset({*STAGE_5_FIELDS, REUSE})
+_OF_ANY_PART = {**SERVER_FIELDS, FILES: "files"}
 
 
 def features_used(
@@ -82,7 +86,7 @@ def features_used(
     tasks = list(tasks)
     used = {name for task in tasks for name in fields_used(task) & _FIELD_FEATURES}
     for part in chain(tasks, around):
-        used.update(name for name, attribute in SERVER_FIELDS.items() if getattr(part, attribute, None))
+        used.update(name for name, attribute in _OF_ANY_PART.items() if getattr(part, attribute, None))
     features = sorted(used)
     if newer := [value for value in notify if value and needs_0_3(value)]:
         features += [NOTIFY_SECRET, NOTIFY_0_3] if any(map(secrets_of_receivers, newer)) else [NOTIFY_0_3]
@@ -114,6 +118,11 @@ def fields_lacking(lease: Mapping[str, str]) -> frozenset[str]:
         # All agents of stage 5 use the start gate and leave their results to a task-manager, which is all it needs.
         known.add(MAX_LOST)
     return _NOT_EVERYWHERE - known
+
+
+def lacks_only_uv(lacking: frozenset[str]) -> bool:
+    """Return whether an agent would have these fields if it had uv."""
+    return lacking - {PROJECT} == {DEPENDENCIES}
 
 
 def version_of(lease: Mapping[str, str]) -> str | None:

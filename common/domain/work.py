@@ -7,6 +7,7 @@ from typing import Protocol
 
 from common.domain.errors import Rejected
 from common.domain.notify import NotifyValue
+from common.domain.stage5.files import bundles_of
 from common.domain.task import TaskSpec
 
 
@@ -54,6 +55,11 @@ class Work:
     """The job that it defines or runs. A task can be the run of another one."""
     features: Sequence[str] = ()
     """The features that it needs beyond those of its fields."""
+
+    @property
+    def bundles(self) -> list[str]:
+        """The ids in all its `files` fields."""
+        return bundles_of(*self.around, *self.tasks)
 
     @property
     def notify(self) -> list[NotifyValue]:

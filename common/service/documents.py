@@ -22,7 +22,7 @@ from common.domain.stage5.job_run import JobRun, MayBeRun
 from common.domain.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_trust
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
-from common.domain.versions import DEPENDENCIES, SANDBOX, STORED_BY_AGENT, fields_lacking, fields_used, version_of
+from common.domain.versions import SANDBOX, STORED_BY_AGENT, fields_lacking, fields_used, lacks_only_uv, version_of
 from dts_client.status import warning_documents, warnings_of
 
 if TYPE_CHECKING:
@@ -255,7 +255,7 @@ def _lacking_warning(task: TaskSpec, labelled: Agents) -> str:
     lacking = [fields_used(task).intersection(one.get("lacks", ())) - STORED_BY_AGENT for one in labelled]
     if lacking and all(lacking):
         fields = " and ".join(sorted(lacking[0]))
-        if fields == DEPENDENCIES:
+        if lacks_only_uv(lacking[0]):
             english = "can't be placed: no agent has uv; install 'dts-scheduler[uv]>=0.5' on one, and restart it"
             return phrase("warning.uv", english)
         if fields == SANDBOX:

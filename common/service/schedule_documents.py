@@ -24,7 +24,7 @@ SHOWN = 5
 LONGEST_CACHED = 2000
 """The longest definition that is cached, in characters."""
 _TIMES = ("createdAt", "updatedAt", "updatedBy")
-_OF_JOBS = {"job", "params", "calendar", "workday", "on_day_off", "late_after", "start_by_next"}
+_OF_JOBS = {"job", "params", "calendar", "workday", "on_day_off", "late_after", "start_by_next", "files"}
 """Fields that a document has only if it uses them, because older versions refuse them."""
 RECENT = 7 * 86_400
 """For how many seconds a schedule shows a day that its calendar has skipped."""
@@ -133,7 +133,7 @@ def _created(schedule: Schedule) -> dict[str, Any]:
     named = {"job": schedule.job, "params": definition.get("params", {})} if schedule.job else {}
     named |= {
         name: definition[name]
-        for name in ("calendar", "workday", "onDayOff", "lateAfter", "startByNext")
+        for name in ("calendar", "workday", "onDayOff", "lateAfter", "startByNext", "files")
         if name in definition
     }
     return {name: definition.get(name) for name in ("task", "workflow")} | named

@@ -166,7 +166,7 @@ def _waiting_reason(fields: dict[str, str]) -> str:
 
 _ASKED = (
     *("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
-    *("labels", "strategy", "user", "secrets", "secretFiles", "dependencies", "sandbox", "maxLost"),
+    *("labels", "strategy", "user", "secrets", "secretFiles", "dependencies", "sandbox", "maxLost", "files"),
 )
 BRIEF = (
     *("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent"),
@@ -296,7 +296,7 @@ def _number(value: float) -> str:
 _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify"), compact_json),
     **dict.fromkeys(("secrets", "secret_files", "reuse", "sandbox"), compact_json),
-    **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when"), str),
+    **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when", "files"), str),
     **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user", "dependencies"), str),
     **dict.fromkeys(("max_retry_delay", "delay", "start_within", "late_after", "max_lost"), _number),
 }

@@ -19,7 +19,7 @@ from common.contracts import Candidate, Strategy
 from common.domain.phrases import Phrase, id_of, phrase, phrases_in, values_of
 from common.domain.stage5.trust import KINDS, NOT_TRUSTED
 from common.domain.task import UNPLACEABLE, Task
-from common.domain.versions import DEPENDENCIES, SANDBOX, STAGE_5_FIELDS, fields_used
+from common.domain.versions import SANDBOX, STAGE_5_FIELDS, fields_used, lacks_only_uv
 from common.store.attempts import Assignment, Deferral
 from common.store.reading import TaskReader
 from common.store.reasons import load_phrase
@@ -277,7 +277,7 @@ def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
     if NOT_TRUSTED in lacks:
         english = "refuses untrusted tasks; an admin can submit this one, or store its job or schedule"
         return phrase("agents.untrusted", "refuse untrusted tasks"), phrase("agent.untrusted", english)
-    if lacks == {DEPENDENCIES}:
+    if lacks_only_uv(lacks):
         english = "has no uv; install 'dts-scheduler[uv]>=0.5' there, and restart it"
         return phrase("agents.uv", "have no uv"), phrase("agent.uv", english)
     if lacks == {SANDBOX}:

@@ -42,6 +42,7 @@ class SchedulePreview(Timetable):
     notify: Any = None
     late_after: Any = None
     start_by_next: Any = None
+    files: Any = None
     after: Instant | None = Field(None, description="show times after this one; by default after now")
     count: int = Field(5, ge=1, le=100, description="how many times to show")
 

@@ -22,6 +22,7 @@ UNUSUAL: list[dict[str, Any]] = [
     {"user": "postgres", "on_agent_lost": "wait", "secrets": {"A": "db"}, "secret_files": {"B": "key"}},
     {"notify": {"url": "https://example.org/hook"}},
     {"type": "CALL", "reuse": True, "late_after": 1800.0, "sandbox": True, "max_lost": 1},
+    {"dependencies": "project", "files": "sha256:" + "a" * 64},
     {"type": "PYTHON", "dependencies": "inline", "content": "# /// script\n# ///"},
 ]
 

@@ -7,6 +7,7 @@ from typing import Any, Self
 from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time, jitter_delay
 from common.domain.stage5.fields import shortest
+from common.domain.stage5.files import nearest_files
 from common.domain.task import Submission, TaskSpec
 from common.domain.workflows.workflow import Workflow
 
@@ -59,6 +60,8 @@ def build_submission(schedule: Schedule, schedule_id: str, turn: PendingRun) -> 
     values.setdefault("name", schedule_id)
     if schedule.notify:
         values.setdefault("notify", schedule.notify)
+    if schedule.files:
+        values["files"] = nearest_files(task, schedule)
     if schedule.late_after:
         values["late_after"] = shortest(task.late_after, schedule.late_after)
     if not turn.how and (deadline := _start_deadline(schedule, schedule_id, turn.time)):
@@ -82,6 +85,7 @@ def _workflow_of(schedule: Schedule, workflow: Workflow, schedule_id: str, turn:
         for name, task in workflow.tasks.items()
     }
     own = {"workflow_id": turn.run_of(schedule_id), "tasks": tasks, "notify": workflow.notify or schedule.notify}
+    own["files"] = workflow.files or schedule.files
     return workflow.model_copy(update=own | {"late_after": shortest(workflow.late_after, schedule.late_after)})
 
 

@@ -8,6 +8,7 @@ from typing import Any, Self
 from pydantic import Field, field_validator, model_validator
 
 from common.domain.errors import InvalidSchedule
+from common.domain.function_names import tasks_by_path
 from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, phrase
 from common.domain.schedules.timetable import (
@@ -25,6 +26,7 @@ from common.domain.schedules.timetable import (
 )
 from common.domain.schedules.timing import LAST_DAY
 from common.domain.stage5.fields import LATE_AFTER, JobName, LateAfter, Params
+from common.domain.stage5.files import FILES_OF_TASKS, BundleId, check_projects
 from common.domain.task import TaskSpec
 from common.domain.workflows.workflow import Workflow
 
@@ -57,6 +59,7 @@ class Schedule(Timetable):
     start_by_next: bool = Field(
         default=False, description="with task: a run that has not started when the next one is due expires (stage 5)"
     )
+    files: BundleId = Field("", description=FILES_OF_TASKS)
 
     @field_validator("task", mode="before")
     @classmethod
@@ -93,6 +96,10 @@ class Schedule(Timetable):
             raise ValueError("params: only a job has parameters; give a task `env` or `args`")
         if self.start_by_next and not self.task:
             raise ValueError("startByNext: it goes only with `task`; give the tasks of a workflow or job `startWithin`")
+        if self.files and self.job:
+            raise ValueError(phrase("field.files-beside-job", "files: a job gets only its own; add them to the job"))
+        tasks = {".".join(path): task for path, task in tasks_by_path(self.task, self.workflow).items()}
+        check_projects(tasks, self.workflow, self)
         return self
 
     @model_validator(mode="after")

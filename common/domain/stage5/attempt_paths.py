@@ -11,6 +11,8 @@ class AttemptPaths:
     writable: tuple[str, ...] = ()
     modules: tuple[str, ...] = ()
     """Directories of which only the Python modules are needed."""
+    files: str = ""
+    """The directory with its private copy of the task's `files`; empty without them."""
 
     def reading(self, *paths: str) -> "AttemptPaths":
         """Return it with more paths to read."""

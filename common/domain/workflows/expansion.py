@@ -96,12 +96,12 @@ def expand_tasks(
 ) -> Iterator[Submission]:
     """Yield the tasks of a workflow, ready to be stored, each after those that it needs. Their needs are ids."""
     each = each or {}
-    names = expanded_names(workflow, each)
+    names, tasks = expanded_names(workflow, each), workflow.tasks_with_files()
     # Validated before: a need can stand for more tasks than a request may name. Copies, because constructing each task
     # takes three times as long as all else.
     plain = Submission.model_construct(content="")
     for name in workflow.in_order():
-        task = workflow.tasks[name]
+        task = tasks[name]
         if task.job:
             raise InvalidWorkflow(f"{name}: a task that names a job can only be submitted by the API or by `dts`")
         values = {one: getattr(task, one) for one in task.model_fields_set - {"shards", "on_each", "job", "params"}}

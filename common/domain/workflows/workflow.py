@@ -16,6 +16,7 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, phrase
 from common.domain.stage5.fields import LATE_AFTER, JobName, LateAfter, Params
+from common.domain.stage5.files import FILES_OF_TASKS, BundleId, check_projects, nearest_files
 from common.domain.stage5.job_run import MayBeRun
 from common.domain.task import MAX_NEEDS, TaskSpec
 from common.domain.task_spec import MAX_ARGUMENTS
@@ -86,6 +87,7 @@ class Workflow(MayBeRun):
     tasks: dict[str, WorkflowTaskSpec] = Field(description="name -> task; up to 1,000")
     notify: NotifyField | None = Field(None, description="who is notified when the workflow as a whole fails")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
+    files: BundleId = Field("", description=FILES_OF_TASKS)
 
     @field_validator("tasks", mode="before")
     @classmethod
@@ -154,6 +156,17 @@ class Workflow(MayBeRun):
         """The ids of the jobs that its tasks name."""
         return sorted({task.job for task in self.tasks.values() if task.job})
 
+    def tasks_with_files(self) -> dict[str, WorkflowTaskSpec]:
+        """Return its tasks with the files that they inherit. Raises InvalidWorkflow if one needs files and has none."""
+        try:
+            # Not a validator: a workflow may still inherit the files of its schedule or job.
+            check_projects({f"tasks.{name}": task for name, task in self.tasks.items() if task.dependencies}, self)
+        except ValueError as error:
+            raise InvalidWorkflow(*error.args) from None
+        if not self.files:
+            return dict(self.tasks)
+        return {name: task.model_copy(update={"files": nearest_files(task, self)}) for name, task in self.tasks.items()}
+
     def in_order(self) -> list[str]:
         """Return the names of its tasks, each after those that it needs."""
         return list(TopologicalSorter({name: task.needs for name, task in self.tasks.items()}).static_order())
@@ -174,7 +187,7 @@ class Workflow(MayBeRun):
             name: task.model_dump(mode="json", by_alias=True, exclude_defaults=True)
             for name, task in self.tasks.items()
         }
-        own = {"notify": self.notify, "lateAfter": self.late_after}
+        own = {"notify": self.notify, "lateAfter": self.late_after, "files": self.files}
         return {"tasks": tasks, **{name: value for name, value in own.items() if value}}
 
     def check_size(self) -> None:

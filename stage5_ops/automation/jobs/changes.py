@@ -18,6 +18,10 @@ class JobChange(Work):
     new: Job | None
     protection: Protection
 
+    @property
+    def bundles(self) -> list[str]:
+        return self.new.bundles if self.new else []
+
 
 def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protection: Protection | None = None) -> None:
     """Raise Rejected unless the caller may store this job, or delete it for None. Stores no job."""

@@ -17,6 +17,7 @@ from common.domain.notify import NotifyField, NotifyValue
 from common.domain.phrases import Phrase, in_sequence, phrase
 from common.domain.schedules.schedule import ID, LARGEST, Timetable
 from common.domain.stage5.fields import LATE_AFTER, LateAfter
+from common.domain.stage5.files import FILES_OF_TASKS, BundleId, bundles_of, check_projects
 from common.domain.syntax.json_reader import load_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey, without_keys
 from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, TaskSpec
@@ -88,6 +89,7 @@ class Job(BaseModel):
     params: dict[str, Parameter] = Field(
         default_factory=dict, max_length=MAX_PARAMETERS, description="name -> parameter, in the order of the form"
     )
+    files: BundleId = Field("", description=FILES_OF_TASKS)
     task: JobTask | None = Field(None, description="the task of each run")
     workflow: JobWorkflow | None = Field(None, description="instead of task: the workflow of each run")
     schedule: JobSchedule | None = Field(None, description="when it runs by itself")
@@ -156,6 +158,7 @@ class Job(BaseModel):
             self._check_collisions(place, task)
             if self.params:
                 _check_room(place, task)
+        check_projects(self.tasks, self.workflow, self)
         if self.hook:
             self.hook.check_params(self.params)
         if self.schedule and (problems := problems_of(self.params, self.schedule.params, stored=self.params)):
@@ -193,6 +196,11 @@ class Job(BaseModel):
         if self.workflow:
             return {f"workflow.tasks.{name}": task for name, task in self.workflow.tasks.items()}
         return {"task": self.task} if self.task else {}
+
+    @property
+    def bundles(self) -> list[str]:
+        """The ids in all its `files` fields."""
+        return bundles_of(self, self.workflow, *self.tasks.values())
 
     @property
     def has_secrets(self) -> bool:

@@ -10,6 +10,7 @@ from typing import Any, TypeVar, cast
 
 from common.domain.schedules.schedule import load_zone
 from common.domain.stage5.fields import shortest
+from common.domain.stage5.files import nearest_files
 from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.trust import ANY, FROM_TRUSTED, Trust
@@ -73,9 +74,11 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
             tasks=tasks,
             notify=job.workflow.notify,
             late_after=shortest(job.workflow.late_after, job.late_after),
+            files=job.workflow.files or job.files,
         )
         return whole.as_run(run).with_trust(revision.trust)
     fields = _fields(job.tasks["task"], revision.job_id, run)
+    fields["files"] = nearest_files(job.tasks["task"], job)
     if job.approval:
         run = replace(run, approval=job.approval.rule("task"))
     if job.late_after:

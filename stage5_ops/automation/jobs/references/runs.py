@@ -73,7 +73,7 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
     if not workflow.jobs:
         return workflow
     outer = workflow.job_run
-    written, tasks = dict(workflow.tasks), dict(workflow.tasks)
+    written, tasks = dict(workflow.tasks), workflow.tasks_with_files()
     for name, task in workflow.tasks.items():
         if task.job:
             params = filled_in(task.params, outer.params) if outer else task.params
@@ -91,6 +91,7 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
                 ) from None
             except InvalidWorkflow as error:
                 raise InvalidWorkflow(phrase("trouble.task", "tasks.{}: {}", name, str(error))) from None
+    # Without `files`: its own tasks have them by now, and the runs of jobs must not inherit them.
     resolved = ResolvedWorkflow.model_construct(
         workflow_id=workflow.workflow_id,
         tasks=tasks,
