@@ -85,6 +85,8 @@ def schedule_details(schedule: Mapping[str, Any]) -> Iterator[tuple[str, Cell | 
     yield "overlap", str(schedule["overlap"])
     yield "catch up", str(schedule["catchUp"])
     yield from [("start by", "the next time")] if schedule.get("startByNext") else []
+    if schedule.get("files"):
+        yield "files", str(schedule["files"])
     if schedule.get("lateAfter"):
         yield "late after", f"{schedule['lateAfter']:.15g} s"
     yield "runs", "  ".join(f"{schedule[name]} {name}" for name in COUNTS)

@@ -19,13 +19,14 @@ from dts_tools.doctor.history.reader import BATCH
 from dts_tools.doctor.scanning import scan_members
 
 Fields = Mapping[str, str]
-_TEXTS, _JSON = ("cwd", "user"), ("args", "secrets", "secretFiles")
+_TEXTS, _JSON = ("cwd", "user", "files", "dependencies"), ("args", "secrets", "secretFiles")
 _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
     *(*_TEXTS, *_JSON, "approval"),
 )
 _CONTENT = _READ.index("content")
 """A task that has just left Redis for the archive has none."""
+_WORDS = {"files": "bundle of files", "dependencies": "kind of dependencies"}
 _TYPES = {"integer": int, "boolean": bool}
 
 
@@ -96,9 +97,10 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
     if (job.get("approval") is not None or spec.get("approval") is not None) and "approval" not in task:
         yield "the run lacks the job's approval"
     actual, expected = _actual(task), _expected(spec, params)
+    expected["files"] = spec.get("files") or job.get("workflow", {}).get("files") or job.get("files")
     # Only names, because the values may be long or private.
     if names := [name for name in expected if (expected[name] or None) != (actual[name] or None)]:
-        yield f"the run has another {' and '.join(names)}"
+        yield f"the run has another {' and '.join(_WORDS.get(name, name) for name in names)}"
 
 
 def _wrong_params(params: Mapping[str, Any], declared: Mapping[str, Any]) -> Iterator[str]:

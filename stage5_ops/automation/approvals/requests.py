@@ -19,6 +19,8 @@ MOST_WAITING = 10_000
 _SHOWN = (
     "type",
     "content",
+    "files",
+    "dependencies",
     "args",
     "kwargs",
     "env",

@@ -68,6 +68,8 @@ class ApprovedCommand(ApiModel):
     attempts: int
     on_agent_lost: Literal["requeue", "fail", "wait"]
     max_lost: int | None = None
+    files: str = Field("", description="the id of the bundle that it runs with")
+    dependencies: str | None = None
 
 
 class ApprovalRequest(ApprovalSummary):

@@ -19,7 +19,7 @@ from stage5_ops.base.runs import RunRef
 
 COLUMNS = ("id", "job", "task", "parameters", "started by", "expires", "yours to decide")
 _WHY_NOT = {"OWN_APPROVAL": "no: your own", "FORBIDDEN": "no: your role"}
-_SETTINGS = ("args", "kwargs", "env", "cwd", "user", "labels", "secrets", "secretFiles")
+_SETTINGS = ("dependencies", "args", "kwargs", "env", "cwd", "user", "labels", "secrets", "secretFiles")
 
 
 class ApprovalApi(Approvals):
@@ -115,8 +115,10 @@ def _task_details(task: Mapping[str, Any], request: Mapping[str, Any]) -> Iterat
         "command" if task["type"] == "SHELL" else task["type"],
         content if isinstance(content, str) else shlex.join(content),
     )
+    if task.get("files"):
+        yield "files", f"{task['files']}  (`dts job files {task['jobId']} -r {task['revision']}` lists them)"
     for name in _SETTINGS:
-        if value := task[name]:
+        if value := task.get(name):
             yield name, value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
     once = task["onAgentLost"] == "fail" or task.get("maxLost") == 1
     again = "" if once else "; it also starts again if its agent is lost"

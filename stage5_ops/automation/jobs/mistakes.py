@@ -10,6 +10,7 @@ from typing import Any
 from common.domain.function_names import function_warning, tasks_by_path
 from common.domain.phrases import phrase
 from common.domain.schedules.schedule import Schedule
+from common.domain.stage5.files import nearest_files
 from common.domain.syntax.values import line_of
 from common.domain.task import TaskSpec
 from stage5_ops.automation.jobs.model import Job
@@ -59,6 +60,16 @@ def _mistakes(definition: Job | Schedule) -> Iterator[Mistake]:
             yield Mistake((*path, "content"), str(task.content).strip(), warning)
         if isinstance(definition, Job):
             yield from _of_task(path, task, [variable_of(name) for name in definition.params])
+    yield from _unused_files(definition)
+
+
+def _unused_files(definition: Job | Schedule) -> Iterator[Mistake]:
+    workflow = definition.workflow
+    used = {nearest_files(task, workflow, definition) for task in tasks_by_path(definition.task, workflow).values()}
+    english = "no task gets them: a task gets only the nearest `files`, and a step that names a job only that job's"
+    for path, part in ((("files",), definition), (("workflow", "files"), workflow)):
+        if part and part.files and part.files not in used:
+            yield Mistake(path, "files", phrase("field.files-unused", english))
 
 
 def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:

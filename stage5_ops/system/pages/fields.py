@@ -190,7 +190,8 @@ _LISTED = (
     Field("user", "environment", hint="postgres"),
     _switch("sandbox", "as-agent", "sandbox"),
     _switch("reuse", "own", "worker"),
-    Field("dependencies", "environment", choices=("installed", "inline")),
+    Field("dependencies", "environment", choices=("installed", "inline", "project")),
+    Field("files", "environment", hint="sha256:…"),
     Field("args", "environment", _json, _as_json, hint='["--all", "a b"]'),
     Field("kwargs", "environment", _json, _as_json, hint='{"currency": "EUR"}'),
     Field("env", "environment", _lines, _as_lines, hint="NAME=value", exact=True, kind="text"),
@@ -251,8 +252,9 @@ def submission_of(given: Mapping[str, str], request_id: str) -> tuple[Submission
     alone = {_alias(name): _error({**valid, name: value}) for name, value in values.items() if name != "when"}
     if "dependencies" in values:
         # It is valid only together with these.
-        script = {name: value for name, value in values.items() if name in ("type", "content", "dependencies")}
-        alone["dependencies"] = "" if alone.get("content", "empty") or alone.get("type") else _error(script)
+        script = {name: value for name, value in values.items() if name in ("type", "content", "dependencies", "files")}
+        other_error = alone.get("content", "empty") or alone.get("type") or alone.get("files")
+        alone["dependencies"] = "" if other_error else _error(script)
     single = {name: error for name, error in alone.items() if error}
     return None, ({name: error for name, error in wrong.items() if name} | single) or wrong
 

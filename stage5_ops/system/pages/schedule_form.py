@@ -125,7 +125,7 @@ def _schedule(given: Mapping[str, str], before: Mapping[str, Any]) -> Schedule:
     asked = {name: BY_NAME[name].read(given[name]) for name in OF_TASK if trimmed(given[name])}
     kept = {name: value for name, value in task.items() if name not in OF_TASK or name == "content"}
     spec |= {name: trimmed(given[name]) for name in ("jitter", "lateAfter") if trimmed(given[name])}
-    spec |= {name: before[name] for name in ("notify", "startByNext") if name in before}
+    spec |= {name: before[name] for name in ("notify", "startByNext", "files") if name in before}
     runs = {name: before[name] for name in ("workflow", "job", "params") if name in before}
     return Schedule.of(spec | (runs or {"task": kept | asked}))
 
