@@ -43,6 +43,7 @@ POINTS = {
     "hook-claimed": "a task-manager has reserved the id of the run for a webhook's delivery",
     "hook-run-created": "that run is stored, and the reservation does not say so",
     "artifact-piece-written": "a piece of a task's files is in the object store, and Redis does not know it",
+    "bundle-written": "an uploaded bundle is in the object store, and Redis does not know it",
     "archive-read": "a task-manager has read ended tasks from Redis to archive them",
     "archive-output-written": "their output is in the object store",
     "archive-rows-written": "their rows are in the database",

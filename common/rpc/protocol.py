@@ -33,6 +33,7 @@ from common.domain.errors import DtsError, Unanswered, Unavailable
 from common.domain.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from common.domain.tracing import caller
 from common.process.logs import request
+from dts_client.bundle_format import InvalidBundle
 
 CALL = 64
 """The number of the request. Those of rpyc are lower."""
@@ -47,6 +48,7 @@ REMOTE_ERRORS: tuple[type[DtsError], ...] = (
     errors.InvalidWorkflow,
     errors.InvalidJob,
     errors.InvalidCalendar,
+    InvalidBundle,
     errors.NeedsAdmin,
     errors.QueueFull,
     errors.BadMessage,

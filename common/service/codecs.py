@@ -92,6 +92,7 @@ CHANGED = Codec(
     lambda changed: [changed.answer, changed.document, changed.created],
     lambda payload: ChangeResult(Answer(payload[0]), *payload[1:]),
 )
+BYTES = Codec(lambda data: b64encode(data).decode(), b64decode)
 TUPLE = Codec(read=tuple)
 QUERY = Codec(_query, _query_of)
 SCHEDULE = Codec(_schedule, Schedule.of)

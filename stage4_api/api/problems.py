@@ -19,6 +19,7 @@ from common.domain.errors import (
 )
 from common.domain.phrases import phrase
 from common.domain.status import Answer
+from dts_client.bundle_format import InvalidBundle
 
 CONTENT_TYPE = "application/problem+json"
 
@@ -157,6 +158,7 @@ _REFUSALS: Mapping[type[DtsError], ProblemType] = {
     InvalidWorkflow: INVALID_WORKFLOW,
     InvalidJob: INVALID_JOB,
     InvalidCalendar: INVALID_CALENDAR,
+    InvalidBundle: INVALID_BODY,
     NeedsAdmin: FORBIDDEN,
     QueueFull: QUEUE_FULL,
 }

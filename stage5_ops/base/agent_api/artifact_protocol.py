@@ -1,4 +1,4 @@
-"""Internal. The requests with which agents upload and download artifacts; see docs/agent-protocol.md.
+"""Internal. The requests with which agents transfer artifacts and fetch bundles; see docs/agent-protocol.md.
 
 The files of an attempt are joined in the order of their list, and that stream is cut into pieces. So a thousand small
 files take a few requests. Joined agents send these requests to a task-api, direct agents to a task-manager.
@@ -174,13 +174,28 @@ class NeededPieceAnswer(Model):
     data_base64: str
 
 
+class FilesPieceRequest(Own):
+    """Asks for the packed bundle of a running attempt, from `offset` on."""
+
+    offset: Count
+
+
+class FilesPieceAnswer(Model):
+    """At most one piece."""
+
+    data_base64: str
+    packed_size: Count
+    """0 if the server has lost the bundle, so that waiting won't help."""
+
+
 LIMITS = Call("artifacts/limits", LimitsRequest, Limits)
 LIST = Call("artifacts/list", ListRequest, Progress, LARGEST_BODY)
 PUT_PIECE = Call("artifacts/piece", PieceRequest, Progress, LARGEST_BODY)
 NEEDS = Call("needs/artifacts", Own, NeedsAnswer)
 NEEDED_LIST = Call("needs/artifacts/list", NeededListRequest, NeededListAnswer)
 NEEDED_PIECE = Call("needs/artifacts/piece", NeededPieceRequest, NeededPieceAnswer)
-ARTIFACT_CALLS: tuple[Call[Any, Any], ...] = (LIMITS, LIST, PUT_PIECE, NEEDS, NEEDED_LIST, NEEDED_PIECE)
+FILES_PIECE = Call("files/piece", FilesPieceRequest, FilesPieceAnswer)
+ARTIFACT_CALLS: tuple[Call[Any, Any], ...] = (LIMITS, LIST, PUT_PIECE, NEEDS, NEEDED_LIST, NEEDED_PIECE, FILES_PIECE)
 
 
 def not_kept(found: FileList) -> str:

@@ -31,9 +31,14 @@ class Needs:
 
 def needs_of(store: TaskStore, agent: str, request: AttemptId, boot: str) -> Needs:
     """Return the needs of the attempt's task. Raises Refused unless it runs in this boot."""
-    names = ["status", "attempt", "agent", "boot", "needs", "workflow", "input"]
+    needs, workflow, wanted = running_fields(store, agent, request, boot, ["needs", "workflow", "input"])
+    return Needs(json.loads(needs or "[]"), workflow, wanted)
+
+
+def running_fields(store: TaskStore, agent: str, request: AttemptId, boot: str, names: Sequence[str]) -> list[str]:
+    """Return fields of the attempt's task, with '' for missing ones. Raises Refused unless it runs in this boot."""
     with redis_errors():
-        *state, needs, workflow, wanted = store.redis.hmget(store.keys.task(request.task_id), names)
-    if state != [Status.RUNNING, str(request.attempt), agent, boot]:
+        values = store.redis.hmget(store.keys.task(request.task_id), ["status", "attempt", "agent", "boot", *names])
+    if values[:4] != [Status.RUNNING, str(request.attempt), agent, boot]:
         raise Refused("NOT_YOURS", "the attempt does not run in this boot; don't start its command")
-    return Needs(json.loads(needs or "[]"), str(workflow or ""), str(wanted or ""))
+    return [str(value or "") for value in values[4:]]

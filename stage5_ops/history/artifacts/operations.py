@@ -1,6 +1,5 @@
 """Internal. The operations on the files of tasks."""
 
-from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from typing import Any, cast
@@ -18,7 +17,6 @@ from stage5_ops.history.artifacts.manager.store import ArtifactStore, TaskFiles
 PATH = "/api/v1/tasks/{taskId}/artifacts"
 TASKS_LISTED, FILES_LISTED = 20, 10
 """For how many tasks `artifacts_of` reads the lists, and how many files of each it returns."""
-BYTES = codecs.Codec(lambda data: b64encode(data).decode(), b64decode)
 
 
 class StoreArtifacts(Operations):
@@ -57,7 +55,7 @@ class StoreArtifacts(Operations):
         upload = task.uploads.get(attempt)
         return cast(LocatedArtifact, {"path": path, "state": upload.state}) if upload and upload.size is None else None
 
-    @reads(Role.VIEWER, result=BYTES)
+    @reads(Role.VIEWER, result=codecs.BYTES)
     def artifact_data(self, task_id: str, attempt: int, offset: int, end: int) -> bytes:
         """Return the next bytes of an attempt's joined files, at most up to `end`. Empty if there are none."""
         task = self._files.task(task_id)

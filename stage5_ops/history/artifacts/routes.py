@@ -1,8 +1,5 @@
 """Internal. The files of a task in the REST API."""
 
-import re
-from urllib.parse import quote
-
 from flask import Response
 
 from common.service.operations import role_of
@@ -11,15 +8,10 @@ from stage4_api.api.problems import CORRUPT_TASK, NOT_FOUND, STILL_UPLOADING, TO
 from stage4_api.api.requests import RawLog
 from stage4_api.api.routes import IN_PATH, Context, Reply, Request, ResponseSpec, Route
 from stage5_ops.base.agent_api.artifact_paths import LONGEST_PATH
+from stage5_ops.base.attachments import attachment_response
 from stage5_ops.history.artifacts.documents import Artifacts
 from stage5_ops.history.artifacts.download import file_pieces
 from stage5_ops.history.artifacts.operations import PATH, StoreArtifacts
-
-AS_ATTACHMENT = {
-    "Content-Type": "application/octet-stream",
-    "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'; sandbox",
-    "X-Accel-Buffering": "no",
-}
 
 
 def list_artifacts(context: Context, request: Request) -> Reply:
@@ -38,7 +30,7 @@ def download_artifact(context: Context, request: Request) -> Response:
 
 
 def attachment(context: Context, task_id: str, path: str, attempt: int) -> Response:
-    """Return the response with a file. Browsers save it, and never show it: it could be a page with scripts."""
+    """Return the response with a file."""
     service = StoreArtifacts.on(context.service)
     file = service.artifact(task_id, path, attempt)
     if file is None:
@@ -48,15 +40,7 @@ def attachment(context: Context, task_id: str, path: str, attempt: int) -> Respo
         raise Problem(STILL_UPLOADING, "its agent is still uploading the files; try again in a moment")
     if file["state"] == "lost":
         raise Problem(NOT_FOUND, "the file did not reach dts; it will if its agent comes back")
-    if not context.streams.acquire(blocking=False):
-        raise Problem(TOO_MANY_STREAMS, "try again later")
-    name = path.rpartition("/")[2]
-    plain = re.sub(r"[^A-Za-z0-9._ -]", "_", name)
-    disposition = f"attachment; filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe='')}"
-    headers = {**AS_ATTACHMENT, "Content-Disposition": disposition, "Content-Length": str(file["size"])}
-    response = Response(file_pieces(service, task_id, file), headers=headers)
-    response.call_on_close(context.streams.release)
-    return response
+    return attachment_response(context, path, file["size"], file_pieces(service, task_id, file))
 
 
 ROUTES = [

@@ -5,6 +5,11 @@ import re
 
 TASKS = "tasks/"
 """The prefix of all objects that belong to a task."""
+BUNDLES = "bundles/"
+UPLOADS = "uploads/"
+"""The prefix of the pieces of bundles that are being uploaded."""
+LASTING = (BUNDLES, TASKS)
+"""The prefixes that a backup contains."""
 _PART = r"[a-z0-9][a-z0-9._-]{0,199}"
 _NAME = re.compile(rf"(?:{_PART}/){{0,7}}{_PART}")
 

@@ -1,0 +1,29 @@
+"""Internal. The check of `files` in the one admission."""
+
+from collections.abc import Collection
+
+from common.domain.phrases import phrase
+from common.domain.work import Way, Work
+from common.store.tasks import TaskStore
+from stage5_ops.history.archive.binding import bound_id
+from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.history.bundles.index import BundleIndex
+
+NO_ARCHIVE = phrase(
+    "bundle.no-archive",
+    "files: this system has no archive to store them in. Use `dts server`, or set DTS_ARCHIVE_URL and "
+    "DTS_ARCHIVE_FILES for the task-managers",
+)
+
+
+def check_bundles(store: TaskStore, bundle_ids: Collection[str], work: Work) -> None:
+    """Raise the work's refusal unless its bundles are stored, and keep them from the clean-up. Uses only Redis."""
+    unknown = BundleIndex(store).renew(bundle_ids)
+    # Nobody waits for the answer at a schedule's time. Its run fails on the agent, and so sends notifications.
+    if work.way is Way.TIME:
+        return
+    if not (archive_of(store) or bound_id(store.redis, store.keys)):
+        raise work.refusal(NO_ARCHIVE)
+    if unknown:
+        text = "files: the server has no bundle {}. Send the files with `dts apply` or `dts submit --include`"
+        raise work.refusal(phrase("bundle.unknown", text, unknown[0]))

@@ -1,0 +1,40 @@
+"""Internal. BundleDownloads: reads packed bundles in pieces, for people and for agents."""
+
+from base64 import b64encode
+from contextlib import suppress
+
+from common.store.tasks import TaskStore
+from stage5_ops.base.agent_api.artifact_protocol import PIECE, FilesPieceAnswer, FilesPieceRequest
+from stage5_ops.base.agent_api.needs import running_fields
+from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.history.archive.objects import MissingObject
+from stage5_ops.history.archive.reading.guard import Guard
+from stage5_ops.history.bundles.index import BundleIndex
+
+
+class BundleDownloads:
+    """Thread-safe; raises Unavailable while the archive is away."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store, self._archive, self._index = store, archive_of(store), BundleIndex(store)
+        self._guard = Guard("the archive's object store")
+
+    def piece(self, bundle_id: str, offset: int) -> tuple[bytes, int]:
+        """Return the piece at `offset`, and the packed size. That is 0 if the bundle is unknown or lost."""
+        if not (stored := self._index.get(bundle_id)):
+            return b"", 0
+        if offset >= stored.size:
+            return b"", stored.size
+        if archive := self._archive:
+            with suppress(MissingObject):
+                data = self._guard.call(lambda: archive.objects.get(stored.name, offset, offset + PIECE))
+                if len(data) == min(PIECE, stored.size - offset):
+                    return data, stored.size
+            self._index.note_lost(stored.name)
+        return b"", 0
+
+    def for_agent(self, agent: str, request: FilesPieceRequest) -> FilesPieceAnswer:
+        """Return a piece of the bundle of the agent's own running attempt. Raises Refused for any other."""
+        (bundle_id,) = running_fields(self._store, agent, request, request.boot, ["files"])
+        data, size = self.piece(bundle_id, request.offset)
+        return FilesPieceAnswer(data_base64=b64encode(data).decode(), packed_size=size)

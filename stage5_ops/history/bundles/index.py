@@ -1,0 +1,87 @@
+"""Internal. BundleIndex: which bundles are stored. It is in Redis, so admission works while the archive is away."""
+
+import re
+import secrets
+from collections.abc import Collection
+from typing import NamedTuple, Self
+
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.history.archive.objects.names import BUNDLES
+from stage5_ops.history.bundles.keys import KEYS
+
+_NAME = re.compile(BUNDLES + r"([0-9a-f]{64})-([0-9a-f]{64})-(\d+)-[0-9a-f]+")
+
+
+class BundleObject(NamedTuple):
+    """The object with a packed bundle. Its name contains the other fields."""
+
+    name: str
+    bundle_id: str
+    sha256: str
+    size: int
+
+    @classmethod
+    def new(cls, bundle_id: str, sha256: str, size: int) -> Self:
+        """No name is used twice, so a late deletion can't hit a bundle that was uploaded again."""
+        name = f"{BUNDLES}{bundle_id.removeprefix('sha256:')}-{sha256}-{size}-{secrets.token_hex(8)}"
+        return cls(name, bundle_id, sha256, size)
+
+    @classmethod
+    def named(cls, name: str) -> Self | None:
+        """Return None for the name of any other object."""
+        found = _NAME.fullmatch(name)
+        return cls(name, f"sha256:{found[1]}", found[2], int(found[3])) if found else None
+
+
+class BundleIndex:
+    """Thread-safe; raises Unavailable. Times are those of the store, in ms."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._redis, self._scripts = store.redis, Scripts(store.redis, store.keys, f"{__package__}.scripts")
+        self._keys = [store.keys.namespace + name for name in KEYS]
+        self._stored, self._used, self._trash, self._lost = self._keys
+
+    def get(self, bundle_id: str) -> BundleObject | None:
+        with redis_errors():
+            return BundleObject.named(str(self._redis.hget(self._stored, bundle_id)))
+
+    def names(self) -> set[str]:
+        """Return the names of the objects of all bundles."""
+        with redis_errors():
+            return {str(name) for _, name in self._redis.hscan_iter(self._stored, count=1000)}
+
+    def add(self, stored: BundleObject, *, only_found: bool = False) -> None:
+        """Record an object after it was written; see add.lua."""
+        self._scripts.call("add", "", self._keys, [stored.bundle_id, stored.name, int(only_found)])
+
+    def renew(self, bundle_ids: Collection[str]) -> list[str]:
+        """Keep these bundles for another grace time. Returns those that are not stored."""
+        return list(self._scripts.call("renew", "", self._keys, sorted(bundle_ids))) if bundle_ids else []
+
+    def unused_since(self, time: int) -> set[str]:
+        with redis_errors():
+            return set(map(str, self._redis.zrangebyscore(self._used, "-inf", time)))
+
+    def discard(self, bundle_id: str, unused_since: int) -> None:
+        """Move a bundle to the trash, unless it was renewed after that time."""
+        self._scripts.call("discard", "", self._keys, [bundle_id, unused_since])
+
+    def trash(self, since: float = float("inf")) -> set[str]:
+        """Return the names of the objects that have been in the trash since that time; by default, all."""
+        with redis_errors():
+            return set(map(str, self._redis.zrangebyscore(self._trash, "-inf", since)))
+
+    def note_deleted(self, name: str) -> None:
+        with redis_errors():
+            self._redis.zrem(self._trash, name)
+
+    def lost(self) -> set[str]:
+        """Return the names of the objects that were missed."""
+        with redis_errors():
+            return set(map(str, self._redis.smembers(self._lost)))
+
+    def note_lost(self, name: str, *, lost: bool = True) -> None:
+        with redis_errors():
+            (self._redis.sadd if lost else self._redis.srem)(self._lost, name)

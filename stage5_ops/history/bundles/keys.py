@@ -1,0 +1,9 @@
+"""Internal. The Redis keys of bundles."""
+
+KEYS = {
+    "bundles:stored": ("hash", "id of a bundle -> the name of its object in the archive"),
+    "bundles:used": ("zset", "ids of bundles, by when they were last uploaded, admitted or found in use (ms)"),
+    "bundles:trash": ("zset", "names of objects of deleted or replaced bundles, by since when (ms)"),
+    "bundles:lost": ("set", "names of objects of bundles that the archive should have, but lacks"),
+}
+"""The type and content of each key, in the order in which the scripts get them."""

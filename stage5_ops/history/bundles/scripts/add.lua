@@ -1,0 +1,20 @@
+-- add: makes an object the one of its bundle. An earlier object goes to the trash.
+-- KEYS    8 stored  9 used  10 trash  11 lost
+-- ARGV    3 the bundle's id  4 the object's name
+--         5 1 if the object was only found in the archive: then it replaces only a lost one, and stays in the trash
+-- Returns nothing
+local old = redis.call('HGET', KEYS[8], ARGV[3])
+if old == ARGV[4] then
+  return
+end
+if ARGV[5] == '1' and (redis.call('ZSCORE', KEYS[10], ARGV[4]) or old and redis.call('SISMEMBER', KEYS[11], old) == 0) then
+  redis.call('ZADD', KEYS[10], 'NX', now_text, ARGV[4])
+  return
+end
+redis.call('HSET', KEYS[8], ARGV[3], ARGV[4])
+redis.call('ZADD', KEYS[9], now_text, ARGV[3])
+redis.call('ZREM', KEYS[10], ARGV[4])
+if old then
+  redis.call('ZADD', KEYS[10], now_text, old)
+  redis.call('SREM', KEYS[11], old)
+end
