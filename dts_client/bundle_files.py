@@ -1,0 +1,216 @@
+"""Finds the files that a definition's `files` names. Internal."""
+
+import hashlib
+import os
+import stat
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from pathlib import Path, PurePath
+
+from dts_client import bundle_format
+from dts_client.bundle_format import Entry, InvalidBundle
+from dts_client.bundle_ignored import Ignored, work_tree
+
+_FORMS = "write a list of paths, like [report.py, sql/], or {root: ../src, include: [report.py]}"
+_NAMED = "sent because it is named, although {}. Everyone who can view the task can read it; keep passwords in secrets"
+_UNCHECKED = "sent because it is named; git is missing or failed, so it may be an ignored file"
+_LEFT_OUT = "left out, like all hidden files and installed packages outside a git repository; name it to send it"
+_LINKED = "left out, because it is a link to an ignored file; name it to send it"
+_CRLF = "has Windows line ends (CRLF), with which a script fails on Linux; convert them to LF"
+_NOT_EXECUTABLE = "is not executable; if a task starts it by its path, run `chmod +x` on it"
+
+
+@dataclass(frozen=True)
+class Selected:
+    """The files of a bundle on this machine."""
+
+    root: Path
+    entries: Sequence[Entry]
+    bundle_id: str
+    warnings: Sequence[str]
+
+    def pack(self) -> bytes:
+        """Return the bundle. Raises InvalidBundle if it is too large, or if a file has changed."""
+        with _reading():
+            return bundle_format.pack(self.entries, lambda entry: (self.root / entry.path).read_bytes())
+
+
+def select(selection: object, beside: Path | None = None) -> Selected:
+    """Return the files for a list of paths, or for {"root": …, "include": […]}. Raises InvalidBundle.
+
+    `beside` is the folder of the definition's file, whose `root` can't leave the git work tree. Without it, paths are
+    relative to the current directory, and any `root` is allowed.
+    """
+    root_name, names = _parse(selection)
+    with _reading(), ExitStack() as cleanup:
+        root = _root(root_name, beside)
+        search = _Search(root, Ignored(root, cleanup))
+        for name in names:
+            search.add(name)
+        entries = search.entries()
+    return Selected(root, entries, bundle_format.bundle_id(entries), search.warnings())
+
+
+def _parse(selection: object) -> tuple[str, list[str]]:
+    root: object = "."
+    if isinstance(selection, Mapping):
+        if unknown := [key for key in selection if key not in ("root", "include")]:
+            raise InvalidBundle(f"unknown field {unknown[0]!r}; {_FORMS}")
+        root, selection = selection.get("root", "."), selection.get("include")
+    if not isinstance(selection, list | tuple) or not selection:
+        raise InvalidBundle(_FORMS)
+    return _path_text(root), [_path_text(name) for name in selection]
+
+
+def _path_text(name: object) -> str:
+    if not isinstance(name, str | os.PathLike) or not name or "\0" in os.fsdecode(name):
+        raise InvalidBundle(f"{name!r:.100} is not a path; write each path as text, in quotes if necessary")
+    return os.fsdecode(name)
+
+
+def _root(name: str, beside: Path | None) -> Path:
+    start = _real(beside or Path())
+    root = _real(start / name)
+    if not root.is_dir() or ".git" in root.parts:
+        raise InvalidBundle(f"the root {name!r} must be a folder outside .git; it is relative to {start}")
+    top = work_tree(start)
+    if beside and not root.is_relative_to(top or start):
+        limit = f"the git work tree {top}" if top else f"{start}, which is in no git work tree"
+        raise InvalidBundle(f"the root {name!r} leaves {limit}; put the definition and its files into one repository")
+    return root
+
+
+class _Search:
+    """Collects the files below one root. A link is replaced by a copy of its target."""
+
+    def __init__(self, root: Path, ignored: Ignored) -> None:
+        self._root, self._ignored = root, ignored
+        self._files = set[Path]()
+        self._warned: dict[str, set[str]] = {}
+
+    def add(self, name: str) -> None:
+        parts = PurePath(name).parts
+        if PurePath(name).anchor or ".." in parts:
+            raise InvalidBundle(
+                f"{name!r} must be a relative path inside {self._root}, without `..`. "
+                "For another folder, write `files` as {root: FOLDER, include: [paths]}"
+            )
+        # A name that exists is not a pattern, even with brackets.
+        start = self._root
+        while parts and os.path.lexists(start / parts[0]):
+            start, parts = start / parts[0], parts[1:]
+            self._target(start)
+        if not parts and not start.is_dir():
+            self._add_named(start)
+            return
+        matched = False
+        for path in self._matches(start, parts):
+            matched = True
+            self._files.add(path)
+            if len(self._files) > bundle_format.MAX_FILES:
+                raise InvalidBundle(f"{name!r}: a bundle has at most {bundle_format.MAX_FILES:,} files; name fewer")
+        if not matched:
+            raise InvalidBundle(
+                f"{name!r} matches no file in {self._root}; correct or remove it. "
+                "Folders and patterns leave out ignored files"
+            )
+
+    def entries(self) -> list[Entry]:
+        entries = sorted(map(self._without_hash, self._files))
+        # Checks the limits before a large file is read.
+        bundle_format.bundle_id(entries)
+        return [self._with_hash(entry) for entry in entries]
+
+    def warnings(self) -> list[str]:
+        return [
+            ", ".join(sorted(paths)[:5]) + (f" and {len(paths) - 5} more" if len(paths) > 5 else "") + f": {text}"
+            for text, paths in self._warned.items()
+        ]
+
+    def _add_named(self, path: Path) -> None:
+        self._files.add(path)
+        for place in (_real(path.parent) / path.name, _real(path)):
+            try:
+                if self._ignored.by_git(place):
+                    self._warn(path, _NAMED.format("git ignores it"))
+                elif self._ignored.by_default(place):
+                    self._warn(path, _NAMED.format("it is hidden"))
+            except InvalidBundle:
+                self._warn(path, _UNCHECKED)
+
+    def _matches(self, path: Path, pattern: Sequence[str]) -> Iterator[Path]:
+        """Yield the files at or below `path` that match the rest of a pattern; all if nothing is left of it."""
+        if not path.is_dir():
+            if not pattern:
+                yield path
+            return
+        first, *rest = pattern or ["*"]
+        any_depth = first == "**" and bool(rest)
+        if any_depth:
+            yield from self._matches(path, rest)
+        folder = _real(path)
+        for child in sorted(path.iterdir()):
+            wanted = child.name != ".git" and fnmatchcase(child.name, first) and (not rest or child.is_dir())
+            if wanted and not self._leaves_out(child, folder / child.name):
+                yield from self._matches(child, pattern if any_depth else rest)
+
+    def _leaves_out(self, path: Path, place: Path) -> bool:
+        """`place` is the same path without links among its folders."""
+        if self._ignored.by_git(place):
+            return True
+        if self._ignored.by_default(place):
+            if path.name not in ("__pycache__", ".gitignore", ".DS_Store"):
+                self._warn(path, _LEFT_OUT)
+            return True
+        if path.is_symlink() and (self._ignored.by_git(real := self._target(path)) or self._ignored.by_default(real)):
+            self._warn(path, _LINKED)
+            return True
+        return False
+
+    def _target(self, path: Path) -> Path:
+        real, name = _real(path), self._name(path)
+        if not real.is_relative_to(self._root):
+            raise InvalidBundle(f"{name!r} is a link that leaves {self._root}; copy its target, or name a wider root")
+        if ".git" in real.parts:
+            raise InvalidBundle(f"{name!r} belongs to .git, which is never sent; leave it out")
+        if not real.exists() or real in map(_real, path.parents):
+            raise InvalidBundle(f"{name!r} is a broken or circular link; correct or remove it")
+        return real
+
+    def _without_hash(self, path: Path) -> Entry:
+        status = path.stat()
+        if not stat.S_ISREG(status.st_mode):
+            raise InvalidBundle(f"{self._name(path)!r} is a special file, like a pipe or a socket; leave it out")
+        return Entry(self._name(path), status.st_size, "", bool(status.st_mode & stat.S_IXUSR))
+
+    def _with_hash(self, entry: Entry) -> Entry:
+        path = self._root / entry.path
+        data = path.read_bytes()
+        if data.startswith((b"#!/", b"#! /")) or path.suffix == ".sh":
+            if b"\r\n" in data[:4096]:
+                self._warn(path, _CRLF)
+            if not entry.executable:
+                self._warn(path, _NOT_EXECUTABLE)
+        return entry._replace(size=len(data), sha256=hashlib.sha256(data).hexdigest())
+
+    def _warn(self, path: Path, text: str) -> None:
+        name = self._name(path)
+        self._warned.setdefault(text, set()).add(name if name.isprintable() else repr(name))
+
+    def _name(self, path: Path) -> str:
+        return path.relative_to(self._root).as_posix()
+
+
+def _real(path: Path) -> Path:
+    """Unlike `resolve`, this raises nothing for a circle of links."""
+    return Path(os.path.realpath(path))
+
+
+@contextmanager
+def _reading() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise InvalidBundle(f"{error.filename or 'a file'} can't be read: {error.strerror}") from None

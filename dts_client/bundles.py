@@ -1,0 +1,82 @@
+"""Bundles: the files that tasks bring, by the REST API. docs/files.md explains them."""
+
+import base64
+import hashlib
+import warnings
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any
+from urllib.parse import urlencode
+
+from dts_client.bundle_files import Selected, select
+from dts_client.errors import Unanswered, Unready
+from dts_client.http import Document, Http, Refused
+from dts_client.resources import item_path, read_item
+
+PATH = "/api/v1/bundles"
+PIECE = 512 << 10
+Progress = Callable[[int, int], object]
+"""Called with the bytes that the server has so far, and those of the packed bundle."""
+_SETBACKS = 5
+
+
+class FilesWarning(UserWarning):
+    """A file may be sent or left out by mistake, or may not run."""
+
+
+class Bundles:
+    """`client.bundles`. Thread-safe; calls block. Raises Rejected, NotAllowed and Unavailable."""
+
+    def __init__(self, http: Http) -> None:
+        self._http = http
+
+    def upload(self, files: Selected | Sequence[Any] | Mapping[str, Any], progress: Progress | None = None) -> str:
+        """Upload files, like ["report.py", "sql/"], and return the id of their bundle, which `files=` also takes.
+
+        Nothing is sent if the server has the bundle, and a second call continues an interrupted upload.
+        """
+        if not isinstance(files, Selected):
+            files = select(files)
+            for text in files.warnings:
+                warnings.warn(text, FilesWarning, stacklevel=2)
+        send_pieces(files.pack(), partial(self._send, files.bundle_id), progress)
+        return files.bundle_id
+
+    def get(self, bundle_id: str) -> Document | None:
+        """Return a bundle's `size` and its `files`, each with path, size, sha256 and executable; None if unknown."""
+        return read_item(self._http, PATH, bundle_id)
+
+    def read(self, bundle_id: str, path: str) -> bytes:
+        """Return the content of one file. Raises Refused if there is no such file."""
+        return b"".join(self._http.download(f"{item_path(PATH, bundle_id)}/file?{urlencode({'path': path})}"))
+
+    def _send(self, bundle_id: str, piece: Document) -> Document:
+        try:
+            return self._http.ask("POST", f"{item_path(PATH, bundle_id)}/pieces", piece)
+        except Refused as refused:
+            if refused.status != 404:
+                raise
+            detail = f"`files` needs `dts server` or stage 5, of version 0.6.0 or later ({refused})"
+            raise Refused({"detail": detail, "code": refused.code}, 404) from None
+
+
+def send_pieces(packed: bytes, send: Callable[[Document], Document], progress: Progress | None) -> None:
+    """Internal. Send the pieces that the server lacks. The first one is empty, to get the offset."""
+    whole = {"packedSha256": hashlib.sha256(packed).hexdigest(), "packedSize": len(packed)}
+    offset, data, setbacks = 0, b"", 0
+    while setbacks <= _SETBACKS:
+        try:
+            answer = send(whole | {"offset": offset, "dataBase64": base64.b64encode(data).decode()})
+        except Unanswered as lost:
+            # Callers take Unanswered to mean that their task may exist.
+            raise Unready(f"the upload of the files was interrupted; try again to continue it ({lost})") from lost
+        if answer["done"]:
+            if progress and data:
+                progress(len(packed), len(packed))
+            return
+        setbacks += answer["offset"] <= offset
+        offset = answer["offset"]
+        data = packed[offset : offset + PIECE]
+        if progress:
+            progress(offset, len(packed))
+    raise Unready("the server keeps losing the uploaded pieces of the files; run `dts doctor` to check its archive")

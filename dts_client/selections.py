@@ -1,0 +1,37 @@
+"""Replaces the paths in the `files` of a definition by bundle ids. Internal."""
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from dts_client.errors import InvalidTask
+
+
+def with_bundle_ids(definition: Any, bundle_id: Callable[[Any], str], where: str = "") -> Any:
+    """Return a task, workflow, schedule or job in which `bundle_id(selection)` replaces each selection of files.
+
+    Ids and all other fields stay as they are, and without a selection the same object is returned. Raises InvalidTask,
+    with the name of the field, if the files can't be packed.
+    """
+    if not isinstance(definition, Mapping):
+        return definition
+    parts = {
+        name: with_bundle_ids(definition[name], bundle_id, f"{where}{name}.")
+        for name in ("task", "workflow")
+        if name in definition
+    }
+    if isinstance(tasks := definition.get("tasks"), Mapping):
+        steps = {name: with_bundle_ids(task, bundle_id, f"{where}tasks.{name}.") for name, task in tasks.items()}
+        parts["tasks"] = _updated(tasks, steps)
+    files = definition.get("files")
+    if files not in (None, "") and not (isinstance(files, str) and files.startswith("sha256:")):
+        from dts_client.bundle_format import InvalidBundle
+
+        try:
+            parts["files"] = bundle_id(files)
+        except InvalidBundle as error:
+            raise InvalidTask(f"{where}files: {error}") from None
+    return _updated(definition, parts)
+
+
+def _updated(old: Mapping[str, Any], parts: Mapping[str, Any]) -> Mapping[str, Any]:
+    return old if all(old[name] is part for name, part in parts.items()) else {**old, **parts}
