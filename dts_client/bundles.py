@@ -3,7 +3,7 @@
 import base64
 import hashlib
 import warnings
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 from urllib.parse import urlencode
@@ -12,11 +12,13 @@ from dts_client.bundle_files import Selected, select
 from dts_client.errors import Unanswered, Unready
 from dts_client.http import Document, Http, Refused
 from dts_client.resources import item_path, read_item
+from dts_client.selections import Selection
 
 PATH = "/api/v1/bundles"
 PIECE = 512 << 10
 Progress = Callable[[int, int], object]
 """Called with the bytes that the server has so far, and those of the packed bundle."""
+_PutPiece = Callable[[str, str, int, int, bytes], Mapping[str, Any]]
 _SETBACKS = 5
 
 
@@ -30,7 +32,7 @@ class Bundles:
     def __init__(self, http: Http) -> None:
         self._http = http
 
-    def upload(self, files: Selected | Sequence[Any] | Mapping[str, Any], progress: Progress | None = None) -> str:
+    def upload(self, files: Selected | Selection, progress: Progress | None = None) -> str:
         """Upload files, like ["report.py", "sql/"], and return the id of their bundle, which `files=` also takes.
 
         Nothing is sent if the server has the bundle, and a second call continues an interrupted upload.
@@ -39,7 +41,7 @@ class Bundles:
             files = select(files)
             for text in files.warnings:
                 warnings.warn(text, FilesWarning, stacklevel=2)
-        send_pieces(files.pack(), partial(self._send, files.bundle_id), progress)
+        send_pieces(files, self._put_piece, progress)
         return files.bundle_id
 
     def get(self, bundle_id: str) -> Document | None:
@@ -50,7 +52,9 @@ class Bundles:
         """Return the content of one file. Raises Refused if there is no such file."""
         return b"".join(self._http.download(f"{item_path(PATH, bundle_id)}/file?{urlencode({'path': path})}"))
 
-    def _send(self, bundle_id: str, piece: Document) -> Document:
+    def _put_piece(self, bundle_id: str, sha256: str, size: int, offset: int, data: bytes) -> Document:
+        text = base64.b64encode(data).decode()
+        piece = {"packedSha256": sha256, "packedSize": size, "offset": offset, "dataBase64": text}
         try:
             return self._http.ask("POST", f"{item_path(PATH, bundle_id)}/pieces", piece)
         except Refused as refused:
@@ -60,13 +64,14 @@ class Bundles:
             raise Refused({"detail": detail, "code": refused.code}, 404) from None
 
 
-def send_pieces(packed: bytes, send: Callable[[Document], Document], progress: Progress | None) -> None:
+def send_pieces(files: Selected, put_piece: _PutPiece, progress: Progress | None) -> None:
     """Internal. Send the pieces that the server lacks. The first one is empty, to get the offset."""
-    whole = {"packedSha256": hashlib.sha256(packed).hexdigest(), "packedSize": len(packed)}
+    packed = files.pack()
+    send = partial(put_piece, files.bundle_id, hashlib.sha256(packed).hexdigest(), len(packed))
     offset, data, setbacks = 0, b"", 0
     while setbacks <= _SETBACKS:
         try:
-            answer = send(whole | {"offset": offset, "dataBase64": base64.b64encode(data).decode()})
+            answer = send(offset, data)
         except Unanswered as lost:
             # Callers take Unanswered to mean that their task may exist.
             raise Unready(f"the upload of the files was interrupted; try again to continue it ({lost})") from lost

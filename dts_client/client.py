@@ -6,7 +6,7 @@ import threading
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Protocol, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar
 
 from dts_client.agents import Agents
 from dts_client.api import Api, TaskOrId, id_of, path_of
@@ -28,6 +28,7 @@ from dts_client.problems import Problems
 from dts_client.query import Query
 from dts_client.schedules import Schedules
 from dts_client.secrets import Secrets
+from dts_client.selections import uploader, with_bundle_ids
 from dts_client.sessions import Sessions
 from dts_client.status import Answer, Status, Submitted
 from dts_client.task import Task, document_of, task_of
@@ -35,6 +36,9 @@ from dts_client.times import Duration, seconds
 from dts_client.tokens import Tokens
 from dts_client.webhooks import Webhooks
 from dts_client.workflows import LOOK_EVERY, Workflows, rest_until
+
+if TYPE_CHECKING:
+    from dts_client.bundles import Bundles
 
 
 class AnyResult(Protocol):
@@ -72,16 +76,23 @@ PATIENCE = 60.0
 class Tasks(Api[T]):
     """The operations for programs, independent of the class that represents a task. Also a context manager."""
 
+    @property
+    def bundles(self) -> "Bundles":
+        """Uploads and reads the files that tasks bring."""
+        from dts_client.bundles import Bundles
+
+        return Bundles(self._http)
+
     def submit(self, content: Content, **fields: Any) -> T:
         """Submit a task and return it. `fields` are those of a task, like `retries=2`, and task_id or request_id.
 
         Times may be datetimes with a time zone, and durations timedeltas. Without an id the task gets a request_id, so
         that repeating a request creates no second task; Unanswered names it. Raises InvalidTask, and Rejected if a task
-        with this id has other fields, or if the queue is full.
+        with this id has other fields, or if the queue is full. `files=["report.py", "sql/"]` uploads these first.
         """
         if not any(fields.get(name) for name in ("request_id", "task_id", "requestId", "taskId")):
             fields["request_id"] = uuid.uuid4().hex
-        document = self._document({"content": content, **fields})
+        document = self._document(with_bundle_ids({"content": content, **fields}, uploader(self._http)))
         repeat = ("request_id", document["requestId"]) if "requestId" in document else ("task_id", document["taskId"])
         try:
             (submitted,) = self._send([document])
@@ -258,7 +269,8 @@ class Client(
         Returns OK, SAME, CONFLICT or FULL for each. If an answer is lost, the request is repeated only if all tasks
         have a task_id or request_id. Raises InvalidTask, whose text says if the valid tasks were submitted.
         """
-        return self._send([self._document(task) for task in tasks])
+        upload = uploader(self._http)
+        return self._send([self._document(with_bundle_ids(task, upload)) for task in tasks])
 
     def _document(self, fields: Mapping[str, Any]) -> Document:
         return document_of(fields)

@@ -12,6 +12,7 @@ from dts_client.errors import DtsError, Unanswered, Unavailable
 from dts_client.fields import job_document, params_document
 from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.resources import item_path, read_all, read_item
+from dts_client.selections import uploader, with_bundle_ids
 from dts_client.status import RunWarning, Status, warnings_of
 from dts_client.times import Duration, seconds
 from dts_client.workflows import LOOK_EVERY, prefer_wait, rest_until
@@ -131,7 +132,8 @@ class Jobs:
 
         With `if_revision`, raises Refused unless the job has that revision; 0 means that it must not exist.
         """
-        return self._http.ask("PUT", item_path(PATH, job_id), job_document(fields), query=_revision(if_revision))
+        body = with_bundle_ids(job_document(fields), uploader(self._http))
+        return self._http.ask("PUT", item_path(PATH, job_id), body, query=_revision(if_revision))
 
     def delete_job(self, job_id: str, *, if_revision: int | None = None) -> None:
         """Delete a job. Runs that have been started continue."""

@@ -7,6 +7,7 @@ from typing import Any
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Http
 from dts_client.resources import item_path, read_all, read_item
+from dts_client.selections import uploader, with_bundle_ids
 from dts_client.times import Time, time_text
 
 PATH = "/api/v1/schedules"
@@ -28,7 +29,7 @@ class Schedules:
 
         Times may be datetimes with a time zone, and durations timedeltas. Write `from_` and `except_` with the `_`.
         """
-        return self._put_schedule(schedule_id, schedule_document(fields))
+        return self._put_schedule(schedule_id, with_bundle_ids(schedule_document(fields), uploader(self._http)))
 
     def schedule(self, schedule_id: str) -> Document | None:
         """Return the schedule with its next times and last runs, or None if it does not exist."""

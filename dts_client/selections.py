@@ -1,9 +1,31 @@
 """Replaces the paths in the `files` of a definition by bundle ids. Internal."""
 
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable, Mapping, Sequence
+from copy import copy
+from os import PathLike
+from typing import TYPE_CHECKING, Any
 
 from dts_client.errors import InvalidTask
+
+if TYPE_CHECKING:
+    from dts_client.http import Http
+
+Selection = Sequence[str | PathLike[str]] | Mapping[str, Any]
+"""Files, folders and patterns, or {"root": folder, "include": such a list}."""
+
+
+def uploader(http: "Http") -> Callable[[Any], str]:
+    """Return a `bundle_id` for `with_bundle_ids`. It uploads each distinct selection once, so use it for one call."""
+    ids: dict[str, str] = {}
+
+    def upload(selection: Any) -> str:
+        from dts_client.bundles import Bundles
+
+        if (key := repr(selection)) not in ids:
+            ids[key] = Bundles(http).upload(selection)
+        return ids[key]
+
+    return upload
 
 
 def with_bundle_ids(definition: Any, bundle_id: Callable[[Any], str], where: str = "") -> Any:
@@ -34,4 +56,9 @@ def with_bundle_ids(definition: Any, bundle_id: Callable[[Any], str], where: str
 
 
 def _updated(old: Mapping[str, Any], parts: Mapping[str, Any]) -> Mapping[str, Any]:
-    return old if all(old[name] is part for name, part in parts.items()) else {**old, **parts}
+    if all(old[name] is part for name, part in parts.items()):
+        return old
+    # A mapping from a YAML file keeps its line numbers.
+    new = copy(old) if isinstance(old, dict) else dict(old)
+    new.update(parts)
+    return new

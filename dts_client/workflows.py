@@ -10,6 +10,7 @@ from dts_client.errors import Unanswered
 from dts_client.fields import workflow_document
 from dts_client.http import Document, Http, repeat_with
 from dts_client.resources import item_path, read_all, read_item
+from dts_client.selections import Selection, uploader, with_bundle_ids
 from dts_client.status import Status
 from dts_client.times import Duration, seconds
 
@@ -38,17 +39,19 @@ class Workflows:
         *,
         notify: Receivers | None = None,
         late_after: Duration | str | None = None,
+        files: Selection | None = None,
     ) -> str:
         """Submit tasks by their names, all or none, and return the workflow's id. Fields are those of `submit`.
 
         `submit_workflow({"build": {"content": "make"}, "test": {"content": "make test", "needs": ["build"]}})`
 
         `notify` says who is notified when the workflow fails: `{"url": "https://example.com/hook"}`. With `late_after`
-        (stage 5), the workflow is reported as late if it has not ended within that time.
+        (stage 5), the workflow is reported as late if it has not ended within that time. `files` (stage 5) are for
+        the tasks that have none of their own.
         """
         workflow_id = workflow_id or uuid.uuid4().hex
         fields = {"workflowId": workflow_id, "tasks": tasks, "notify": notify or None, "lateAfter": late_after}
-        body = workflow_document(fields)
+        body = with_bundle_ids(workflow_document(fields | {"files": files}), uploader(self._http))
         try:
             return str(self._submit_workflow(body)["workflowId"])
         except Unanswered as lost:

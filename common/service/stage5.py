@@ -6,7 +6,7 @@ A learner can skip this module, and each call like `stage5.admission(…)`. Stag
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from functools import cache
-from typing import Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from redis import Redis
 
@@ -63,6 +63,8 @@ _JOBS = Hook[Callable[[TaskStore], Jobs]]("jobs")
 _READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]]("read_calendar")
 EXPIRING_CALENDARS = Hook[Callable[[TaskStore], list[ExpiringCalendar]]]("expiring_calendars")
 UNREACHABLE_AGENTS = Hook[Callable[[Redis, Keys], list[UnreachableAgent]]]("unreachable_agents")
+BUNDLES = Hook[Any]("bundles")
+"""The operations on bundles, for commands that work without an API."""
 _Warn = Callable[[str], object]
 COMMAND_STORE = Hook[Callable[[TaskStore, Settings, _Warn], AbstractContextManager[TaskStore]]]("command_store")
 

@@ -80,6 +80,12 @@ def only_once(ctx: click.Context, param: click.Parameter, values: Sequence[Any])
     return values[0] if values else None
 
 
+include_option = click.option(
+    "--include",
+    metavar="PATH",
+    multiple=True,
+    help="Send this file, folder or quoted pattern with the task; see `dts docs files` (repeatable; stage 5).",
+)
 json_option = click.option("--json", "as_json", is_flag=True, help="Print one JSON document.")
 
 server_option = click.option(

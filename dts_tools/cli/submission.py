@@ -34,7 +34,13 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
 
     Raises click.UsageError if options can't be combined.
     """
-    type_ = options["type"] or ("PYTHON" if options["dependencies"] else CALL if options["reuse"] else None)
+    if options.get("include") and len(options["content"]) > 1 and not options["argv"]:
+        raise click.UsageError(
+            "CONTENT is one argument, and each --include takes one path: quote commands and patterns."
+        )
+    if options["dependencies"] == "project" and not options.get("include"):
+        raise click.UsageError("--dependencies project needs the project's files: add `--include .` in its folder.")
+    type_ = options["type"] or ("PYTHON" if options["dependencies"] == "inline" else CALL if options["reuse"] else None)
     values = _command_fields(tuple(options["content"]), options["file"], type_, argv=options["argv"])
     values |= {name: options[name] for name in _SAME_NAME if options[name] is not None}
     values |= {name: list(options[name]) for name in ("args", "needs") if options[name]}

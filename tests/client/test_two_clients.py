@@ -47,6 +47,7 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "artifacts": lambda dts: dts.artifacts("done"),
     "read_artifact": lambda dts: refusal(lambda: list(dts.read_artifact("done", "none"))),
     "download_artifacts": lambda dts: dts.download_artifacts("done", "nowhere"),
+    "bundles": lambda dts: dts.bundles.get("sha256:" + "0" * 64),
     "history": lambda dts: [entry["verb"] for entry in dts.history("done")],
     "explain": lambda dts: sorted(dts.explain("t1")),
     "cancel": lambda dts: dts.cancel("t1"),

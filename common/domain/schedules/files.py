@@ -1,11 +1,11 @@
 """Reads and writes schedules as JSON and YAML files."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from common.domain.coercion import EXTENSION
-from common.domain.errors import InvalidSchedule
+from common.domain.errors import InvalidSchedule, InvalidTask
 from common.domain.notify_headers import hide_headers
 from common.domain.schedules.schedule import Schedule, check_id
 from common.domain.syntax.values import line_of, to_plain, without_keys
@@ -23,10 +23,15 @@ RESPONSE_FIELDS = frozenset(
 _IDS = frozenset({"scheduleId", "id"})
 
 
-def parse_schedules(text: str, name: str) -> list[tuple[str, Schedule]]:
-    """Return the schedules in a file with their ids. Raises InvalidSchedule, which names the file and the schedule."""
+def parse_schedules(
+    text: str, name: str, prepare: Callable[[Any], Any] = lambda fields: fields
+) -> list[tuple[str, Schedule]]:
+    """Return the schedules in a file with their ids. Raises InvalidSchedule, which names the file and the schedule.
+
+    `prepare` converts the fields of each before they are validated.
+    """
     found = [
-        _named(one, name, number)
+        _named(one, name, number, prepare)
         for number, one in enumerate(_each(parse_typed_documents(text, name, InvalidSchedule), name), 1)
     ]
     if not found:
@@ -101,7 +106,7 @@ def _listed(document: Mapping[str, Any], name: str) -> Iterator[Mapping[str, Any
         yield named
 
 
-def _named(document: Mapping[str, Any], name: str, number: int) -> tuple[str, Schedule]:
+def _named(document: Mapping[str, Any], name: str, number: int, prepare: Callable[[Any], Any]) -> tuple[str, Schedule]:
     where = _place(name, document, next(iter(document), ""))
     schedule_id = _id_of(document, where)
     if schedule_id is None:
@@ -111,9 +116,9 @@ def _named(document: Mapping[str, Any], name: str, number: int) -> tuple[str, Sc
     counters = {key for key in ("fired", "skipped", "missed") if type(to_plain(document.get(key))) is int}
     try:
         check_id(schedule_id)
-        schedule = Schedule.of(without_keys(document, _IDS | (RESPONSE_FIELDS if from_api else counters)))
+        schedule = Schedule.of(prepare(without_keys(document, _IDS | (RESPONSE_FIELDS if from_api else counters))))
         schedule.check_size()
-    except InvalidSchedule as error:
+    except (InvalidSchedule, InvalidTask) as error:
         raise InvalidSchedule(f"{name}: {schedule_id[:100]}: {error}") from None
     return schedule_id, schedule
 

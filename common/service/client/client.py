@@ -28,6 +28,7 @@ from dts_client.login import Login, with_saved_login
 from dts_client.notifications import Notifications
 from dts_client.problems import Problems
 from dts_client.secrets import Secrets
+from dts_client.selections import Selection, uploader, with_bundle_ids
 from dts_client.sessions import Sessions
 from dts_client.status import Submitted
 from dts_client.task import document_of
@@ -89,7 +90,8 @@ class Client(
         tasks: Iterable[Submission | Mapping[str, Any]] = (),
     ) -> list[Submitted]:
         """Submit many tasks, each a Submission or the fields that `submit` takes. If one is invalid, none is sent."""
-        given = [*submissions, *tasks]
+        upload = uploader(self._http)
+        given = [with_bundle_ids(task, upload) for task in (*submissions, *tasks)]
         checked = [Submission.of(**document_of(one)) if isinstance(one, Mapping) else one for one in given]
         return super().submit_all(checked, by)
 
@@ -109,7 +111,12 @@ class Client(
 
     @overload
     def submit_workflow(
-        self, tasks: Mapping[str, Mapping[str, Any]], workflow_id: str = "", *, notify: Receivers | None = None
+        self,
+        tasks: Mapping[str, Mapping[str, Any]],
+        workflow_id: str = "",
+        *,
+        notify: Receivers | None = None,
+        files: Selection | None = None,
     ) -> str: ...
 
     def submit_workflow(self, *args: Any, **kwargs: Any) -> Submitted | str:

@@ -15,6 +15,7 @@ from dts_client.fields import schedule_document
 from dts_client.http import Document, Refused
 from dts_client.resources import read_page
 from dts_client.schedules import PATH, Schedules
+from dts_client.selections import uploader, with_bundle_ids
 from dts_client.times import Time
 
 if TYPE_CHECKING:
@@ -45,7 +46,8 @@ class ApiSchedules(Schedules):
         """Validate a schedule, then create or change it. Returns it with its next times."""
         from common.domain.schedules.schedule import Schedule
 
-        return self.put_schedule(schedule_id, Schedule.of(schedule_document(fields))).document or {}
+        document = with_bundle_ids(schedule_document(fields), uploader(self._http))
+        return self.put_schedule(schedule_id, Schedule.of(document)).document or {}
 
     def schedules(self, limit: int = 100, cursor: str = "") -> tuple[list[Document], str]:
         """Return a page of schedules, sorted by id, and the next cursor ('' after the last one)."""

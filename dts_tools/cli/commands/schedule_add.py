@@ -17,7 +17,7 @@ from dts_tools.cli.commands.schedule_storing import (
 )
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.notify_options import notify_from, notify_options
-from dts_tools.cli.options import SECONDS, PairType, tasks_option
+from dts_tools.cli.options import SECONDS, PairType, include_option, tasks_option
 
 
 @click.command(short_help="Create a schedule in one line.")
@@ -36,6 +36,7 @@ from dts_tools.cli.options import SECONDS, PairType, tasks_option
 @click.option("--cwd", metavar="DIR", help="Run it in this directory on the agent's machine, not in a new one.")
 @click.option("-e", "--env", type=PairType(), multiple=True, help="Set an environment variable (repeatable).")
 @click.option("--late-after", type=SECONDS, help="Report a run as late if it has not ended so long after its time.")
+@include_option
 @label_option
 @notify_options
 @click.option("--replace", is_flag=True, help="Also change an existing schedule with this id.")
@@ -51,7 +52,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
       dts schedule add nightly --cron '30 2 * * *' --timezone Europe/Berlin '/usr/local/bin/backup'
       dts schedule add poll --every 15m --timeout 60 --retries 2 'curl -fsS http://127.0.0.1:9000/health'
       dts schedule add vacuum --cron @weekly --label dts.agent=db1 'vacuumdb --all'
-      dts schedule add pay --cron '0 9 * * *' --calendar office --workday -1 ./payroll
+      dts schedule add pay --cron '0 9 * * *' --calendar office --workday -1 --include payroll ./payroll
       dts schedule add bills --cron @daily --type CALL shop.tasks:nightly
       dts schedule add sales --cron '0 6 * * *' --job report -p day=yesterday
 
@@ -61,9 +62,11 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     """
     from common.domain.schedules.schedule import Schedule, check_id
     from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.uploads import Uploads
 
     check_id(schedule_id)
-    schedule = Schedule.of(_fields(**given))
+    uploads = Uploads()
+    schedule = Schedule.of(uploads.with_ids(_fields(**given)))
     warn_of_days([schedule])
     warn_of_functions([] if given["type"] else [schedule], "--type CALL --replace")
     with open_connection(ctx, redis_url) as place:
@@ -76,6 +79,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
                 f"`dts schedule show {schedule_id}` shows it; --replace changes it"
             )
         warn_of_machines(place.tasks, schedule)
+        uploads.send(place)
         done = put(place.tasks, schedule_id, schedule)
     show([done], as_json=False)
 
@@ -86,7 +90,8 @@ def _fields(
     """Return the fields of the schedule, as in a file."""
     task = {"content": command, "env": dict(env), "labels": dict(given.pop("labels"))}
     task |= {name: given.pop(name) for name in ("type", "timeout", "retries", "cwd")} | {
-        "maxLost": given.pop("max_lost")
+        "maxLost": given.pop("max_lost"),
+        "files": list(given.pop("include")) or None,
     }
     task = {name: value for name, value in task.items() if value not in (None, {})}
     if given["job"] and task:

@@ -26,6 +26,7 @@ from dts_tools.output.console import print_json, print_note, print_table
 
 if TYPE_CHECKING:
     from common.domain.schedules.schedule import Schedule
+    from dts_tools.cli.uploads import Uploads
 
 # All except `apply` are here for programs that were written for version 0.2.0.
 __all__ = ["BY", "Done", "apply", "import_crontab", "put", "show"]
@@ -56,8 +57,10 @@ def apply(ctx: click.Context, files: Sequence[Any], dry_run: bool, as_json: bool
     Exit codes: 0 done · 2 a file has an invalid schedule; nothing was changed · 5 no server
     """
     from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.uploads import Uploads
 
-    wanted = _read(files)
+    uploads = Uploads()
+    wanted = _read(files, uploads)
     warn_of_days(wanted.values())
     warn_of_functions(wanted.values(), "`type: CALL`")
     if dry_run:
@@ -65,6 +68,7 @@ def apply(ctx: click.Context, files: Sequence[Any], dry_run: bool, as_json: bool
         return
     with open_connection(ctx, redis_url) as place:
         _refuse_managed(wanted, all_schedules(place.tasks))
+        uploads.send(place)
         with reporting(list(wanted), as_json=as_json) as report:
             put_all(place.tasks, list(wanted.items()), report)
 
@@ -78,7 +82,7 @@ def _refuse_managed(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]])
             )
 
 
-def _read(files: Sequence[Any]) -> dict[str, "Schedule"]:
+def _read(files: Sequence[Any], uploads: "Uploads") -> dict[str, "Schedule"]:
     """Return the schedules of all files by id. Raises InvalidSchedule if two files disagree about one."""
     from common.domain.schedules.files import parse_schedules
     from common.domain.yaml_files import read_file
@@ -87,7 +91,7 @@ def _read(files: Sequence[Any]) -> dict[str, "Schedule"]:
     origins: dict[str, str] = {}
     for file in files:
         text, name = read_file(file)
-        for schedule_id, schedule in parse_schedules(text, name):
+        for schedule_id, schedule in parse_schedules(text, name, uploads.beside(name)):
             if wanted.setdefault(schedule_id, schedule).document() != schedule.document():
                 raise InvalidSchedule(
                     f"{origins[schedule_id]} and {name} both contain {schedule_id}, with different fields; "

@@ -10,7 +10,7 @@ from common.domain.errors import DtsError
 from common.domain.status import Answer, Status
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.notify_options import notify_options
-from dts_tools.cli.options import SECONDS, TASK_ID, PairType, json_option, only_once, tasks_option
+from dts_tools.cli.options import SECONDS, TASK_ID, PairType, include_option, json_option, only_once, tasks_option
 from dts_tools.output.console import print_json, print_line, print_note
 
 if TYPE_CHECKING:
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 @click.option(
     "-t", "--type", metavar="TYPE", help="SHELL, PYTHON, CALL or another type of your agents.  [default: from --file]"
 )
+@include_option
 @click.option("-n", "--name", help="A name for people.")
 @click.option("--timeout", type=SECONDS, help="Stop it if it runs longer than this.")
 @click.option("--retries", type=int, metavar="N", help="Run it again up to N times if it fails.")
@@ -47,8 +48,9 @@ if TYPE_CHECKING:
 @click.option("--sandbox", is_flag=True, help="Run it in a sandbox; see `dts docs sandbox` (stage 5).")
 @click.option(
     "--dependencies",
-    type=click.Choice(["inline"], case_sensitive=False),
-    help="Install the packages in the PEP 723 header of a Python script, on an agent that has uv (stage 5).",
+    type=click.Choice(["inline", "project"], case_sensitive=False),
+    help="Install packages with the agent's uv: those in a Python script's PEP 723 header (inline), or those in an "
+    "included uv.lock, pyproject.toml or requirements.txt (project). Stage 5.",
 )
 @click.option("-e", "--env", type=PairType(), multiple=True, help="Set an environment variable (repeatable).")
 @click.option(
@@ -156,6 +158,7 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
       dts submit --wait --timeout 5m 'make test'
       dts submit --file clean.py --arg --all --retries 3 --follow
       dts submit --file report.py --dependencies inline --wait
+      dts submit --include report.py --include sql/ --wait 'python3 report.py'
       dts submit --argv -- ls -l /
       dts submit --wait --type CALL --args '[17]' --kwargs '{"currency": "EUR"}' shop.billing:charge
       dts submit --memory 512MiB --processes 100 --file build.sh
@@ -182,7 +185,14 @@ def submit(ctx: click.Context, /, **options: Any) -> None:
         raise click.UsageError("--follow and --json can't be combined: use --wait with --json.")
     own_id = IdGenerator(SystemClock()).new()
     fields = fields_of(options, own_id)
+    if options["include"]:
+        from dts_tools.cli.uploads import Uploads
+
+        uploads = Uploads()
+        fields = uploads.with_ids(fields | {"files": options["include"]})
     with open_for(fields, ctx, options["redis_url"]) as place:
+        if options["include"]:
+            uploads.send(place)
         submitted, warning = send(place, fields, own_id)
         _refuse(submitted, as_json=options["as_json"])
         with reporting_stored(f"Task {submitted.task_id}", f"dts get {submitted.task_id}"):

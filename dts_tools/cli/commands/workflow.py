@@ -34,6 +34,7 @@ def workflow() -> None:
     \b
     nightly.yaml:
       workflowId: nightly
+      files: ["*.sh"]    # sent with it (stage 5)
       tasks:
         extract: {content: ./extract.sh}
         load:    {content: ./load.sh < $TASK_NEEDS/extract/output, needs: [extract]}
@@ -78,13 +79,17 @@ def submit(
     from common.domain.yaml_files import read_file
     from dts_tools.cli.connection import open_connection
     from dts_tools.cli.resubmission import reporting_stored, submit_with_retries
+    from dts_tools.cli.uploads import Uploads
 
-    wanted = parse_workflow(*read_file(file))
+    text, name = read_file(file)
+    uploads = Uploads()
+    wanted = parse_workflow(text, name, uploads.beside(name))
     given_id = check_id(workflow_id) if workflow_id else wanted.workflow_id
     if dry_run:
         _preview(given_id, wanted, as_json=as_json)
         return
     with open_connection(ctx, redis_url) as place:
+        uploads.send(place)
         own_id = given_id or IdGenerator(place.clock).new()
         submitted = submit_with_retries(lambda: place.tasks.submit_workflow(own_id, wanted, BY), {"--id": own_id})
         if submitted.answer is Answer.CONFLICT:

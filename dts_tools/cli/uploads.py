@@ -1,0 +1,63 @@
+"""Selects and uploads the `files` of definitions for commands. Internal."""
+
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from common.domain.syntax.values import to_plain
+from dts_client.selections import with_bundle_ids
+from dts_tools.output.console import print_note, waiting
+
+if TYPE_CHECKING:
+    from dts_client.bundle_files import Selected
+    from dts_tools.cli.connection import TaskConnection
+
+
+class Uploads:
+    """The bundles of one command. Their ids need no server, so definitions can be checked before anything is sent."""
+
+    def __init__(self) -> None:
+        self._selected: dict[tuple[str, Path], Selected] = {}
+
+    def beside(self, file_name: str) -> Callable[[Any], Any]:
+        """Return `with_ids` for the definitions in this file. For a pipe, paths start at the current directory."""
+        file = Path(file_name)
+        return partial(self.with_ids, folder=file.resolve().parent if file.is_file() else Path())
+
+    def with_ids(self, definition: Any, folder: Path = Path()) -> Any:
+        """Return the definition with bundle ids in place of paths, and print warnings. Raises InvalidTask."""
+        return with_bundle_ids(definition, lambda selection: self._bundle_id(to_plain(selection), folder))
+
+    def send(self, place: "TaskConnection") -> None:
+        """Upload the bundles that the server lacks."""
+        for selected in self._selected.values():
+            upload(place, selected)
+
+    def _bundle_id(self, selection: object, folder: Path) -> str:
+        from dts_client.bundle_files import select
+
+        if selection is None:
+            return ""
+        if (key := (repr(selection), folder)) not in self._selected:
+            self._selected[key] = select(selection, folder)
+            for warning in self._selected[key].warnings:
+                print_note(f"warning: {warning}")
+        return self._selected[key].bundle_id
+
+
+def upload(place: "TaskConnection", selected: "Selected") -> None:
+    """Upload a bundle to the API or the archive, with progress on a terminal. Raises Rejected and Unavailable."""
+    from dts_client.bundles import Bundles, send_pieces
+
+    with waiting("Packing the files") as update:
+
+        def progress(done: int, total: int) -> None:
+            update(f"Uploading the files: {done / 2**20:.1f} of {total / 2**20:.1f} MiB")
+
+        if place.api:
+            Bundles(place.api).upload(selected, progress)
+        else:
+            from common.service.stage5 import BUNDLES
+
+            send_pieces(selected, BUNDLES.target.on(place.tasks).put_bundle_piece, progress)
