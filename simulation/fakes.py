@@ -37,6 +37,7 @@ from stage1_mvp.agent.safety.fence import KillResult
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 from stage3_kafka.agent.heartbeat import LoadMeter, ResourceUsage
 from stage5_ops.agents.artifacts.wiring import support_artifacts
+from stage5_ops.agents.bundles.wiring import support_bundles
 from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.files import remove_abandoned_files
@@ -170,6 +171,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         remove_abandoned_files: lambda: None,
         support_artifacts: lambda *_: _NoService(),
         support_dependencies: lambda *_: _NoService(),
+        support_bundles: lambda *_: None,
         support_sandbox: lambda *_: None,
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,

@@ -45,6 +45,7 @@ from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.agents.artifacts.server import ManagerServer
 from stage5_ops.agents.artifacts.wiring import support_artifacts
+from stage5_ops.agents.bundles.wiring import support_bundles
 from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.gateway.scheduling.duties import JoinedScheduling
 from stage5_ops.agents.gateway.scheduling.roster import Roster
@@ -78,6 +79,7 @@ def compose_agent(
     uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
     support_secrets(agent_process, users)
     janitor = support_dependencies(agent_process, users)
+    support_bundles(agent_process, transfers)
     support_sandbox(agent_process, users)
     agent_process.readiness.checks.append(GateCheck(managers, resources))
     gate = RemoteService(managers)

@@ -15,6 +15,7 @@ from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
 from common.executors.outcomes import explained, read_outcome
 from common.executors.spawn import Command
+from common.executors.task_files import NO_ENVIRONMENT, environment_python, hides_loaded_module, import_roots
 from common.executors.warm.interpreter import PROGRAM, ForkedProcess, InterpreterGone
 from common.executors.warm.interpreters import InterpreterManager
 from common.executors.warm.loading import SAFE
@@ -33,7 +34,10 @@ class CallExecutor:
     Modules come from the agent's working directory, its PYTHONPATH, and the packages installed for DTS_PYTHON or, if
     that is unset, for the agent's Python. Each call imports the function's module itself, unless it is in DTS_PRELOAD.
     `open` loads those modules, and `close` ends the warm interpreter. A task with `reuse` runs in a worker (reuse/).
-    In a sandbox, each call starts a new Python instead.
+    In a sandbox, or with `dependencies` but no `reuse`, each call starts a new Python instead.
+
+    A task's `files` replace the agent's directory and DTS_PRELOAD, which may have another version of the same modules.
+    Its `dependencies` also replace the agent's PYTHONPATH and packages.
     """
 
     def __init__(self, context: ExecutorContext) -> None:
@@ -45,6 +49,7 @@ class CallExecutor:
             directory = ""
         warm = replace(interpreter_spec(context, {"PYTHONPATH": path} if path else {}), directory=directory)
         self._interpreters = InterpreterManager(warm, context.preload)
+        self._for_files = InterpreterManager(replace(warm, directory=""))
         self._context, self._recipe = context, warm
         self._workers: WorkerRunner | None = None
         self._lock = threading.Lock()
@@ -56,6 +61,7 @@ class CallExecutor:
 
     def close(self) -> None:
         self._interpreters.close()
+        self._for_files.close()
         if self._workers:
             self._workers.close()
 
@@ -66,16 +72,19 @@ class CallExecutor:
                 Reason.SPAWN_ERROR,
                 "the content of a CALL task names a function as module:function, like shop.billing:charge",
             )
-        if self._context.sandbox:
+        if task.spec.dependencies and not environment_python(task.spec):
+            return NO_ENVIRONMENT
+        if self._context.sandbox or (task.spec.dependencies and not task.spec.reuse):
             return self._run_in_new_python(task, function, cancelled, output)
         if task.spec.reuse:
             return (self._workers or self._load_workers()).run(task, cancelled, output)
         return self._run_in_fork(task, function, cancelled, output)
 
     def _run_in_fork(self, task: Task, function: str, cancelled: Cancellation, output: Output) -> Result:
+        interpreters = self._for_files if task.paths.files else self._interpreters
         try:
             # Not while the process starts, because others can't start meanwhile.
-            interpreter = self._interpreters.current()
+            interpreter = interpreters.current()
         except OSError as error:
             return failure(Reason.SPAWN_ERROR, f"can't start Python to run a function: {error}")
         except InterpreterGone as error:
@@ -89,19 +98,20 @@ class CallExecutor:
             def start(command: Command, writing: int) -> ForkedProcess:
                 call.write(self._request(task, command))
                 call.flush()
-                return self._interpreters.fork(writing, call.fileno(), interpreter)
+                return interpreters.fork(writing, call.fileno(), interpreter)
 
             result = self._commands.run(task, [function], cancelled, output, start=start)
             outcome = _outcome_in(call)
         if isinstance(late := outcome.get("late"), list):
-            self._interpreters.learn(module for module in SAFE if module in late)
+            interpreters.learn(module for module in SAFE if module in late)
         return explained(result, outcome)
 
     def _run_in_new_python(self, task: Task, function: str, cancelled: Cancellation, output: Output) -> Result:
-        user, program, directory = self._context.user, Path(PROGRAM), self._recipe.directory
-        searched = [
-            str(Path(path).absolute()) for path in self._context.environ.get("PYTHONPATH", "").split(":") if path
-        ]
+        user, program = self._context.user, Path(PROGRAM)
+        python = environment_python(task.spec) or self._recipe.python
+        directory = "" if task.paths.files else self._recipe.directory
+        inherited = "" if task.spec.dependencies else self._context.environ.get("PYTHONPATH", "")
+        searched = [str(Path(path).absolute()) for path in inherited.split(":") if path]
         try:
             folder = user.readable(program.parent) if user else program.parent
             call = private_file()
@@ -113,7 +123,7 @@ class CallExecutor:
             call.flush()
             return replace(
                 command,
-                argv=[self._recipe.python, *OPTIONS, str(folder / program.name), "once", directory, str(call.fileno())],
+                argv=[python, *OPTIONS, str(folder / program.name), "once", directory, str(call.fileno())],
                 env={**command.env, "PYTHONPATH": ":".join(filter(None, [command.env.get("PYTHONPATH"), *searched]))},
                 descriptors=(call.fileno(),),
                 paths=replace(command.paths.reading(str(folder)), modules=tuple(filter(None, [directory, *searched]))),
@@ -132,7 +142,9 @@ class CallExecutor:
     def _request(self, task: Task, command: Command) -> bytes:
         spec = task.spec
         call = {"function": spec.content, "args": spec.args, "kwargs": spec.kwargs, "most": LARGEST_VALUE}
-        return request_for(command, spec.env, preload=self._preload, new_python=needs_new_python(spec.env), **call)
+        preload = [] if task.paths.files else self._preload
+        new_python = needs_new_python(spec.env) or hides_loaded_module(task)
+        return request_for(command, spec.env, preload=preload, new_python=new_python, roots=import_roots(task), **call)
 
 
 def _outcome_in(call: IO[bytes]) -> Mapping[str, Any]:

@@ -23,6 +23,8 @@ _LONGEST_NAME = 255
 """The longest file name, in bytes."""
 NEEDS = "TASK_NEEDS"
 """The variable with the directory in which a task finds how the tasks ended that it needs."""
+FILES = "TASK_FILES"
+"""The variable with the directory that has the attempt's copy of its `files`."""
 NO_FILES: Mapping[str, str | bytes] = MappingProxyType({})
 INHERITED = ("PATH", "HOME", "LANG", "LANGUAGE", "TZ")
 """Variables that tasks always inherit, together with LC_*. Others must be listed in `passthrough`."""
@@ -52,10 +54,11 @@ def attempt_environment(task: Task, base: Mapping[str, str], directory: str) -> 
         # Temporary files are deleted with the task's directory.
         "TMPDIR": directory,
         # Shells show this path instead of the resolved one.
-        "PWD": task.spec.cwd or directory,
+        "PWD": task.spec.cwd or task.paths.files or directory,
         **({"TRACEPARENT": task.traceparent} if task.traceparent else {}),
         **({"TRACESTATE": task.tracestate} if task.tracestate else {}),
         **task.spec.env,
+        **({FILES: task.paths.files} if task.paths.files else {}),
         **marker_variables(task),
         "TASK_NAME": task.spec.name,
         "DTS_AGENT": task.agent,
@@ -121,7 +124,7 @@ class CommandRunner:
                 command = replace(command, env={**command.env, NEEDS: path}, paths=command.paths.writing(path))
             if adapt:
                 command = adapt(command)
-            refused = self.give(directory, needs)
+            refused = self.give(directory, needs, task.paths.files)
             result = refused or run_process(command, cancelled, output, self._context.enclosures, start)
             return with_warning(result, warnings)
         finally:
@@ -156,7 +159,7 @@ class CommandRunner:
                 Reason.SPAWN_ERROR,
                 f"the first line of the script names {program!r}, which does not exist on this agent",
             )
-        if name and not task.spec.cwd:
+        if name and not (task.spec.cwd or task.paths.files):
             return self.run(task, [*interpreter, name, *task.spec.args], cancelled, output, {name: script}, start=start)
         try:
             file = self._directories.make_beside(name or _file_name(task.spec.name), script)
@@ -198,7 +201,8 @@ class CommandRunner:
         if user := self._context.user:
             try:
                 for directory in directories:
-                    if directory:
+                    # An executor may run several commands. Root must not walk through what the user can change.
+                    if directory and os.lstat(directory).st_uid != user.uid:
                         user.give(directory)
             except OSError as error:
                 return machine_failure(error)
@@ -209,7 +213,7 @@ class CommandRunner:
         memory, processes, directory = task.spec.memory, task.spec.processes, self.short(directory)
         return Command(
             argv=argv,
-            cwd=task.spec.cwd or directory,
+            cwd=task.spec.cwd or task.paths.files or directory,
             env=attempt_environment(task, self._inherited, directory),
             mark=marker_variables(task),
             timeout=task.spec.timeout,

@@ -13,11 +13,17 @@ from common.domain.task import Task
 from common.domain.text import interpreter_of, normalize_script, python_bytes
 from common.executors.commands import CommandRunner, inherited_environment
 from common.executors.context import ExecutorContext
+from common.executors.task_files import (
+    NO_ENVIRONMENT,
+    environment_python,
+    hides_loaded_module,
+    import_roots,
+    with_python_path,
+)
+from common.executors.task_files import VIRTUAL_ENV as VIRTUAL_ENV  # noqa: PLC0414
 from common.executors.warm.scripts import OPTIONS, ScriptRunner
 
 SCRIPT = "script.py"
-VIRTUAL_ENV = "VIRTUAL_ENV"
-"""The variable in which stage 5 passes the environment that it has built for a task with `dependencies`."""
 _HEADER = "# /// script"
 _HEADER_HINT = (
     'the script has a PEP 723 header, but its dependencies are installed only with "dependencies": "inline" '
@@ -57,16 +63,22 @@ class PythonScriptExecutor:
         script = text.encode(spec.script_encoding) if spec.script_encoding else python_bytes(text)
         interpreter, start = interpreter_of(text), None
         if spec.dependencies:
-            if VIRTUAL_ENV not in spec.env:
-                return failure(Reason.SPAWN_ERROR, "dependencies: needs an agent of stage 5 that has uv")
-            interpreter = [f"{spec.env[VIRTUAL_ENV]}/bin/python", *OPTIONS]
+            if not (python := environment_python(spec)):
+                return NO_ENVIRONMENT
+            interpreter = [python, *OPTIONS]
         elif interpreter and not _left_open(interpreter, task):
             # If the interpreter is not Python, it ignores these variables.
             task = replace(task, spec=spec.model_copy(update={"env": {"PYTHONUTF8": "1", **spec.env}}))
         else:
             interpreter = [self._python, *OPTIONS]
-            if self._warm and not spec.script_encoding and self._warm.can_run(spec.env):
-                start = partial(self._warm.start, own=spec.env)
+            if (
+                self._warm
+                and not spec.script_encoding
+                and self._warm.can_run(spec.env)
+                and not hides_loaded_module(task)
+            ):
+                start = partial(self._warm.start, own=spec.env, roots=import_roots(task))
+        task = with_python_path(task)
         run = partial(self._commands.run_script, task, interpreter, script, cancelled, name=SCRIPT, start=start)
         if spec.dependencies or _HEADER not in text:
             return run(output)

@@ -49,10 +49,10 @@ class ShellExecutor:
             result = self._commands.run_script(task, interpreter or [self._sh], script, cancelled, output)
         else:
             result = self._commands.run(task, [self._sh, "-c", text, "sh", *spec.args], cancelled, output)
-        return _explained(result, spec)
+        return _explained(result, spec, task.paths.files)
 
 
-def _explained(result: Result, spec: TaskSpec) -> Result:
+def _explained(result: Result, spec: TaskSpec, files: str) -> Result:
     """Explain the special exit codes with which shells report errors of their commands."""
     if result.reason is not Reason.EXIT_CODE or result.exit_code is None:
         return result
@@ -62,17 +62,23 @@ def _explained(result: Result, spec: TaskSpec) -> Result:
         hints.append(f"often: a command in the shell was ended by {signal_name(code - 128)}")
     if code == 127 and "\xa0" in spec.content:
         hints.append("the script has no-break spaces, as text from web pages does; replace them with ordinary ones")
-    if code in _MISSING and (file := _missing_file(spec)):
-        hints.append(f"if {file} is on your own machine, send it with `dts submit --file {file}`")
+    if code in _MISSING and (file := _missing_file(spec, files)):
+        hints.append(_how_to_send(file, spec))
     elif code in _HINTS and "PATH" in spec.env:
         hints.append(f"the task has a PATH of its own, {spec.env['PATH']}")
     return replace(result, error=": ".join([result.error, "; ".join(hints)])) if hints else result
 
 
-def _missing_file(spec: TaskSpec) -> str:
+def _how_to_send(file: str, spec: TaskSpec) -> str:
+    if not spec.files:
+        return f"if {file} is on your own machine, send it with `dts submit --file {file}`"
+    return "with `cwd`, the task's files are in $TASK_FILES" if spec.cwd else f"add {file} to the task's `files`"
+
+
+def _missing_file(spec: TaskSpec, files: str) -> str:
     """Return the script or program of a command if it is missing on this machine, or ''."""
     found = _FILE.match(str(spec.content))
     if not found or not (found[1].startswith(("./", "../")) or found[1].endswith(_SCRIPTS)):
         return ""
-    # Without `cwd` the command starts in an empty directory, so relative paths are always missing.
-    return "" if Path(spec.cwd or "/nowhere", found[1]).exists() else found[1]
+    # Without `cwd` and `files` the command starts in an empty directory, so relative paths are always missing.
+    return "" if Path(spec.cwd or files or "/nowhere", found[1]).exists() else found[1]

@@ -12,7 +12,9 @@ class AttemptPaths:
     modules: tuple[str, ...] = ()
     """Directories of which only the Python modules are needed."""
     files: str = ""
-    """The directory with its private copy of the task's `files`; empty without them."""
+    """The attempt's copy of its `files`, in the work directory. It is the agent's until a command runs in it."""
+    imports: tuple[str, ...] = ()
+    """The folders of that copy from which Python imports, like "." and "src". By default, it is only the first."""
 
     def reading(self, *paths: str) -> "AttemptPaths":
         """Return it with more paths to read."""

@@ -3,6 +3,7 @@
 import os
 import tempfile
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from common.executors.directory import FREE, remove_directory
@@ -18,6 +19,7 @@ class WorkerPlaces:
         self._user, self._links = user, ""
         work_dir.mkdir(0o700, parents=True, exist_ok=True)
         self.private = tempfile.mkdtemp(prefix=FREE, dir=work_dir.absolute())
+        self.files, self._borrowed_from = f"{self.private}.files", ""
         try:
             if user:
                 user.give(self.private)
@@ -40,6 +42,20 @@ class WorkerPlaces:
             link.unlink(missing_ok=True)
             link.symlink_to(path)
 
+    def borrow_files(self, directory: str) -> None:
+        """Move an attempt's copy of its files, if it has one, to `files`. A link would not do: modules resolve it."""
+        if directory and not self._borrowed_from:
+            Path(directory).rename(self.files)
+            self._borrowed_from = directory
+
+    def return_files(self) -> None:
+        """Move that copy back, unless the call has deleted it."""
+        if self._borrowed_from:
+            with suppress(OSError):
+                Path(self.files).rename(self._borrowed_from)
+            remove_directory(self.files)
+            self._borrowed_from = ""
+
     def empty(self) -> bool:
         """Replace the private directory by an empty one. Returns whether that was possible."""
         remove_directory(self.private)
@@ -53,5 +69,6 @@ class WorkerPlaces:
 
     def remove(self) -> None:
         """Delete the directories."""
+        self.return_files()
         for directory in filter(None, (self.private, self._links)):
             remove_directory(directory)

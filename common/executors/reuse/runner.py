@@ -54,6 +54,8 @@ class WorkerRunner:
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         """Run the call to its end. Blocks, and returns a Result for any failure."""
+        if refused := self._commands.give(task.paths.files):
+            return refused
         try:
             key = sharing_key(task.spec)
             needs, warnings = self._commands.write_needs(task, cancelled)
@@ -96,6 +98,7 @@ class WorkerRunner:
         request = (spec.content, spec.args, spec.kwargs, call_variables(task, call.needs), mark)
         worker.calls += 1
         try:
+            worker.places.borrow_files(task.paths.files)
             if spec.secret_files:
                 worker.places.link(secret_files(spec))
             answer = worker.process.call(request, began + spec.timeout, call.cancelled, call.output)
@@ -108,6 +111,7 @@ class WorkerRunner:
                 return machine_failure(error)
             raise
         if answer.state == OUTDATED:
+            worker.places.return_files()
             self._retire(worker, call, answer.why)
             return None if used else failure(Reason.AGENT_ERROR, f"its worker can't run it: {answer.why[:200]}")
         if answer.state in (READY, SPENT) and worker.process.enclosure.alone():
@@ -139,6 +143,7 @@ class WorkerRunner:
         failed = exit_result(1, enclosure.overrun()) if "code" in outcome or not outcome else None
         why = self._why_not_kept(worker, call, answer)
         proof = _proof(enclosure.means, certain=enclosure.rest())
+        worker.places.return_files()
         if why or not self._pool.give_back(call.key, worker):
             enclosure.resume()
             self._retire(worker, call, why or "the agent keeps no more")

@@ -16,7 +16,7 @@ from common.executors.context import ExecutorContext
 from common.executors.failures import limit_failure, machine_failure, spawn_failure
 from common.executors.reuse.places import WorkerPlaces
 from common.executors.reuse.worker import Worker
-from common.executors.spawn import Command
+from common.executors.task_files import environment_python, import_roots
 from common.executors.warm.interpreter import InterpreterSpec, program_for
 from common.executors.warm.program import ROOM
 from common.executors.warm.requests import needs_new_python
@@ -46,6 +46,8 @@ def sharing_key(spec: TaskSpec) -> Hashable:
     secret = spec.secrets.keys() | spec.secret_files.keys()
     shared = [pair for pair in env.items() if pair[0] not in _ADDED_TO_ENV or pair[0] in secret]
     return (
+        spec.files,
+        spec.dependencies,
         spec.cwd,
         spec.user,
         spec.memory,
@@ -99,18 +101,22 @@ class WorkerStarter:
             places = WorkerPlaces(self._context.work_dir, self._context.user, links=bool(task.spec.secret_files))
         except OSError as error:
             return machine_failure(error)
-        argv = [self._python, "-u", "-X", "utf8", program, "worker"]
-        started = self._start(task, self._commands.command(task, argv, places.private), places)
+        argv = [environment_python(task.spec) or self._python, "-u", "-X", "utf8", program, "worker"]
+        started = self._start(task, argv, places)
         if isinstance(started, Result):
             places.remove()
             return started
         return StartedWorker(started, places)
 
-    def _start(self, task: Task, command: Command, places: WorkerPlaces) -> Worker | Result:
+    def _start(self, task: Task, argv: list[str], places: WorkerPlaces) -> Worker | Result:
+        if files := task.paths.files:
+            task = replace(task, paths=replace(task.paths, files=places.files))
+        command = self._commands.command(task, argv, places.private)
         mark = {"DTS_BOOT": task.boot, WORKER: secrets.token_hex(8)}
         links = {name: places.link_of(name) for name in secret_files(task.spec)}
         env = {name: value for name, value in {**command.env, **links, **mark}.items() if name not in _OF_A_CALL}
         try:
+            places.borrow_files(files)
             enclosure = self._context.enclosures.enclose(mark, command.limits)
         except LimitNotEnforceable as error:
             return limit_failure(error)
@@ -126,7 +132,9 @@ class WorkerStarter:
     def _first_environment(self, task: Task, env: Mapping[str, str]) -> dict[str, str]:
         """Return the variables with which Python starts. /proc shows them, so the task's are left out if possible."""
         first = env if needs_new_python(task.spec.env) else {**self._inherited, "HOME": env["HOME"]}
-        path = ":".join(filter(None, [task.spec.env.get("PYTHONPATH"), *self._path]))
+        path = ":".join(
+            filter(None, [task.spec.env.get("PYTHONPATH"), *([] if task.spec.dependencies else self._path)])
+        )
         return {**first, "PYTHONPATH": path, ROOM: self._recipe.env[ROOM]}
 
     def _settings(self, task: Task, cwd: str, env: Mapping[str, str], places: WorkerPlaces) -> dict[str, object]:
@@ -136,8 +144,9 @@ class WorkerStarter:
             "own": {as_bytes(name): as_bytes(env[name]) for name in task.spec.env if name in env},
             "cwd": cwd,
             "private": places.private,
-            "directory": self._recipe.directory,
-            "preload": list(self._context.preload),
+            "directory": "" if task.paths.files else self._recipe.directory,
+            "roots": import_roots(task),
+            "preload": [] if task.paths.files else list(self._context.preload),
             "most": LARGEST_VALUE,
             # Sizes from the settings are of a subclass of int, which `marshal` refuses.
             "growth": int(limits.growth),

@@ -176,6 +176,7 @@ def _run(call: int, imports: Imports, directory: str) -> NoReturn:
     if "function" not in _request:
         # A script has only its standard streams.
         os.close(call)
+        sys.path[:0] = _request["roots"]
         # A script finds this path in `__file__`.
         run_script(os.path.join(os.path.realpath(_request["cwd"]), sys.argv[0]))
     if _request["new_python"] or imports.unfit or imports.depend_on(_request["own"]):
@@ -202,6 +203,7 @@ def _call_in_new_python(call: int, directory: str) -> NoReturn:
 
 def _call(call: int, directory: str) -> NoReturn:
     """Import the modules of DTS_PRELOAD that this process lacks, then call the function."""
+    sys.path[:0] = _request["roots"]
     failed = {}
     if missing := [module for module in _request["preload"] if module not in sys.modules]:
         failed = import_in_call(missing, directory)

@@ -143,6 +143,10 @@ def _module(module: str, failed: dict[str, BaseException]) -> Any:
     except BaseException as error:
         missing = error.name if isinstance(error, ModuleNotFoundError) else None
         if missing and f"{module}.".startswith(f"{missing}."):
+            if "TASK_FILES" in os.environ:
+                raise _Refused(
+                    f"the task's files have no module {missing}; add its file or folder to `files`"
+                ) from None
             raise _Refused(
                 f"the agent has no module {missing}. It looks in its working directory, in its PYTHONPATH, and among "
                 f"the packages of {sys.executable}"

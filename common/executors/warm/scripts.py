@@ -41,11 +41,14 @@ class ScriptRunner:
                 return False
         return self._ready and not needs_new_python(env)
 
-    def start(self, command: Command, output: int, own: Iterable[str] = ()) -> ForkedProcess:
-        """Start `python OPTIONS SCRIPT ARGUMENT...`. `own` are the names in the task's `env`. See process.Start."""
+    def start(self, command: Command, output: int, own: Iterable[str] = (), roots: Iterable[str] = ()) -> ForkedProcess:
+        """Start `python OPTIONS SCRIPT ARGUMENT...`. See process.Start.
+
+        `own` are the names in the task's `env`. `roots` are searched first for modules.
+        """
         with private_file() as request:
             arguments = command.argv[1 + len(OPTIONS) :]
-            request.write(request_for(command, own, argv=list(arguments)))
+            request.write(request_for(command, own, argv=list(arguments), roots=list(roots)))
             request.flush()
             return self._interpreters.fork(output, request.fileno())
 

@@ -54,7 +54,8 @@ class Worker:
         self._settings, self._pid = settings, os.getpid()
         self._descriptors = Descriptors(control)
         self._variables = Variables(settings["env"])
-        self._code, self._memory = LoadedCode(), MemoryGrowth(settings["growth"], settings["memory"])
+        self._code = LoadedCode(settings["roots"])
+        self._memory = MemoryGrowth(settings["growth"], settings["memory"])
         self._private = PrivateDirectory(settings["private"])
         self._loop = SharedLoop()
         self._functions: set[str] = set()
@@ -176,6 +177,7 @@ def main() -> NoReturn:
     worker = Worker(number, settings)
     if settings["directory"]:
         sys.path.insert(0, settings["directory"])
+    sys.path[:0] = settings["roots"]
     while request := _message(control):
         worker.serve(request)
     worker.end()

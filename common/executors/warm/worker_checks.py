@@ -19,9 +19,13 @@ _OWN = os.path.dirname(__file__) + os.sep
 
 
 class LoadedCode:
-    """The files of the loaded modules, as they were at their import."""
+    """The files of the loaded modules, as they were at their import.
 
-    def __init__(self) -> None:
+    Those in `roots` are left out: each call brings a new copy of the same files.
+    """
+
+    def __init__(self, roots: list[str]) -> None:
+        self._constant = (_OWN, *(form + os.sep for root in roots for form in (root, os.path.realpath(root))))
         self._files: dict[str, list[int]] = {}
         self._modules = 0
         self._next_check = 0.0
@@ -31,7 +35,7 @@ class LoadedCode:
         if len(sys.modules) != self._modules:
             self._modules = len(sys.modules)
             for path, *seen in loaded_files(began):
-                if not path.startswith(_OWN):
+                if not path.startswith(self._constant):
                     self._files.setdefault(path, seen)
 
     def changed(self) -> str:

@@ -49,5 +49,8 @@ class StorageSettings:
     artifacts_spool: ByteSize = Field(
         ByteSize(10 * 2**30), ge=1, description="how many bytes of files may wait on an agent's disk for their upload"
     )
+    files_cache: ByteSize = Field(
+        ByteSize(2**30), ge=0, description="how many bytes of the packed `files` of tasks an agent keeps for later runs"
+    )
     pending_bound: int = Field(1_000_000, ge=1, description="how many tasks may wait; above that, new ones are refused")
     max_lost: int = Field(3, ge=1, description="a task fails after this many agents were lost while running it")

@@ -19,6 +19,7 @@ from stage1_mvp.agent.safety.work_directory import BootRecovery
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
 from stage3_kafka.agent.heartbeat import LoadMeter
 from stage5_ops.agents.artifacts.wiring import support_artifacts
+from stage5_ops.agents.bundles.wiring import support_bundles
 from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.joined.backend import GatewayBackend
 from stage5_ops.agents.joined.client import GatewayClient
@@ -59,6 +60,7 @@ def compose(
     uploader = support_artifacts(process, users, transfers, questions)
     support_secrets(process, users)
     janitor = support_dependencies(process, users)
+    support_bundles(process, transfers)
     support_sandbox(process, users)
     assigned = AssignedAttempts(agent, boot)
     orders = Orders(assigned, process.runs, report, signals.stop)

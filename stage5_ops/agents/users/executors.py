@@ -80,7 +80,7 @@ class UserExecutors:
         name = self._account.name
         if result.reason is not Reason.SPAWN_ERROR:
             return with_note(result, f"ran as the user {name}")
-        if isinstance(executor, CallExecutor) and not self._account.can_enter(str(Path.cwd())):
+        if isinstance(executor, CallExecutor) and not task.spec.files and not self._account.can_enter(str(Path.cwd())):
             closed = f"can't enter the agent's working directory {Path.cwd()}; start the agent in another one"
             return with_note(result, f"the user {name} {closed}")
         return with_note(result, f"the task's user is {name}")
@@ -111,7 +111,7 @@ class UserExecutors:
         refusal = _Refusal(f"{problem}. Set DTS_PYTHON on the agent to a Python that this user can read and run")
         if kind is CallExecutor:
             # Another Python would not have the packages of the function.
-            return refusal
+            return _NoPython(CallExecutor(replace(self.context, python=self._python)), refusal)
         system = shutil.which("python3", path=DEFAULT_PATH)
         if self._python_is_set or not (system and account.can_run(system, "-c", "")):
             scripts = PythonScriptExecutor(replace(self.context, python=self._python, warm_scripts=False))
@@ -139,15 +139,15 @@ class _Refusal:
 
 
 class _NoPython:
-    """Runs only the scripts that name their own interpreter, or have an environment of their own."""
+    """Runs only the tasks that name their own interpreter, or have an environment of their own."""
 
-    def __init__(self, scripts: PythonScriptExecutor, refusal: _Refusal) -> None:
-        self._scripts, self._refusal, self.close = scripts, refusal, scripts.close
+    def __init__(self, executor: PythonScriptExecutor | CallExecutor, refusal: _Refusal) -> None:
+        self._executor, self._refusal, self.close = executor, refusal, executor.close
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         line = interpreter_of(normalize_script(str(task.spec.content)))
         names_one = line and not line[0].endswith("/env") and line[0].startswith("/")
-        return (self._scripts if names_one or task.spec.dependencies else self._refusal).run(task, cancelled, output)
+        return (self._executor if names_one or task.spec.dependencies else self._refusal).run(task, cancelled, output)
 
 
 def with_note(result: Result, note: str) -> Result:

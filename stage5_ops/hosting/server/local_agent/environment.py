@@ -9,7 +9,7 @@ SETTINGS = (
     *("home", "work_dir", "slots", "weight", "drain", "grace", "heartbeat", "users", "task_user", "untrusted"),
     *("reuse_calls", "reuse_growth", "reuse_idle", "sandbox_show", "sandbox_hide"),
     *("executors", "env_passthrough", "python", "python_start", "preload", "task_memory", "task_processes", "cgroups"),
-    *("artifacts_spool", "uv", "uv_retention", "log_level", "log_format"),
+    *("artifacts_spool", "files_cache", "uv", "uv_retention", "log_level", "log_format"),
 )
 
 

@@ -1,0 +1,63 @@
+"""Internal. FilesExecutor: gives each attempt a private copy of its `files`."""
+
+import errno
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from common.clock import Clock
+from common.contracts import Cancellation, Executor, Output
+from common.domain.result import Reason, Result, failure, stopped_result
+from common.domain.task import Task
+from common.executors.failures import machine_failure
+from dts_client.bundle_format import InvalidBundle
+from stage5_ops.agents.artifacts.server import Server
+from stage5_ops.agents.bundles.cache import BundleCache
+from stage5_ops.agents.bundles.copies import remove
+from stage5_ops.agents.bundles.download import Download, DownloadCancelled
+from stage5_ops.base.agent_api.protocol import Refused
+
+_ADVICE = "Send the same files again with `dts apply` or `dts submit`, then retry the task"
+
+
+@dataclass(frozen=True, slots=True)
+class FilesExecutor:
+    """Wraps the executor of one type, which finds the copy in `task.paths.files`. Thread-safe."""
+
+    executor: Executor
+    cache: BundleCache
+    server: Server
+    work_dir: Path
+    clock: Clock
+
+    def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        if not (bundle_id := task.spec.files):
+            return self.executor.run(task, cancelled, output)
+        download = Download(self.server, task, cancelled, output, self.clock)
+        try:
+            copy = self.cache.copy(bundle_id, self.work_dir) or self._fetch(bundle_id, download)
+        except DownloadCancelled:
+            stopped = stopped_result(Reason(cancelled.reason), None, task.spec.timeout)
+            return replace(stopped, error=f"{stopped.error}, while it waited for its files from the archive")
+        except (InvalidBundle, Refused) as error:
+            return failure(Reason.SPAWN_ERROR, f"files: {error}. {_ADVICE}")
+        except OSError as error:
+            if error.errno in (errno.ENOSPC, errno.EDQUOT):
+                # The next attempt may fit without the cache.
+                self.cache.shrink(0)
+            where = f"writing the task's files to {self.cache.folder} and {self.work_dir}"
+            return machine_failure(OSError(error.errno, error.strerror, where))
+        try:
+            given = replace(task, paths=replace(task.paths.writing(copy), files=copy))
+            return download.with_warning(self.executor.run(given, cancelled, output))
+        finally:
+            remove(copy)
+
+    def _fetch(self, bundle_id: str, download: Download) -> str:
+        with download.holding(self.cache.download_lock(bundle_id)):
+            if copy := self.cache.copy(bundle_id, self.work_dir):
+                return copy
+            # Between two pieces, an upload may replace the bundle by one that is compressed differently.
+            with suppress(InvalidBundle):
+                return self.cache.add(bundle_id, download.pieces(), self.work_dir)
+            return self.cache.add(bundle_id, download.pieces(), self.work_dir)
