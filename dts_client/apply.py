@@ -25,11 +25,24 @@ class Apply:
     ) -> Document:
         """Create and change the jobs, schedules and calendars in files and folders, and return the `changes`.
 
+        The `files` of the definitions are uploaded, except in a dry run.
         `prune` deletes those that this source made and that are no longer in its files. `take_over` also changes those
         of other sources, and those made by hand. Raises Refused with the code INVALID_FILES if a check fails: then
         nothing was changed, and its `problem["errors"]` has each `file`, `line` and `message`. Also raises Rejected if
         a file can't be read, NotAllowed, Unavailable and Unanswered.
         """
+        from dts_client.apply_bundles import prepare
+        from dts_client.bundles import Bundles
+
         files = files_document([paths] if isinstance(paths, str | os.PathLike) else paths, source)
         options = {"prune": prune, "dryRun": dry_run, "takeOver": take_over}
-        return self._http.ask("POST", PATH, files | options, again=dry_run)
+        prepared, bundles = prepare(files | options, self._send_apply), Bundles(self._http)
+        if prepared.bundles and not dry_run:
+            # Definitions with errors upload nothing.
+            self._send_apply(prepared.body | {"dryRun": True})
+            for selected in prepared.bundles.values():
+                bundles.upload(selected)
+        return prepared.completed(self._send_apply(prepared.body), bundles)
+
+    def _send_apply(self, body: Document) -> Document:
+        return self._http.ask("POST", PATH, body, again=body["dryRun"])

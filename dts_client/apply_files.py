@@ -18,6 +18,7 @@ from dts_client.http import Document
 SUFFIXES = (".yaml", ".yml", ".json")
 LARGEST = 10_000_000
 """The largest file, in bytes."""
+STANDARD_INPUT = "standard input"
 _SKIPPED = re.compile(r"^[.#~]|^__MACOSX$|\.schema\.json$", re.IGNORECASE)
 """Hidden files and folders, editors' copies, and the JSON Schema for editors."""
 _REMOTE = re.compile(r'^\s*\[remote\s+"([^"]+)"\][^\[]*?^\s*url\s*=\s*"?(.+?)"?\s*$', re.MULTILINE | re.IGNORECASE)
@@ -49,6 +50,14 @@ def files_document(paths: Sequence[str | os.PathLike[str]], source: str | None) 
     }
 
 
+def within_size(files: list[Document]) -> list[Document]:
+    """Return the files to send as definitions. Raises Rejected if one was too large to be read."""
+    for file in files:
+        if "tooLarge" in file:
+            raise Rejected(f"{file['name']} is larger than {LARGEST:,} bytes; split it, or move it out of the folder")
+    return files
+
+
 def _read_all(paths: Sequence[str], in_source: Mapping[str, str]) -> list[Document]:
     """A file that is reached twice, by a link or by two of the paths, counts once."""
     found: dict[str, Document] = {}
@@ -78,12 +87,13 @@ def _files(path: Path, above: frozenset[Path]) -> Iterator[Path]:
 
 def _read(file: Path) -> Document:
     if str(file) == "-":
-        name, data = "standard input", sys.stdin.buffer.read(LARGEST + 1)
+        name, data = STANDARD_INPUT, sys.stdin.buffer.read(LARGEST + 1)
     else:
         with file.open("rb") as stream:
             name, data = _text(str(file)), stream.read(LARGEST + 1)
     if len(data) > LARGEST:
-        raise Rejected(f"{name} is larger than {LARGEST:,} bytes; split it, or move it out of the folder")
+        # Its beginning shows whether it may be a job's data.
+        return {"name": name, "text": data[:100_000].decode(errors="replace"), "tooLarge": True}
     try:
         if b"\0" not in data:
             return {"name": name, "text": data.decode()}

@@ -7,6 +7,7 @@ import uuid
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import asdict
+from typing import Any
 
 from common.domain.batches import batches
 from common.domain.errors import DtsError, Unanswered, Unavailable
@@ -19,6 +20,7 @@ from stage5_ops.automation.apply.models import ApplyRequest, ApplyResult
 from stage5_ops.automation.apply.operations import LOCK_SECONDS, StoreApply
 from stage5_ops.automation.apply.plan import Plan, make_plan
 from stage5_ops.automation.apply.reader import Definition, FileError, read_files
+from stage5_ops.automation.apply.selections import NOT_SENT
 from stage5_ops.automation.apply.sources import Source
 from stage5_ops.automation.jobs.references.checks import BrokenReference
 
@@ -34,7 +36,10 @@ class Applying:
     def __init__(self, context: Context, request: ApplyRequest, by: str, *, admin: bool) -> None:
         self._context, self._request, self._by, self._admin = context, request, by, admin
         self._service, self._source, self._id = StoreApply.on(context.service), Source.of(request), uuid.uuid4().hex
-        contents = sorted((self._source.mark(file), file.text or file.base64 or "") for file in request.files)
+        contents = sorted(
+            (self._source.mark(file), file.text or file.base64 or "", *(sent.bundle_id for sent in file.bundles))
+            for file in request.files
+        )
         self._digest = hashlib.blake2b(json.dumps(contents).encode(), digest_size=16).hexdigest()
 
     def run(self) -> ApplyResult:
@@ -42,6 +47,9 @@ class Applying:
         request = self._request
         self._refuse_rival()
         wanted, errors = read_files(request.files)
+        if unsent := [(definition, place) for definition in wanted.values() for place in definition.unsent]:
+            errors += [definition.error(NOT_SENT, place["line"]) for definition, place in unsent]
+            raise _invalid(errors, selections=[place for _, place in unsent])
         with self._locked(needed=not (request.dry_run or errors)):
             plan = self._checked_plan(wanted, errors)
             if plan.changes and request.plan_id not in ("", plan.digest()):
@@ -74,10 +82,8 @@ class Applying:
         check_calendar_uses(plan, wanted, stored, doubtful, self._context.clock.time())
         plan.errors += self._refusals(plan)
         plan.errors += self._reference_errors(plan, wanted, doubtful)
-        if found := sorted({*errors, *plan.errors}, key=lambda one: (one.file or "", one.line or 0, one.message)):
-            places = (":".join(map(str, filter(None, (one.file, one.line)))) for one in found)
-            lines = (f"{place}: {one.message}".removeprefix(": ") for place, one in zip(places, found, strict=True))
-            raise Problem(INVALID_FILES, "\n".join(["nothing was changed:", *lines]), errors=list(map(asdict, found)))
+        if errors or plan.errors:
+            raise _invalid([*errors, *plan.errors])
         return plan
 
     def _refusals(self, plan: Plan) -> Iterator[FileError]:
@@ -159,6 +165,13 @@ class Applying:
                     detail = f"{other['by']} is still applying {other['source']}; nothing was changed. {_AGAIN} later"
                     raise Problem(APPLY_CONFLICT, detail, done=0)
                 context.clock.wait(context.stopping, 0.2)
+
+
+def _invalid(errors: list[FileError], **more: Any) -> Problem:
+    found = sorted(set(errors), key=lambda one: (one.file or "", one.line or 0, one.message))
+    places = (":".join(map(str, filter(None, (one.file, one.line)))) for one in found)
+    lines = (f"{place}: {one.message}".removeprefix(": ") for place, one in zip(places, found, strict=True))
+    return Problem(INVALID_FILES, "\n".join(["nothing was changed:", *lines]), errors=list(map(asdict, found)), **more)
 
 
 def _source_of(lock: Mapping[str, str]) -> Source:

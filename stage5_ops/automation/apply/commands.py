@@ -1,7 +1,9 @@
 """`dts apply`. Internal."""
 
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import asdict
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -14,6 +16,7 @@ from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from dts_client.http import Document, Http
+    from stage5_ops.automation.job_commands.connection import JobApi
 
 
 def _print_schema(ctx: click.Context, _: click.Parameter, wanted: bool) -> None:
@@ -42,7 +45,8 @@ def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_js
     """Make the server's jobs, schedules and calendars equal to those in YAML and JSON files.
 
     A PATH is a file, a folder with its subfolders, or `-` for standard input. All files are checked before anything is
-    changed. Applying them again changes nothing, and a paused schedule stays paused. `dts docs apply` has the details.
+    changed. Applying them again changes nothing, and a paused schedule stays paused. The `files` that a definition
+    names are uploaded, except in a dry run. `dts docs apply` has the details.
 
     \b
     Examples:
@@ -56,16 +60,24 @@ def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_js
       4 refused, or somebody else changed the same objects · 5 no server. After 4 or 5, run it again
     """
     from dts_client.apply_files import files_document
+    from dts_client.http import Refused
     from stage5_ops.automation.apply.views import print_errors
+    from stage5_ops.automation.job_commands.connection import open_jobs
 
     if given["offline"] and given["check"]:
         raise click.UsageError("--check compares the files with the server, so it can't be used with --offline.")
     body = files_document(paths, "offline" if given["offline"] else source)
     body |= {"prune": given["prune"], "takeOver": given["take_over"]}
-    if given["offline"]:
-        result = _check_offline(body, quiet=as_json)
-    else:
-        result = _apply(ctx, body, dry_run=given["dry_run"] or given["check"], quiet=as_json)
+    with nullcontext() if given["offline"] else open_jobs(ctx) as jobs:
+        try:
+            if jobs is None:
+                result = _check_offline(body, quiet=as_json)
+            else:
+                result = _apply(jobs, body, dry_run=given["dry_run"] or given["check"], quiet=as_json)
+        except Refused as error:
+            if error.code != "INVALID_FILES":
+                raise
+            result = {"errors": error.problem["errors"]}
     if as_json:
         print_json(result)
     if result.get("errors"):
@@ -74,24 +86,28 @@ def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_js
     ctx.exit(ExitCode.FAILED if given["check"] and result["changes"] else ExitCode.OK)
 
 
-def _apply(ctx: click.Context, body: "Document", *, dry_run: bool, quiet: bool) -> "Document":
+def _apply(jobs: "JobApi", body: "Document", *, dry_run: bool, quiet: bool) -> "Document":
     """Print the changes, then make exactly these."""
+    from dts_client.apply_bundles import prepare
+    from dts_client.bundles import Bundles
+    from dts_tools.cli.uploads import upload
     from stage5_ops.automation.apply.views import print_changes, print_summary
-    from stage5_ops.automation.job_commands.connection import open_jobs
 
-    with open_jobs(ctx) as jobs:
-        result = _send(jobs.http, body | {"dryRun": True})
-        if not quiet:
-            print_changes(result.get("changes", ()))
-        if result.get("changes") and not dry_run:
-            try:
-                result = _send(jobs.http, body | {"planId": result["planId"]})
-            except KeyboardInterrupt:
-                print_note("The server goes on with the changes. Run the command again to see that they are complete.")
-                raise
-    if "errors" not in result:
-        result["dryRun"] = dry_run
-        print_summary(result)
+    prepared, stored = prepare(body, partial(_send, jobs.http)), Bundles(jobs.http)
+    result = prepared.completed(_send(jobs.http, prepared.body | {"dryRun": True}), stored)
+    if not quiet:
+        print_changes(result["changes"])
+    # Also without changes, which replaces a bundle that the server has lost.
+    for selected in () if dry_run else prepared.bundles.values():
+        upload(jobs.place, selected)
+    if result["changes"] and not dry_run:
+        try:
+            result = prepared.completed(_send(jobs.http, prepared.body | {"planId": result["planId"]}), stored)
+        except KeyboardInterrupt:
+            print_note("The server goes on with the changes. Run the command again to see that they are complete.")
+            raise
+    result["dryRun"] = dry_run
+    print_summary(result)
     return result
 
 
@@ -106,20 +122,25 @@ def _send(api: "Http", body: dict[str, Any]) -> "Document":
         except Refused as error:
             if error.code == "NOT_FOUND":
                 raise Rejected("this server has no `apply`; it needs stage 5 of version 0.4.0 or newer") from None
-            if error.code != "INVALID_FILES":
-                raise
-            return {"errors": error.problem["errors"]}
+            raise
         except Unanswered as error:
             done = "Nothing was changed" if "dryRun" in body else "Run the command again to complete the changes"
             raise Unreachable(f"{error}. {done}") from None
 
 
 def _check_offline(body: "Document", *, quiet: bool) -> "Document":
+    from dts_client.apply_bundles import invalid_files, prepare
     from stage5_ops.automation.apply.models import AppliedFile
     from stage5_ops.automation.apply.reader import read_files
 
-    found, errors = read_files([AppliedFile.model_validate(file) for file in body["files"]])
-    warnings = [text for one in found.values() if one.model for text in one.warnings({})]
+    def refuse_unsent(request: "Document") -> None:
+        definitions, _ = read_files([AppliedFile.model_validate(file) for file in request["files"]])
+        if unsent := [place for definition in definitions.values() for place in definition.unsent]:
+            raise invalid_files([], selections=unsent)
+
+    prepared = prepare(body, refuse_unsent)
+    found, errors = read_files([AppliedFile.model_validate(file) for file in prepared.body["files"]])
+    warnings = prepared.warnings + [text for one in found.values() if one.model for text in one.warnings({})]
     for warning in warnings:
         print_note(f"warning: {warning}")
     if not errors and not quiet:

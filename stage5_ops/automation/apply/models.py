@@ -5,10 +5,18 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import Field, model_validator
 from typing_extensions import TypedDict
 
+from dts_client.bundle_format import ID
 from stage4_api.api.routes import ApiModel
 
 Action = Literal["create", "change", "delete"]
 _Path = Annotated[str, Field(max_length=1000)]
+
+
+class SelectedBundle(ApiModel):
+    """The bundle for a value of `files`."""
+
+    selection: Any = Field(description="as in `selections` of the problem INVALID_FILES")
+    bundle_id: str = Field(pattern=f"^{ID}$", description="it must be uploaded, except for a dry run")
 
 
 class AppliedFile(ApiModel):
@@ -18,6 +26,8 @@ class AppliedFile(ApiModel):
     text: str | None = None
     base64: str | None = Field(None, description="instead of text: its bytes")
     path: _Path | None = Field(None, description="its path in the source, if the request has `paths`; default: name")
+    bundles: list[SelectedBundle] = Field(default_factory=list, max_length=50_000)
+    bundled: bool = Field(default=False, description="it is also in a bundle, so errors say how to mark it as data")
 
     @model_validator(mode="after")
     def _has_content(self) -> Self:

@@ -4,7 +4,7 @@ import re
 from base64 import b64decode
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from pydantic.alias_generators import to_snake
@@ -19,12 +19,14 @@ from common.domain.text import decode_text, trimmed
 from common.domain.yaml_files import parse_typed_documents
 from stage5_ops.automation.apply.kinds import KINDS, Key, Kind
 from stage5_ops.automation.apply.models import AppliedFile
+from stage5_ops.automation.apply.selections import Selection, with_sent_bundles
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 
 _IDS = " or ".join(f"`{kind.id_field}`" for kind in KINDS.values())
 _OF_ANSWERS = frozenset({"nextCursor", "total", "failing", "$schema"})
 """Keys beside a list of definitions that have no meaning here."""
+_IF_DATA = "(if this file is a job's data, end its name with .data.yaml or .data.json)"
 _NOTHING = "no .yaml, .yml or .json file has a definition; check the path. Even --prune refuses to delete everything"
 
 
@@ -48,6 +50,7 @@ class Definition:
     file: AppliedFile
     values: Mapping[str, Any]
     line: int | None
+    unsent: Sequence[Selection] = ()
 
     def error(self, message: str, line: int | None = None) -> FileError:
         """Return an error about it. A message that starts with a field, like `task.cwd: ...`, gets that line."""
@@ -72,7 +75,7 @@ def read_files(files: Sequence[AppliedFile]) -> tuple[dict[Key, Definition], lis
     for file in files:
         for one in _read(file):
             if isinstance(one, FileError):
-                errors.append(one)
+                errors.append(replace(one, message=f"{one.message} {_IF_DATA}") if file.bundled else one)
             elif (first := found.setdefault((one.kind.name, one.id), one)) is not one:
                 place = f"{first.file.name}:{first.line}" if first.line else first.file.name
                 errors.append(one.error(f"it is also defined in {place}; rename or remove one", one.line))
@@ -148,11 +151,12 @@ def _definition(
     # In a file that a person wrote, fields like `missed: skip` are mistakes that must not be ignored.
     ignored = kind.response_fields if "revision" in values else frozenset()
     (object_id,), model, problem = ids, None, ""
+    fields, unsent = with_sent_bundles(values, file)
     try:
-        model = kind.parse(object_id, without_keys(values, _ids(kind) | ignored | {"$schema"}))
+        model = kind.parse(object_id, without_keys(_with_lines(fields, values), _ids(kind) | ignored | {"$schema"}))
     except Rejected as error:
         problem = str(error)
-    definition = Definition(kind, object_id, model, file, values, line)
+    definition = Definition(kind, object_id, model, file, values, line, unsent)
     yield definition
     yield from _errors(definition, problem) if problem else ()
 

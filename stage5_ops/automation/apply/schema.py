@@ -11,6 +11,15 @@ from stage5_ops.automation.apply.kinds import KINDS, Kind
 
 Schema = dict[str, Any]
 _REF = "#/definitions/{model}"
+_FILES = "the files, folders and patterns that its tasks get, relative to this file; or the id of a bundle"
+_PATH = {"type": ["string", "number"], "minLength": 1}
+_PATHS = {"type": "array", "items": _PATH, "minItems": 1}
+_WITH_ROOT = {
+    "type": "object",
+    "properties": {"root": _PATH | {"description": "a folder in the same git work tree"}, "include": _PATHS},
+    "required": ["include"],
+    "additionalProperties": False,
+}
 
 
 @cache
@@ -18,6 +27,9 @@ def file_schema() -> Schema:
     """Return the schema of one document in a file. It is draft 7, the newest that all editors know."""
     _, found = models_json_schema([(kind.model, "validation") for kind in KINDS.values()], ref_template=_REF)
     defined = {name: widen_schema(schema) for name, schema in found["$defs"].items()}
+    for schema in defined.values():
+        if files := schema.get("properties", {}).get("files"):
+            schema["properties"]["files"] = {"anyOf": [_PATHS, _WITH_ROOT, *files["anyOf"]], "description": _FILES}
     for kind in KINDS.values():
         name = {"type": ["string", "number"], "pattern": f"^{ID}$", "description": f"the name of the {kind.name}"}
         fields = defined[kind.model.__name__]

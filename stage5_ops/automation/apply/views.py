@@ -19,6 +19,7 @@ Document = Mapping[str, Any]
 _SIGNS = {"create": "+", "change": "~", "delete": "-"}
 _COLOURS = {"+": "green", "~": "yellow", "-": "red"}
 MOST_NAMED = 20
+MOST_FILES = 50
 
 
 def print_changes(changes: Sequence[Document]) -> None:
@@ -74,7 +75,12 @@ def showing_progress(running: Callable[[], Document | None]) -> Iterator[None]:
 
 def _lines(change: Document) -> Iterator[str]:
     name, old, new = change["field"], change["old"], change["new"]
-    if old == new:
+    if files := change.get("files"):
+        yield f"{'+' if old is None else '-' if new is None else '~'} {name}:"
+        yield from (f"{_SIGNS[file['action']]}   {file['path']}" for file in files[:MOST_FILES])
+        if files[MOST_FILES:]:
+            yield f"    and {len(files) - MOST_FILES} more; --json lists all"
+    elif old == new:
         yield f"~ {name}: a hidden value changes"
     elif any(isinstance(value, str) and "\n" in value.strip() for value in (old, new)):
         yield f"{'+' if old is None else '-' if new is None else '~'} {name}:"

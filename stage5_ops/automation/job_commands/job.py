@@ -1,4 +1,4 @@
-"""`dts job list`, `show`, `history`, `remove`. Internal."""
+"""`dts job list`, `show`, `files`, `history`, `remove`. Internal."""
 
 import json
 from collections.abc import Mapping
@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from dts_tools.cli.errors import Refused
+from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.options import api_option, json_option
 from dts_tools.output.console import (
     many_lines,
@@ -118,6 +118,46 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
         raise Refused(f"your token may run {job_id}, but not read what it runs. Leave out --yaml")
 
 
+@job.command(short_help="List the files that a job brings, or print one.")
+@job_argument
+@click.argument("path", required=False)
+@click.option("-r", "--revision", type=click.IntRange(1), metavar="N", help="Use this revision instead of the latest.")
+@click.option("--step", metavar="NAME", help="Use the own files of this step of the job's workflow.")
+@json_option
+@api_option
+@click.pass_context
+def files(ctx: click.Context, /, job_id: str, path: str | None, as_json: bool, **given: Any) -> None:
+    """List the `files` of a job as the server stores them, or print the file PATH. Not for runners.
+
+    In a pipe the columns are: path, bytes, executable. With --json, PATH only selects its entry.
+
+    \b
+    Examples:
+      dts job files report
+      dts job files report report.py --revision 2 | diff - report.py
+
+    \b
+    Exit codes: 0 shown · 3 there is no such job, revision or file · 4 not allowed · 5 no server
+    """
+    from dts_client.bundles import Bundles
+    from stage5_ops.automation.job_commands.connection import open_jobs
+
+    with open_jobs(ctx) as api:
+        bundle_id, bundles = _bundle_id(api.require(job_id, given["revision"]), given["step"] or ""), Bundles(api.http)
+        if not (bundle := bundles.get(bundle_id)):
+            raise NotFound(f"the server has lost the bundle {bundle_id}. Apply the job's files again")
+        if not (listed := [file for file in bundle["files"] if path in (None, file["path"])]):
+            raise NotFound(f"{job_id} has no file {path!r}. Leave out the path to list its files")
+        if as_json:
+            print_json(bundle | {"files": listed})
+        elif path:
+            data = bundles.read(bundle_id, path)
+            click.echo(many_lines(data.decode(errors="replace")) if on_terminal() else data, nl=False)
+        else:
+            rows = ((file["path"], str(file["size"]), "yes" if file["executable"] else "no") for file in listed)
+            print_table(("path", "bytes", "executable"), rows)
+
+
 @job.command(short_help="List the runs or the revisions of a job.")
 @job_argument
 @click.option("--revisions", is_flag=True, help="List who changed the job and when; not for runners.")
@@ -186,6 +226,19 @@ def remove(ctx: click.Context, job_id: str, as_json: bool) -> None:
         print_line(f"{job_id} is removed.")
     if found.get("source"):
         print_note(f"It came from {found['source']}. Delete its file there, or the next `dts apply` creates it again.")
+
+
+def _bundle_id(found: Mapping[str, Any], step: str) -> str:
+    from dts_client.bundle_changes import bundles_by_step
+
+    if not _fields(found, "task", "workflow"):
+        raise Refused(f"your token may run {found['jobId']}, but not read its files")
+    bundles = bundles_by_step(found)
+    if others := [name for name in bundles if name and name != step]:
+        print_note(f"Steps with files of their own, for --step: {', '.join(others)}")
+    if step not in bundles:
+        raise NotFound(f"{found['jobId']} has no {f'step {step!r} with ' if step else ''}files of its own")
+    return bundles[step]
 
 
 def _fields(found: Mapping[str, Any], *names: str) -> dict[str, Any]:

@@ -1,9 +1,5 @@
 """The definition of a job as YAML, its revisions, and what each one changed. Internal."""
 
-from collections.abc import Iterator
-from difflib import unified_diff
-from itertools import islice
-
 from flask import Response, request
 
 from common.domain.notify_urls import hide_urls
@@ -14,8 +10,7 @@ from stage5_ops.automation.job_pages.lookup import find_job, is_editable, jobs_o
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 from stage5_ops.console.page_request import PageRequest
-
-_KINDS = {"+": "added", "-": "removed", "@": "gap"}
+from stage5_ops.console.text_diff import changes
 
 
 def show_definition(visit: PageRequest) -> Response:
@@ -41,6 +36,8 @@ def show_definition(visit: PageRequest) -> Response:
         revisions=revisions,
         shown=number,
         text=text,
+        definition=shown,
+        earlier=earlier,
         before=before,
         changes=list(changes(as_yaml(visit, earlier), text)) if earlier else None,
     )
@@ -50,11 +47,3 @@ def as_yaml(visit: PageRequest, job: JobDocument) -> str:
     """Return the definition in an answer of the API as a file for `dts apply`, without what the user may not see."""
     definition = {name: value for name, value in job.items() if value and name not in RESPONSE_FIELDS}
     return yaml_text([definition if visit.may("operator") else hide_urls(definition)])
-
-
-def changes(old: str, new: str) -> Iterator[tuple[str, str]]:
-    """Yield the lines of a unified diff, each with its kind: added, removed, gap, or '' if it is the same."""
-    # The first three lines name the files and the first place.
-    for line in islice(unified_diff(old.split("\n"), new.split("\n"), lineterm=""), 3, None):
-        kind = _KINDS.get(line[0], "")
-        yield kind, "⋯" if kind == "gap" else f"{line[0]} {line[1:]}"

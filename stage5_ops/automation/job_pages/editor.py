@@ -11,7 +11,7 @@ from common.domain.status import Answer
 from common.domain.text import with_unix_lines
 from common.domain.yaml_files import parse_typed_documents
 from stage4_api.api.routes import retry_once
-from stage5_ops.automation.job_pages.definition import as_yaml, changes
+from stage5_ops.automation.job_pages.definition import as_yaml
 from stage5_ops.automation.job_pages.lookup import find_job, id_of, jobs_of, unknown
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import InvalidJob, NeedsAdmin
@@ -19,6 +19,7 @@ from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.sources import refuse_if_from_git
+from stage5_ops.console.text_diff import changes
 from stage5_ops.console.translation import translated
 
 EXAMPLE = """\

@@ -1,0 +1,130 @@
+"""The `files` of the definitions in an `apply`. Internal.
+
+The client has no YAML parser. So the server answers a dry run with the selections that it found, and the client
+repeats the request with their bundle ids.
+"""
+
+import base64
+import json
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from functools import cache, partial
+from pathlib import Path
+from typing import Any
+
+from dts_client.apply_files import STANDARD_INPUT, within_size
+from dts_client.apply_text import has_key, has_selection, resembles_definitions
+from dts_client.bundle_changes import changed_files, is_files_field
+from dts_client.bundle_files import Selected, select
+from dts_client.bundles import Bundles
+from dts_client.errors import Rejected, Unavailable
+from dts_client.http import Document, Refused
+
+_DATA = re.compile(r"\.data\.\w+$")
+
+
+@dataclass
+class Prepared:
+    """A request that has the ids of its bundles, and no data files."""
+
+    body: Document
+    bundles: dict[str, Selected] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
+
+    def completed(self, result: Document, stored: Bundles) -> Document:
+        """Add the warnings about files to a result, and the changed `files` to each field that names a bundle."""
+        listed = cache(partial(self._files, stored))
+        warnings = [*self.warnings, *result["warnings"]]
+        for change in (changed for target in result["changes"] for changed in target["fields"]):
+            if is_files_field(change["field"]):
+                old, new = listed(change["old"]), listed(change["new"])
+                if new is None:
+                    warnings.append(f"the server can't list the bundle {change['new']}; write its paths in `files`")
+                elif old is not None:
+                    change["files"] = changed_files(old, new)
+        return result | {"warnings": warnings}
+
+    def _files(self, stored: Bundles, bundle_id: str | None) -> Sequence[Document] | None:
+        if not bundle_id:
+            return []
+        if bundle_id in self.bundles:
+            return [entry._asdict() for entry in self.bundles[bundle_id].entries]
+        try:
+            return found["files"] if (found := stored.get(bundle_id)) else None
+        except (Refused, Unavailable):
+            # A damaged bundle must not prevent its replacement. The diff then has the two ids.
+            return None
+
+
+def prepare(body: Document, send: Callable[[Document], object]) -> Prepared:
+    """Select the files that the definitions name. Raises Rejected, and Refused like the server for errors in files."""
+    texts = {file["name"]: _text(file) for file in body["files"]}
+    meant = {name for name, text in texts.items() if not _DATA.search(name) and resembles_definitions(text)}
+    has_files = any(has_key(texts[name], "files") for name in meant)
+    definitions = [file for file in body["files"] if file["name"] in meant]
+    wanted = _selections(body | {"files": within_size(definitions)}, send) if has_files else []
+    prepared, errors, covered, ids = Prepared(dict(body)), [], set[Path](), dict[str, list[Document]]()
+    select_once = cache(lambda selection, folder: select(json.loads(selection), folder))
+    for place in wanted:
+        name, line, selection = place["file"], place["line"], place["selection"]
+        try:
+            if not has_selection(texts.get(name, ""), selection):
+                raise Rejected("the paths can't be read in this form; write a plain list, like [run.sh, sql/]")
+            folder = Path.cwd() if name == STANDARD_INPUT else Path(name).resolve().parent
+            selected = select_once(json.dumps(selection), folder)
+        except Rejected as error:
+            errors.append({"file": name, "line": line, "message": f"files: {str(error).removeprefix('files: ')}"})
+            continue
+        ids.setdefault(name, []).append({"selection": selection, "bundleId": selected.bundle_id})
+        covered |= _covered(selection, selected)
+        if selected.bundle_id not in prepared.bundles:
+            prepared.bundles[selected.bundle_id] = selected
+            prepared.warnings += [f"{name}:{line}: {warning}" for warning in selected.warnings]
+    if errors:
+        raise invalid_files(errors)
+    bundled = {name for name in texts if name not in ids and _is_below(name, covered)}
+    # Servers before 0.6.0 refuse these fields, even if they are empty.
+    added: Document = {name: {"bundled": True} for name in bundled} | {name: {"bundles": ids[name]} for name in ids}
+    data = bundled - meant
+    kept = [file | added.get(file["name"], {}) for file in body["files"] if file["name"] not in data]
+    prepared.body["files"] = within_size(kept)
+    return prepared
+
+
+def invalid_files(errors: Sequence[Document], **more: Any) -> Refused:
+    """Return the refusal that a server has for these errors."""
+    lines = ["nothing was changed:", *("{file}:{line}: {message}".format_map(error) for error in errors)]
+    return Refused({"code": "INVALID_FILES", "detail": "\n".join(lines), "errors": errors, **more}, 422)
+
+
+def _selections(body: Document, send: Callable[[Document], object]) -> list[Document]:
+    try:
+        send(body | {"dryRun": True})
+    except Refused as refused:
+        if not refused.problem.get("selections"):
+            raise
+        return list(refused.problem["selections"])
+    return []
+
+
+def _covered(selection: Any, selected: Selected) -> set[Path]:
+    """Return the files of a bundle, and its folders: what git ignores in them is no definition either."""
+    include = selection["include"] if isinstance(selection, dict) else selection
+    return {(selected.root / name).resolve() for name in [*include, *(entry.path for entry in selected.entries)]}
+
+
+def _is_below(name: str, paths: set[Path]) -> bool:
+    if not paths or name == STANDARD_INPUT:
+        return False
+    path = Path(name).resolve()
+    return not paths.isdisjoint([path, *path.parents])
+
+
+def _text(file: Document) -> str:
+    if "text" in file:
+        return str(file["text"]).removeprefix("\ufeff")
+    data = base64.b64decode(file["base64"])
+    if data[:2] in (b"\xff\xfe", b"\xfe\xff"):
+        return data.decode("utf-16", errors="replace").replace("\0", "")
+    return data.replace(b"\0", b"").decode(errors="replace")
