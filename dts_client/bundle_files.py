@@ -46,7 +46,8 @@ def select(selection: object, beside: Path | None = None) -> Selected:
     root_name, names = _parse(selection)
     with _reading(), ExitStack() as cleanup:
         root = _root(root_name, beside)
-        search = _Search(root, Ignored(root, cleanup))
+        start = _real(beside or root)
+        search = _Search(root, Ignored(start if root.is_relative_to(start) else root, cleanup))
         for name in names:
             search.add(name)
         entries = search.entries()
@@ -124,9 +125,13 @@ class _Search:
         return [self._with_hash(entry) for entry in entries]
 
     def warnings(self) -> list[str]:
+        # Another path of the selection may have named what a folder left out.
+        sent = {self._name(path) for file in self._files for path in (file, file.parent)}
+        warned = {text: paths - sent if text in (_LEFT_OUT, _LINKED) else paths for text, paths in self._warned.items()}
         return [
             ", ".join(sorted(paths)[:5]) + (f" and {len(paths) - 5} more" if len(paths) > 5 else "") + f": {text}"
-            for text, paths in self._warned.items()
+            for text, paths in warned.items()
+            if paths
         ]
 
     def _add_named(self, path: Path) -> None:

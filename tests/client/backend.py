@@ -1,5 +1,6 @@
 """An API on a store, without the other processes."""
 
+from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any
 
@@ -25,10 +26,12 @@ from stage4_api.api.server import ApiServer
 class ApiBackend:
     """A store, an agent controlled by the test, and an API."""
 
-    def __init__(self, cleanup: ExitStack, **settings: Any) -> None:
+    def __init__(
+        self, cleanup: ExitStack, store: Callable[[FakeRedis, Keys], TaskStore] = TaskStore, **settings: Any
+    ) -> None:
         self.server = FakeServer()
         self.redis = FakeRedis(server=self.server, **CLIENT_OPTIONS)
-        self.store, clock = TaskStore(self.redis, Keys()), SystemClock()
+        self.store, clock = store(self.redis, Keys()), SystemClock()
         known = Settings.load({}, api_listen="127.0.0.1:0", **settings)
         app = create_app(
             StoreService(self.store, IdGenerator(clock)), known, clock, IdGenerator(clock), ready=lambda: ""

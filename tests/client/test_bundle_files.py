@@ -1,0 +1,204 @@
+"""Which files `files` selects, refuses and warns of."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from dts_client import bundle_format
+from dts_client.bundle_files import select
+from dts_client.bundle_format import InvalidBundle
+
+
+def write(folder: Path, *names: str, text: str = "") -> None:
+    for name in names:
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(text.encode())
+
+
+def git(folder: Path, *words: str) -> None:
+    subprocess.run(["git", *words], cwd=folder, check=True, capture_output=True)
+
+
+def paths(selection: object, folder: Path | None) -> list[str]:
+    return [entry.path for entry in select(selection, folder).entries]
+
+
+@pytest.fixture
+def repository(tmp_path: Path) -> Path:
+    top = tmp_path / "shop"
+    write(top, "src/a.py", "src/.env", "jobs/a.yaml")
+    write(top, ".gitignore", text=".env\n*.log\n!keep.log\nbuild/\n.venv\n")
+    git(top, "init")
+    return top
+
+
+@pytest.mark.parametrize(
+    ("selection", "expected"),
+    [
+        (["./a.py", Path("a.py")], ["a.py"]),
+        (["*.py"], ["[a].py", "a.py"]),
+        (["[a].py"], ["[a].py"]),
+        (["**/?.py"], ["a.py", "sql/deep/b.py"]),
+        (["*/*.sql"], ["sql/报 表.sql"]),
+        *(([name], ["sql/deep/b.py", "sql/报 表.sql"]) for name in ("sql/", "sql/**", "s*")),
+        ({"root": "sql", "include": ["deep"]}, ["deep/b.py"]),
+    ],
+)
+def test_files_folders_and_patterns_are_selected(tmp_path: Path, selection: object, expected: list[str]) -> None:
+    write(tmp_path, "a.py", "[a].py", "sql/报 表.sql", "sql/deep/b.py")
+    assert paths(selection, tmp_path) == expected
+
+
+@pytest.mark.parametrize(
+    ("selection", "message"),
+    [
+        *((wrong, "write a list of paths") for wrong in ("a.py", [], {"root": "."})),
+        ({"include": ["a.py"], "exclude": []}, "unknown field 'exclude'"),
+        *(([wrong], "is not a path") for wrong in (1.1, "", "a\0")),
+        (["a.py", "*.sql"], r"'\*.sql' matches no file"),
+        (["a.py/b"], "'a.py/b' matches no file"),
+        *(([wrong], "must be a relative path") for wrong in ("../a.py", "/a.py")),
+        ({"root": "none", "include": ["."]}, "'none' must be a folder"),
+        ({"root": "..", "include": ["."]}, "in no git work tree"),
+    ],
+)
+def test_an_invalid_selection_is_refused(tmp_path: Path, selection: object, message: str) -> None:
+    write(tmp_path, "a.py")
+    with pytest.raises(InvalidBundle, match=message):
+        select(selection, tmp_path)
+
+
+@pytest.mark.parametrize("name", [".", "link", "l*"])
+@pytest.mark.parametrize(
+    ("target", "message"),
+    [("../outside", "leaves"), ("..", "leaves"), ("none", "broken"), ("link", "circular"), (".", "circular")],
+)
+def test_a_bad_link_is_refused(tmp_path: Path, name: str, target: str, message: str) -> None:
+    write(tmp_path, "outside", "root/a")
+    (tmp_path / "root/link").symlink_to(target)
+    with pytest.raises(InvalidBundle, match=f"'link' is a .*{message}"):
+        select([name], tmp_path / "root")
+
+
+@pytest.mark.parametrize("name", [".", "pipe"])
+def test_a_special_file_is_refused(tmp_path: Path, name: str) -> None:
+    os.mkfifo(tmp_path / "pipe")
+    with pytest.raises(InvalidBundle, match="'pipe' is a special file"):
+        select([name], tmp_path)
+
+
+def test_too_many_bytes_or_files_are_refused_before_reading(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write(tmp_path, "data/a", "data/huge")
+    os.truncate(tmp_path / "data/huge", 2**39)
+    with pytest.raises(InvalidBundle, match="256 MiB; the largest is data/huge"):
+        select(["data"], tmp_path)
+    monkeypatch.setattr(bundle_format, "MAX_FILES", 1)
+    with pytest.raises(InvalidBundle, match="'data': a bundle has at most"):
+        select(["data"], tmp_path)
+    (tmp_path / "data/huge").unlink()
+
+
+def test_the_id_follows_the_executable_bit_but_no_other_metadata(tmp_path: Path) -> None:
+    write(tmp_path, "a")
+    before = select(["a"], tmp_path).bundle_id
+    os.utime(tmp_path / "a", (0, 0))
+    (tmp_path / "a").chmod(0o600)
+    assert select(["."], tmp_path).bundle_id == before
+    (tmp_path / "a").chmod(0o700)
+    assert select(["."], tmp_path).bundle_id != before
+
+
+def test_a_file_that_changes_after_its_selection_is_not_packed(tmp_path: Path) -> None:
+    write(tmp_path, "a")
+    selected = select(["a"], tmp_path)
+    write(tmp_path, "a", text="new")
+    with pytest.raises(InvalidBundle, match="a changed"):
+        selected.pack()
+    (tmp_path / "a").unlink()
+    with pytest.raises(InvalidBundle, match="a can't be read"):
+        selected.pack()
+
+
+def test_scripts_that_would_not_start_get_a_warning(tmp_path: Path) -> None:
+    write(tmp_path, "dos", text="#!/bin/sh\r\n")
+    write(tmp_path, "data.csv", text="a\r\n")
+    write(tmp_path, "good", "plain", text="#!/bin/sh\n")
+    for name in ("dos", "good"):
+        (tmp_path / name).chmod(0o755)
+    crlf, mode = select(["."], tmp_path).warnings
+    assert crlf.startswith("dos: has Windows line ends")
+    assert mode.startswith("plain: is not executable")
+
+
+def test_outside_a_repository_hidden_files_and_packages_are_left_out(tmp_path: Path) -> None:
+    write(tmp_path, "a.py", ".env", ".venv/x", "env/pyvenv.cfg", "__pycache__/a.pyc")
+    assert paths(["."], tmp_path) == ["a.py"]
+    left_out, named = select([".", ".env"], tmp_path).warnings
+    assert left_out.startswith(".venv, env: left out")
+    assert named.startswith(".env: sent because it is named")
+
+
+def test_without_git_only_named_files_of_a_repository_are_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write(tmp_path, "a.py", ".git/HEAD")
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(InvalidBundle, match="Install git, or name each file"):
+        select(["."], tmp_path)
+    assert "may be an ignored file" in select(["a.py"], tmp_path).warnings[0]
+    with pytest.raises(InvalidBundle, match="never sent"):
+        select([".git/HEAD"], tmp_path)
+
+
+@pytest.mark.long
+def test_folders_leave_out_what_git_ignores(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write(repository, "keep.log", ":日 志.log", "build/new", "build/tracked", "inner/a.log", "inner/private")
+    (repository / ".venv").symlink_to("..")
+    git(repository, "add", "--force", "build/tracked")
+    git(repository / "inner", "init")
+    git(repository, "update-index", "--add", "--cacheinfo", f"160000,{'1' * 40},inner")
+    write(repository, "inner/.git/info/exclude", text="private")
+    monkeypatch.setenv("GIT_DIR", str(repository / ".git"))
+    expected = [".gitignore", "build/tracked", "inner/a.log", "jobs/a.yaml", "keep.log", "src/a.py"]
+    assert paths(["."], repository) == paths(["**/*"], repository) == expected
+
+
+@pytest.mark.long
+def test_an_ignored_file_is_sent_only_by_its_name(repository: Path) -> None:
+    write(repository, "build/a")
+    for name in ("src/.e*", "build"):
+        with pytest.raises(InvalidBundle, match="leave out ignored files"):
+            select([name], repository)
+    selected = select(["src", "src/.env", "build/a"], repository)
+    assert len(selected.entries) == 3
+    assert selected.warnings[0].startswith("build/a, src/.env: sent because it is named, although git ignores it")
+
+
+@pytest.mark.long
+def test_links_become_copies_but_bring_no_ignored_file(repository: Path) -> None:
+    (repository / "jobs/code").symlink_to("../src")
+    (repository / "jobs/settings").symlink_to("../src/.env")
+    assert paths(["jobs"], repository) == ["jobs/a.yaml", "jobs/code/a.py"]
+    assert select(["jobs"], repository).warnings[0].startswith("jobs/settings: left out")
+
+
+@pytest.mark.long
+def test_the_root_of_a_file_stays_in_its_work_tree(repository: Path) -> None:
+    assert paths({"root": "../src", "include": ["."]}, repository / "jobs") == ["a.py"]
+    assert paths({"root": repository / "src", "include": ["."]}, None) == ["a.py"]
+    with pytest.raises(InvalidBundle, match="leaves the git work tree"):
+        select({"root": "../..", "include": ["."]}, repository / "jobs")
+
+
+@pytest.mark.long
+def test_a_folder_is_refused_if_git_fails(repository: Path) -> None:
+    write(repository, ".git/config", text="[")
+    with pytest.raises(InvalidBundle, match=r"git failed with .*config"):
+        select(["src"], repository)
+
+
+@pytest.mark.long
+def test_a_gitignore_also_counts_outside_a_repository(tmp_path: Path) -> None:
+    write(tmp_path, "src/a.py", "src/key.pem")
+    write(tmp_path, ".gitignore", text="*.pem")
+    assert paths({"root": "src", "include": ["."]}, tmp_path) == ["a.py"]
