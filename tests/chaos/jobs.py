@@ -1,4 +1,4 @@
-"""Runs of a job with a secret, by the API and by schedules, while the job is edited again and again."""
+"""Runs of a job with a secret and files, by the API and by schedules, while the job is edited again and again."""
 
 import hashlib
 import secrets
@@ -19,7 +19,7 @@ from tests.stage1.journal import Journal
 
 JOB, CHAIN, SECRET = "report", "chain", "reports-db"
 RUN_EVERY, EDIT_EVERY = 0.4, 1.5
-HOLDS = "each run of a job succeeded with its secret and parameters, and the secret's value is stored nowhere"
+HOLDS = "each run of a job succeeded with its secret, files and parameters, and the secret's value is stored nowhere"
 
 
 def make_key_file(folder: Path) -> Path:
@@ -28,9 +28,13 @@ def make_key_file(folder: Path) -> Path:
 
 
 class JobLoad(BackgroundLoad):
-    """`value` is that of the secret. `marker` is a harmless text that all runs get and print beside it."""
+    """`value` is that of the secret. `marker` is a harmless text that all runs get and print beside it.
 
-    def __init__(self, client: Client, store: TaskStore, journal: Journal) -> None:
+    With a `folder`, each revision has other files, which are written there. That needs an archive.
+    """
+
+    def __init__(self, client: Client, store: TaskStore, journal: Journal, folder: Path | None) -> None:
+        self._folder = folder
         self._client, self._store, self._journal = client, store, journal
         self.value, self.marker = f"value-{secrets.token_hex(16)}", f"marker-{secrets.token_hex(16)}"
         super().__init__("the job", (self._run, RUN_EVERY), (self._edit, EDIT_EVERY))
@@ -84,6 +88,14 @@ class JobLoad(BackgroundLoad):
             f'{self._journal.task(0.05)}; echo "edit {number}: $PARAM_MARKER $PARAM_NUMBER $DB $(cat "$DB_FILE")"; '
             f'printf %s "$DB" | cmp - "$DB_FILE" && sha256sum "$DB_FILE" | grep -q {digest}'
         )
+        files = None
+        if self._folder:
+            self._folder.mkdir(exist_ok=True)
+            for name in ("first", "last"):
+                (self._folder / name).write_text(f"{number};")
+            files = {"root": str(self._folder), "include": ["first", "last"]}
+            # The next run would notice the removal, if it had no copy of its own.
+            command += f' && [ "$(cat first last)" = "{number};{number};" ] && rm last'
         task = {
             "content": command,
             "timeout": WAIT_TIMEOUT,
@@ -94,4 +106,4 @@ class JobLoad(BackgroundLoad):
         task |= {"retries": 3, "retryDelay": 0.1}
         params = {"marker": {}, "number": {"type": "integer", "default": number}}
         schedule = {"every": "2s", "overlap": "allow", "catchUp": "all", "params": {"marker": self.marker}}
-        answered(lambda: self._client.put_job(JOB, params=params, task=task, schedule=schedule))
+        answered(lambda: self._client.put_job(JOB, params=params, task=task, schedule=schedule, files=files))

@@ -95,7 +95,7 @@ class Run:
             joined.join(plan.joined)
             wanted = _selected_kinds([*kinds(cluster), *joined.kinds()], plan.only)
             storm, over = FaultLoop(joined, rng, plan.every), time.monotonic() + plan.seconds
-            jobs = JobLoad(admin, queue_client.store, journal) if admin else None
+            jobs = JobLoad(admin, queue_client.store, journal, folder / "code" if records else None) if admin else None
             files = _archive_load(setting, load, cleanup) if records else None
             team = _team_load(setting, load, jobs, cleanup) if jobs else None
             for one in filter(None, (jobs, load, files, team)):

@@ -3,6 +3,7 @@
 role       the lowest one that gets in. Neither the leader nor a writer to Redis is a caller of the API
 secrets    the task has lost its right to a secret: it is refused, or fails at the start gate
 revision   its job, which has a secret, was changed: the new revision runs, or the old one is refused
+files      which ones it gets after those of its job were changed. Work without a job keeps its own
 receivers  it has lost its right to a receiver that is a secret
 approval   its job has got an approval
 features   a scheduler lacks a feature of the task. `earlier`: its definition or first run was refused already
@@ -27,35 +28,35 @@ from tests.trust.ways_guards import Guards
 from tests.trust.ways_site import ADMIN, OPERATOR, Refused, Site
 
 TABLE = """
-way             of    role       secrets  revision  receivers  approval  features  limits   trust
-submit          task  operator   refused  no-job    refused    no-job    refused   refused  sender
-batch           task  operator   refused  no-job    refused    no-job    refused   refused  sender
-workflow        task  operator   refused  no-job    refused    no-job    refused   refused  sender
-workflow        job   operator   refused  new       not-sent   asks      earlier   refused  author
-run             job   runner     refused  new       not-sent   asks      earlier   refused  author
-run_steps       job   runner     refused  new       not-sent   asks      earlier   refused  author
-hook            job   signature  refused  new       not-sent   asks      earlier   refused  always
-schedule_time   task  no-caller  fails    no-job    not-sent   no-job    earlier   waits    author
-schedule_time   job   no-caller  fails    new       not-sent   asks      earlier   waits    author
-schedule_run    task  operator   refused  no-job    not-sent   no-job    earlier   waits    author
-schedule_run    job   operator   refused  new       not-sent   asks      earlier   waits    author
-backfill        task  operator   refused  no-job    not-sent   no-job    earlier   waits    author
-backfill        job   operator   refused  new       not-sent   asks      earlier   waits    author
-retry           task  operator   refused  no-job    not-sent   no-job    earlier   exempt   author
-retry           job   operator   refused  refused   not-sent   asks      earlier   exempt   author
-retry_ids       task  operator   fails    no-job    not-sent   no-job    earlier   exempt   author
-retry_ids       job   operator   fails    fails     not-sent   asks      earlier   exempt   author
-retry_filter    job   operator   refused  refused   not-sent   asks      earlier   exempt   author
-retry_archived  task  operator   refused  no-job    not-sent   no-job    earlier   exempt   author
-retry_archived  job   operator   refused  refused   not-sent   asks      earlier   exempt   author
-retry_workflow  task  operator   refused  no-job    not-sent   no-job    earlier   exempt   author
-retry_workflow  job   operator   refused  refused   not-sent   asks      earlier   exempt   author
-retry_steps     job   operator   refused  refused   not-sent   asks      earlier   exempt   author
-copy_workflow   task  operator   refused  no-job    not-sent   no-job    earlier   refused  author
-copy_workflow   job   operator   refused  new       not-sent   asks      earlier   refused  author
-copy_steps      job   operator   refused  new       not-sent   asks      earlier   refused  author
-push            task  no-caller  refused  no-job    refused    no-job    refused   waits    always
-replay          task  admin      refused  no-job    refused    no-job    refused   waits    always
+way             of    role       secrets  revision  files  receivers  approval  features  limits   trust
+submit          task  operator   refused  no-job    old    refused    no-job    refused   refused  sender
+batch           task  operator   refused  no-job    old    refused    no-job    refused   refused  sender
+workflow        task  operator   refused  no-job    old    refused    no-job    refused   refused  sender
+workflow        job   operator   refused  new       new    not-sent   asks      earlier   refused  author
+run             job   runner     refused  new       new    not-sent   asks      earlier   refused  author
+run_steps       job   runner     refused  new       new    not-sent   asks      earlier   refused  author
+hook            job   signature  refused  new       new    not-sent   asks      earlier   refused  always
+schedule_time   task  no-caller  fails    no-job    old    not-sent   no-job    earlier   waits    author
+schedule_time   job   no-caller  fails    new       new    not-sent   asks      earlier   waits    author
+schedule_run    task  operator   refused  no-job    old    not-sent   no-job    earlier   waits    author
+schedule_run    job   operator   refused  new       new    not-sent   asks      earlier   waits    author
+backfill        task  operator   refused  no-job    old    not-sent   no-job    earlier   waits    author
+backfill        job   operator   refused  new       new    not-sent   asks      earlier   waits    author
+retry           task  operator   refused  no-job    old    not-sent   no-job    earlier   exempt   author
+retry           job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
+retry_ids       task  operator   fails    no-job    old    not-sent   no-job    earlier   exempt   author
+retry_ids       job   operator   fails    fails     old    not-sent   asks      earlier   exempt   author
+retry_filter    job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
+retry_archived  task  operator   refused  no-job    old    not-sent   no-job    earlier   exempt   author
+retry_archived  job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
+retry_workflow  task  operator   refused  no-job    old    not-sent   no-job    earlier   exempt   author
+retry_workflow  job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
+retry_steps     job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
+copy_workflow   task  operator   refused  no-job    old    not-sent   no-job    earlier   refused  author
+copy_workflow   job   operator   refused  new       new    not-sent   asks      earlier   refused  author
+copy_steps      job   operator   refused  new       new    not-sent   asks      earlier   refused  author
+push            task  no-caller  refused  no-job    old    refused    no-job    refused   waits    always
+replay          task  admin      refused  no-job    old    refused    no-job    refused   waits    always
 """
 HEAD, *ROWS = (line.split() for line in TABLE.strip().splitlines())
 QUICK = {"submit-task", "workflow-job", "run-job", "schedule_run-job", "retry-job", "copy_steps-job", "push-task"}

@@ -46,6 +46,14 @@ class Guards:
         work.store_job(**json.loads(json.dumps(work.job or {"task": work.task}).replace("./old", "./new")))
         return self._outcome(self._enter(enter, "was changed or removed since"))
 
+    def files(self) -> str:
+        old, new = self.site.upload(ADMIN, b"old"), self.site.upload(ADMIN, b"new")
+        work, enter = self._prepare(files=old)
+        work.store_job(**json.loads(json.dumps(work.job or {"task": work.task}).replace(old, new)))
+        task = self.site.run(self._enter(enter))
+        assert task
+        return {old: "old", new: "new"}[task.spec.files]
+
     def receivers(self) -> str:
         notify, calls = {"url": "secret:url", "on": ["succeeded"]}, len(self.receiver.got)
         self._allow("url", self.receiver.url)

@@ -1,6 +1,8 @@
 """A server with tokens, secrets and an archive, in this process. The test plays the leader and the agent."""
 
+from base64 import b64encode
 from dataclasses import replace
+from hashlib import sha256
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
@@ -18,6 +20,7 @@ from common.messaging.dead_letters import RedisDeadLetters
 from common.messaging.redis.list import RedisListQueue
 from common.process.settings import Settings
 from common.startup.resources import Resources
+from dts_client.bundle_format import Entry, bundle_id, pack
 from dts_tools.lab.until import until
 from stage1_mvp.agent.intake import Intake, decode, encode
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
@@ -59,6 +62,14 @@ class Site(Team):
         if problem := answer if status >= 400 else (answer or {}).get("results", [{}])[0].get("problem"):
             raise Refused(f"{problem['status']} {problem['detail']}")
         return answer
+
+    def upload(self, who: str, code: bytes) -> str:
+        """Return the id of a bundle with this code."""
+        entries = [Entry("sitecustomize.py", len(code), sha256(code).hexdigest(), executable=False)]
+        packed = pack(entries, lambda _: code)
+        piece = {"packedSha256": sha256(packed).hexdigest(), "packedSize": len(packed), "offset": 0}
+        self.do(who, "POST", f"bundles/{bundle_id(entries)}/pieces", **piece, dataBase64=b64encode(packed).decode())
+        return bundle_id(entries)
 
     def lead(self) -> None:
         """Start the runs of schedules, and take pushed messages. Raises Refused for a dead letter."""

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from dts_tools.lab.until import until
 from tests.joined.servers import Site
 from tests.upgrade.conftest import SourceOf
 
@@ -34,7 +35,13 @@ def test_the_data_directory_and_an_agent_of_0_5_0_work_unchanged(source_of: Sour
             assert [client.log(f"{run}.ship") for run in (before, after)] == [f"{len(VALUE)}\n"] * 2
             assert [run.run_id for run in client.job_runs("release")] == [after, before]
 
+            (tmp_path / "note").write_text("delivered")
+            files = {"root": str(tmp_path), "include": ["note"]}
+            waiting = client.submit("cat note", files=files, labels={"dts.agent": "web1"}).task_id
+            until(lambda: "too old for files" in site.server.succeeds("get", waiting, "--explain"), within=60)
+
             assert agent.stop() == 0
             del agent.env["PYTHONPATH"]
             site.wait_for(agent.run())
             assert client.wait_for_run(client.run_job("release"), 60).status == "SUCCESS"
+            assert (client.wait(waiting, 60).attempt, client.log(waiting)) == (1, "delivered")
