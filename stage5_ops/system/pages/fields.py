@@ -191,7 +191,7 @@ _LISTED = (
     _switch("sandbox", "as-agent", "sandbox"),
     _switch("reuse", "own", "worker"),
     Field("dependencies", "environment", choices=("installed", "inline", "project")),
-    Field("files", "environment", hint="sha256:…"),
+    Field("files", "environment", hint="–"),
     Field("args", "environment", _json, _as_json, hint='["--all", "a b"]'),
     Field("kwargs", "environment", _json, _as_json, hint='{"currency": "EUR"}'),
     Field("env", "environment", _lines, _as_lines, hint="NAME=value", exact=True, kind="text"),
