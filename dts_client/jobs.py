@@ -128,7 +128,8 @@ class Jobs:
     def put_job(self, job_id: str, *, if_revision: int | None = None, **fields: Any) -> Document:
         """Create or replace a job, and return it. If nothing differs, it keeps its revision.
 
-        `put_job("report", params={"day": {"type": "date"}}, task={"content": './report "$PARAM_DAY"'})`
+        `put_job("report", params={"day": {"type": "date"}}, files=["report"],
+        task={"content": './report "$PARAM_DAY"'})`
 
         With `if_revision`, raises Refused unless the job has that revision; 0 means that it must not exist.
         """

@@ -1,5 +1,6 @@
 jobId: largest-files
 description: Find the files that fill a disk
+files: [disk_usage.py]
 params:
   folder: {type: choice, choices: [/var/backups/postgres, /var/log], description: Where to search}
   top: {type: integer, min: 1, max: 100, default: 10, description: How many files to list}
@@ -7,5 +8,4 @@ task:
   type: CALL
   content: disk_usage:largest_files
   labels: {role: db}
-  env: {PYTHONPATH: /opt/dts-jobs}
   timeout: 10m

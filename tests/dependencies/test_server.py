@@ -1,6 +1,10 @@
 """A real server and its agents, with and without uv."""
 
+import hashlib
 import json
+import re
+import shutil
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -98,4 +102,38 @@ def test_the_next_boot_removes_the_build_of_a_killed_agent(site: Site, packages:
     agent.part().kill()
     until(lambda: not any(map(alive, build.pids)), within=60)
     until(lambda: not unfinished.parent.exists(), within=60)
+    agent.stop()
+
+
+@pytest.mark.long
+def test_a_package_from_git_runs_on_a_new_machine_and_a_retry_keeps_its_code(
+    site: Site, packages: Path, work: Path, tmp_path: Path
+) -> None:
+    folder = shutil.copytree(EXAMPLE.with_name("link-check"), tmp_path / "link-check")
+    subprocess.run(["git", "init", "-q", tmp_path], check=True)
+    lock = (folder / "uv.lock").read_text()
+    assert set(re.findall(r"://([^/]+)", lock)) == {"pypi.org", "files.pythonhosted.org"}
+    # The agent's mirror has a wheel that was packed again, so its hash differs.
+    add_installed(packages, "urllib3", re.findall(r"urllib3-([\d.]+)-py3", lock)[0])
+    (wheel,) = packages.glob("urllib3-*")
+    agent = site.join("new", env=settings(packages, work))
+
+    def apply_and_run(path: str) -> tuple[str, int, str]:
+        applied = site.dts("apply", folder)
+        assert applied.returncode == 0, applied.stderr
+        task = json.loads(site.dts("run", "link-check", "-p", f"url={site.url}{path}", "--wait", "--json").stdout)
+        return task["taskId"], task["job"]["revision"], task.get("returned") or output_of(site, task["taskId"])
+
+    assert "hash mismatch" in apply_and_run("/healthz")[2].lower()
+    (folder / "uv.lock").write_text(re.sub(r"(?<=sha256:)\w+", hashlib.sha256(wheel.read_bytes()).hexdigest(), lock))
+    old, revision, printed = apply_and_run("/api/v1/missing")
+    assert "missing answers with 4" in printed
+    wheel.unlink()
+    module = folder / "src/link_check/nightly.py"
+    module.write_text(module.read_text().replace(">= 400", ">= 500"))
+    assert apply_and_run("/api/v1/missing")[1:] == (revision + 1, f"{site.url}/api/v1/missing is up")
+    assert site.dts("retry", old).returncode == 0
+    assert "missing answers with 4" in output_of(site, old)
+    assert len(list(work.glob(f"{FOLDER}/*/*.*/venv"))) == 1
+    assert site.dts("job", "remove", "link-check").returncode == 0
     agent.stop()

@@ -55,13 +55,17 @@ def add_wheel(folder: Path, name: str, version: str = "1.0") -> Path:
     return path
 
 
-def add_installed(folder: Path, name: str) -> None:
-    """Make a wheel from a pure Python package of this environment."""
+def add_installed(folder: Path, name: str, version: str = "") -> None:
+    """Make a wheel from a pure Python package of this environment, under another `version` if one is given."""
     installed = distribution(name)
-    with zipfile.ZipFile(folder / f"{name}-{installed.version}-py3-none-any.whl", "w") as wheel:
+    version = version or installed.version
+    with zipfile.ZipFile(folder / f"{name}-{version}-py3-none-any.whl", "w") as wheel:
         for file in installed.files or ():
             if file.suffix != ".pyc" and file.name not in ("INSTALLER", "REQUESTED"):
-                wheel.writestr(str(file), file.read_binary())
+                data = file.read_binary()
+                if file.name in ("METADATA", "RECORD"):
+                    data = data.replace(installed.version.encode(), version.encode())
+                wheel.writestr(str(file).replace(installed.version, version), data)
 
 
 @dataclass

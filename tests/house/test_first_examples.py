@@ -12,6 +12,7 @@ from tests.stage5.processes import open_shell
 PRINTED = {
     "tasks": r"hello from web1",
     "functions": r"^3$",
+    "files": r"^Hello from web1$",
     "reuse": r"^(\d+)$.*^\1$",
     "artifacts": r"disks\.txt",
     "search": r"^ +psql: connection refused$",

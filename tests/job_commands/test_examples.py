@@ -47,10 +47,10 @@ class Examples:
             "PGHOST: localhost, PGPORT: 5432": f"PGHOST: {postgres.host}, PGPORT: {postgres.port}",
             "/var/backups/postgres": str(self.dumps),
             "/srv/shop": str(self.app),
-            "/opt/dts-jobs": str(self.home / "examples"),
+            "https://shop.example.com": f"{site.url}/healthz",
             "https://downloads.example.com/shop": self.downloads.as_uri(),
         }
-        files = list(shutil.copytree(ROOT / "examples", self.home / "examples").glob("*.yaml"))
+        files = list(shutil.copytree(ROOT / "examples", self.home / "examples").rglob("*.yaml"))
         # If one were missed, a job would use this machine's own database or folders.
         assert all(any(old in file.read_text() for file in files) for old in self._changes)
         for file in files:
@@ -91,7 +91,7 @@ def examples(tmp_path_factory: pytest.TempPathFactory, postgres: Postgres) -> It
 def test_the_readme_runs_each_job(examples: Examples) -> None:
     with examples.site.client() as client:
         assert {job["jobId"] for job in client.jobs() if job["source"]} >= {line.split()[2] for line in RUNS}
-    assert len(RUNS) == len(list((ROOT / "examples").glob("*.yaml")))
+    assert len(RUNS) == len([*ROOT.glob("examples/*.yaml"), *ROOT.glob("examples/*/job.yaml")])
 
 
 def test_the_build_also_runs_without_a_push(examples: Examples) -> None:

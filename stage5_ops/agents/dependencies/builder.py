@@ -1,9 +1,10 @@
-"""Builder: chooses the Python for a script's header, and lets uv install its dependencies, for one user. Internal."""
+"""Builder: chooses the Python for a header or a project, and lets uv install its packages, for one user. Internal."""
 
 import hashlib
 import json
 import shutil
 import tempfile
+import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import astuple, replace
@@ -19,13 +20,17 @@ from common.domain.stage5.attempt_paths import AttemptPaths
 from common.executors.commands import inherited_environment
 from common.executors.context import ExecutorContext
 from stage5_ops.agents.dependencies.environments import Environments
-from stage5_ops.agents.dependencies.steps import BuildFailed, BuildSteps, HeldOutput
+from stage5_ops.agents.dependencies.project import Project
+from stage5_ops.agents.dependencies.project_install import build_files, client_wheel, install_calls
+from stage5_ops.agents.dependencies.steps import BuildFailed, BuildSteps, HeldOutput, UvCall
 
 _NETWORK = ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY", "SSL_CERT_FILE", "SSL_CERT_DIR", "SSL_CLIENT_CERT")
 _NOT_FOR_BUILDS = ("UV_PYTHON", "UV_SYSTEM_PYTHON", "UV_WORKING_DIR", "UV_WORKING_DIRECTORY", "UV_PROJECT")
 """They would replace the choice of Python, or of the working directory."""
 _NAME_FILES = ("SSL_CERT_FILE", "SSL_CERT_DIR", "UV_CONFIG_FILE", "UV_FIND_LINKS")
 """A sandbox shows the files in these variables of the agent to uv."""
+_ALWAYS = ("UV_CACHE_DIR", "UV_COMPILE_BYTECODE", "UV_LINK_MODE", "UV_PYTHON_DOWNLOADS", "UV_OFFLINE", "UV_NATIVE_TLS")
+"""They also apply to calls without the agent's settings."""
 _ASK_VERSION = "import sys; print('%d.%d.%d' % sys.version_info[:3])"
 _REQUIREMENTS = "requirements.txt"
 
@@ -47,23 +52,31 @@ class Builder:
             **inherited,
             **_settings_of_uv(context.environ),
             "UV_CACHE_DIR": str(self._environments.cache),
+            # Symbolic links would break when the cache is removed. uv copies files if it can't link them.
+            # In a sandbox it never can, and would print a warning.
+            "UV_LINK_MODE": "copy" if context.sandbox else "hardlink",
         }
         self.pythons = (str(environments.home), *_paths_in(context.environ, "UV_PYTHON_INSTALL_DIR"))
         """Where uv keeps the Pythons that it has downloaded for tasks in a sandbox."""
 
     @contextmanager
-    def environment(self, header: ScriptHeader, steps: BuildSteps, output: Output) -> Iterator[Path]:
-        """Yield the environment for this header, which is not removed meanwhile. Raises BuildFailed and OSError."""
-        python, version = self._choose_python(header, steps)
-        key = hashlib.blake2b(json.dumps([astuple(header), python, version]).encode(), digest_size=12).hexdigest()
+    def environment(self, wanted: ScriptHeader | Project, steps: BuildSteps, output: Output) -> Iterator[Path]:
+        """Yield the environment, which is not removed meanwhile. Raises BuildFailed, ValueError and OSError."""
+        python, version = self._choose_python(wanted.requires_python, steps)
+        content = (wanted.digest(), zlib.crc32(client_wheel())) if isinstance(wanted, Project) else astuple(wanted)
+        key = hashlib.blake2b(json.dumps([content, python, version]).encode(), digest_size=12).hexdigest()
         with self._environments.using(key, steps.pause):
-            # A file, because a URL may have a password, and all users can see the arguments of a process.
-            files = {_REQUIREMENTS: "".join(f"{one}\n" for one in header.dependencies)}
-            fill = partial(self._fill, header, python, steps, output)
-            found = self._environments.find(key)
-            yield found or self._environments.build(key, files, fill, _Waiting(steps, output).pause)
+            fill, pause = partial(self._fill, wanted, python, steps, output), _Waiting(steps, output).pause
+            if found := self._environments.find(key):
+                yield found
+            elif isinstance(wanted, Project):
+                yield self._environments.build(key, build_files(wanted), fill, pause, read_only=True)
+            else:
+                # A file, because a URL may have a password, and all users can see the arguments of a process.
+                files = {_REQUIREMENTS: "".join(f"{line}\n" for line in wanted.dependencies).encode()}
+                yield self._environments.build(key, files, fill, pause)
 
-    def _choose_python(self, header: ScriptHeader, steps: BuildSteps) -> tuple[str, str]:
+    def _choose_python(self, required: str, steps: BuildSteps) -> tuple[str, str]:
         """Return the agent's Python and its version if the script can use it, or else what uv has to search."""
         if not self._version:
             answer = HeldOutput()
@@ -73,12 +86,12 @@ class Builder:
             elif self._python_is_set:
                 advice = "Set DTS_PYTHON on the agent to a Python that the task's user can read and run"
                 raise BuildFailed(failure(Reason.SPAWN_ERROR, f"can't start {self._python}: {result.error}. {advice}"))
-        if self._version and self._version in SpecifierSet(header.requires_python):
+        if self._version and self._version in SpecifierSet(required):
             return self._python, self._version
-        return header.requires_python or "3", ""
+        return required or "3", ""
 
     def _fill(  # noqa: PLR0917
-        self, header: ScriptHeader, python: str, steps: BuildSteps, output: Output, venv: Path, tmp: Path
+        self, wanted: ScriptHeader | Project, python: str, steps: BuildSteps, output: Output, venv: Path, tmp: Path
     ) -> None:
         uv = [self._runnable_uv(steps), "--no-progress", "--color=never"]
         variables = {**self._variables, "TMPDIR": str(tmp)}
@@ -86,24 +99,24 @@ class Builder:
             readable=(uv[0], *self.pythons, *_paths_in(self._context.environ, *_NAME_FILES)),
             writable=tuple(map(str, (venv, tmp, self._environments.cache, self._environments.home))),
         )
-
-        def run(problem: str, advice: str, *arguments: str) -> None:
-            result = steps.run([*uv, *arguments], variables, output, paths)
-            if result.reason is not None:
-                error = f"{problem} ({result.error}); the output has its messages. {advice}"
-                raise BuildFailed(replace(failure(Reason.SPAWN_ERROR, error), proof=result.proof))
-
         problem = f"uv could not create an environment with Python {python}"
         advice = "If that Python is missing, install it on the agent, or set UV_PYTHON_DOWNLOADS=automatic there"
-        run(problem, advice, "venv", "--quiet", "--no-project", f"--python={python}", str(venv))
-        if header.dependencies:
+        calls = [UvCall(("venv", "--quiet", "--no-project", f"--python={python}", str(venv)), problem, advice)]
+        if isinstance(wanted, Project):
+            # Tasks can change the user's cache. They can't write compiled files to a read-only environment.
+            variables.update(UV_CACHE_DIR=f"{tmp}/cache", UV_COMPILE_BYTECODE="1", UV_PROJECT_ENVIRONMENT=str(venv))
+            calls += install_calls(wanted, venv, tmp)
+        elif wanted.dependencies:
             options = [f"--python={venv}/bin/python", f"--requirement={tmp / _REQUIREMENTS}"]
-            options += [f"--exclude-newer={header.exclude_newer}"] if header.exclude_newer else []
-            problem, advice = "uv could not install the script's dependencies", "See `dts docs dependencies`"
-            # Symbolic links would break when the cache is removed. uv copies files if it can't link them.
-            # In a sandbox it never can, and would print a warning.
-            mode = "copy" if self._context.sandbox else "hardlink"
-            run(problem, advice, "pip", "install", f"--link-mode={mode}", *options)
+            options += [f"--exclude-newer={wanted.exclude_newer}"] if wanted.exclude_newer else []
+            calls.append(UvCall(("pip", "install", *options), "uv could not install the script's dependencies"))
+        plain = {name: value for name, value in variables.items() if name in _ALWAYS or not name.startswith("UV_")}
+        plain.update(XDG_CONFIG_HOME=str(tmp), XDG_CONFIG_DIRS=str(tmp))
+        for call in calls:
+            result = steps.run([*uv, *call.arguments], variables if call.agent_settings else plain, output, paths)
+            if result.reason is not None:
+                error = f"{call.problem} ({result.error}); the output has its messages. {call.advice}"
+                raise BuildFailed(replace(failure(Reason.SPAWN_ERROR, error), proof=result.proof))
 
     def _runnable_uv(self, steps: BuildSteps) -> str:
         """Return uv, or a copy if the user can't reach it, as below /root. The copy goes with the boot's directory."""

@@ -1,7 +1,7 @@
 """Environments: the folder with the virtual environments and uv's cache of one user. Internal.
 
 <uid>/KEY           a link to KEY.RANDOM; it is made last, so no task gets an unfinished environment
-<uid>/KEY.RANDOM/   has `venv`, and `tmp` while uv runs
+<uid>/KEY.RANDOM/   has `venv`, and `tmp` while uv runs; if it is read-only, also `packages`, a link to site-packages
 <uid>/KEY.use       locked by all tasks that use or build it; its time is that of the last use
 <uid>/KEY.build     locked by the task that builds it
 <uid>/cache/        uv's cache; builds lock `cache.use`, whose time is that of the cache's creation
@@ -10,7 +10,7 @@
 Tasks in sandboxes have folders of their own, <uid>-sandbox and <uid>-untrusted.
 
 The agent owns all but `venv`, `tmp`, `cache` and `home`, which only the user can enter. So an agent that is root
-writes nowhere that a task can change.
+writes nowhere that a task can change. The finished `venv` of a project is read-only, and the agent owns it too.
 """
 
 import ctypes
@@ -27,7 +27,7 @@ from common.executors.user import TaskUser
 from stage5_ops.agents.dependencies.locks import locked
 
 USE, BUILD, CACHE = ".use", ".build", "cache"
-VENV, TMP = "venv", "tmp"
+VENV, TMP, _PACKAGES = "venv", "tmp", "packages"
 _PASS_THROUGH = 0o711
 
 
@@ -53,16 +53,25 @@ class Environments:
                     os.utime(handle)
 
     def find(self, key: str) -> Path | None:
-        """Return the finished environment; None if there is none, or if its Python was uninstalled."""
+        """Return the environment; None if it is missing, if its Python was uninstalled, or it was changed."""
         try:
             venv = self._folder / (self._folder / key).readlink() / VENV
             (venv / "bin" / "python").stat()
+            # Modes don't stop root from installing or removing a package. That sets the folder's time.
+            if (packages := venv.with_name(_PACKAGES)).is_symlink() and packages.stat().st_mtime:
+                return None
         except OSError:
             return None
         return venv
 
     def build(
-        self, key: str, files: dict[str, str], fill: Callable[[Path, Path], None], pause: Callable[[], None]
+        self,
+        key: str,
+        files: dict[str, bytes],
+        fill: Callable[[Path, Path], None],
+        pause: Callable[[], None],
+        *,
+        read_only: bool = False,
     ) -> Path:
         """Return the environment, which is built unless another task was first. Call it while `using` it.
 
@@ -82,6 +91,8 @@ class Environments:
                     self._make_private(self.home)
                     fill(place / VENV, place / TMP)
                 remove_directory(place / TMP)
+                if read_only:
+                    self._seal(place / VENV)
                 _flush(place)
                 (place / key).symlink_to(place.name)
                 (place / key).replace(self._folder / key)
@@ -89,6 +100,27 @@ class Environments:
                 remove_directory(place)
                 raise
             return place / VENV
+
+    def _seal(self, venv: Path) -> None:
+        self._make_read_only(venv)
+        venv.chmod(0o550 if self._user else 0o500)
+        for packages in sorted(venv.glob("lib/*/site-packages"))[:1]:
+            if packages.resolve().is_relative_to(venv.resolve()):
+                os.utime(packages, (0, 0))
+                venv.with_name(_PACKAGES).symlink_to(packages)
+
+    def _make_read_only(self, path: Path) -> None:
+        # A directory comes before its entries, so that no task can replace one by a link meanwhile.
+        seen = path.lstat()
+        if self._user:
+            if seen.st_uid != self._user.uid:
+                return
+            os.lchown(path, os.geteuid(), self._user.gid)
+        if not stat.S_ISLNK(seen.st_mode):
+            path.chmod(0o555 if seen.st_mode & stat.S_IXUSR else 0o444)
+        if stat.S_ISDIR(seen.st_mode):
+            for entry in path.iterdir():
+                self._make_read_only(entry)
 
     def _prepare(self) -> None:
         for directory in (self._root, self._folder):
@@ -99,10 +131,11 @@ class Environments:
         with suppress(BlockingIOError):
             fcntl.flock(self._guard, fcntl.LOCK_SH | fcntl.LOCK_NB)
 
-    def _make_private(self, directory: Path, files: dict[str, str] | None = None) -> None:
+    def _make_private(self, directory: Path, files: dict[str, bytes] | None = None) -> None:
         directory.mkdir(0o700, exist_ok=True)
-        for name, text in (files or {}).items():
-            (directory / name).write_text(text, "utf-8")
+        for name, data in (files or {}).items():
+            (directory / name).parent.mkdir(parents=True, exist_ok=True)
+            (directory / name).write_bytes(data)
         if not self._user or directory.lstat().st_uid == self._user.uid:
             return
         if files:

@@ -1,4 +1,4 @@
-"""DependenciesExecutor: runs a script in the environment that its header asks for. Internal."""
+"""DependenciesExecutor: runs a task in the environment that its header or its project asks for. Internal."""
 
 import threading
 from collections.abc import Callable
@@ -12,28 +12,29 @@ from common.domain.script_header import read_header
 from common.domain.task import Task
 from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
-from common.executors.python_script import VIRTUAL_ENV
+from common.executors.task_files import VIRTUAL_ENV, with_python_path
 from stage5_ops.agents.dependencies.builder import Builder
 from stage5_ops.agents.dependencies.environments import Environments
+from stage5_ops.agents.dependencies.project import Project
 from stage5_ops.agents.dependencies.steps import BuildFailed, BuildSteps, HeldOutput
 
 
 class DependenciesExecutor:
-    """Wraps the executor of scripts, which finds the environment in the `env` of a copy of the task. Thread-safe.
+    """Wraps an executor, which finds the environment in the `env` of a copy of the task. Thread-safe.
 
-    `context_of` returns the context of a task's user, or None if `scripts` will refuse that user.
+    `context_of` returns the context of a task's user, or None if `inner` will refuse that user.
     """
 
     def __init__(
         self,
-        scripts: Executor,
+        inner: Executor,
         context_of: Callable[[Task], ExecutorContext | None],
         uv: str,
         root: Path,
         *,
         python_is_set: bool,
     ) -> None:
-        self._scripts, self._context_of = scripts, context_of
+        self._inner, self._context_of = inner, context_of
         self._uv, self._root, self._python_is_set = uv, root, python_is_set
         self._builders: dict[tuple[int | None, str], Builder] = {}
         self._lock = threading.Lock()
@@ -44,17 +45,18 @@ class DependenciesExecutor:
         except OSError as error:
             return machine_failure(error)
         if context is None:
-            return self._scripts.run(task, cancelled, output)
-        try:
-            header = read_header(str(spec.content))
-        except ValueError as error:
-            return failure(Reason.SPAWN_ERROR, f"dependencies: {error}")
+            return self._inner.run(task, cancelled, output)
         builder, steps, held = self._builder(task, context), BuildSteps(task, context, cancelled), HeldOutput()
         with ExitStack() as in_use:
             try:
+                project = Project(Path(task.paths.files)) if spec.dependencies == "project" else None
                 # Later tasks of a workflow read this output, so it must not depend on who builds the environment.
-                venv = in_use.enter_context(builder.environment(header, steps, held if task.workflow else output))
+                messages = held if project or task.workflow else output
+                wanted = project or read_header(str(spec.content))
+                venv = in_use.enter_context(builder.environment(wanted, steps, messages))
                 time_left = steps.time_left()
+            except ValueError as error:
+                return failure(Reason.SPAWN_ERROR, f"dependencies: {error}")
             except (BuildFailed, OSError) as error:
                 if held.data:
                     output.write(held.data)
@@ -62,7 +64,7 @@ class DependenciesExecutor:
             env = {**spec.env, VIRTUAL_ENV: str(venv), "PATH": f"{venv}/bin:{spec.env.get('PATH', builder.path)}"}
             paths = task.paths.reading(str(venv), *builder.pythons)
             given = replace(task, spec=spec.model_copy(update={"env": env, "timeout": time_left}), paths=paths)
-            result = self._scripts.run(given, cancelled, output)
+            result = self._inner.run(_importing(given, project) if project else given, cancelled, output)
         if result.reason is Reason.TIMEOUT:
             rest, whole = (stopped_result(Reason.TIMEOUT, None, one).error for one in (time_left, spec.timeout))
             return replace(result, error=result.error.replace(rest, whole))
@@ -77,3 +79,9 @@ class DependenciesExecutor:
                 environments = Environments(self._root, context.user, suffix)
                 self._builders[key] = Builder(context, self._uv, environments, python_is_set=self._python_is_set)
             return self._builders[key]
+
+
+def _importing(task: Task, project: Project) -> Task:
+    """Return the task with the folders of the project's code. The executors of Python search them by themselves."""
+    task = replace(task, paths=replace(task.paths, imports=tuple(project.imports)))
+    return with_python_path(task) if task.spec.type == "SHELL" else task

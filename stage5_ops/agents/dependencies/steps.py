@@ -3,7 +3,7 @@
 import select
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, stopped_result
@@ -17,6 +17,17 @@ from common.executors.spawn import Command
 AGAIN = 0.05
 """Seconds between two tries to get a lock."""
 _OWN_END = (None, Reason.EXIT_CODE, Reason.SIGNAL, Reason.SPAWN_ERROR)
+
+
+@dataclass(frozen=True, slots=True)
+class UvCall:
+    """One run of uv, and the parts of the task's error if it fails."""
+
+    arguments: Sequence[str]
+    problem: str
+    advice: str = "See `dts docs dependencies`"
+    agent_settings: bool = True
+    """Whether the agent's indexes and its other settings of uv apply."""
 
 
 class BuildFailed(Exception):

@@ -15,7 +15,8 @@ from common.contracts import Cancellation, Executor, Output
 from common.domain.errors import BadSetting
 from common.domain.result import Result
 from common.domain.task import Task
-from common.domain.versions import DEPENDENCIES
+from common.domain.versions import DEPENDENCIES, PROJECT
+from common.executors.call import CallExecutor
 from common.process.service import Service
 from common.process.settings import Settings
 from stage1_mvp.agent.process import AgentProcess
@@ -29,22 +30,23 @@ SWEEP_EVERY = 3600.0
 
 
 def support_dependencies(process: AgentProcess, users: AgentUsers) -> Service:
-    """Let this boot run scripts with `dependencies`, if it has uv. Returns the service that removes environments.
+    """Let this boot run tasks with `dependencies`, if it has uv. Returns the service that removes environments.
 
     Call it after `support_secrets`, so that a task's secret files don't exist yet while uv runs. Raises BadSetting.
     """
     settings = process.resources.settings
     root = process.workplace.path.absolute().parent.parent / FOLDER
-    scripts = process.executors["PYTHON"]
     if (uv := find_uv(settings)) and users.has_built_in_scripts():
 
-        def load() -> Executor:
+        def load(inner: Executor) -> Executor:
             from stage5_ops.agents.dependencies.executor import DependenciesExecutor
 
-            return DependenciesExecutor(scripts, users.context_of, uv, root, python_is_set=bool(settings.python))
+            return DependenciesExecutor(inner, users.context_of, uv, root, python_is_set=bool(settings.python))
 
-        process.executors = {**process.executors, "PYTHON": _OnDemand(scripts, load)}
+        process.executors = {type_: _OnDemand(inner, load) for type_, inner in process.executors.items()}
         process.fields.append(DEPENDENCIES)
+        if isinstance(users.loaded["CALL"], CallExecutor):
+            process.fields.append(PROJECT)
     return EnvironmentJanitor(root, settings.uv_retention)
 
 
@@ -62,16 +64,16 @@ def find_uv(settings: Settings) -> str:
 class _OnDemand:
     """Creates the executor for tasks with `dependencies` when the first one comes. Thread-safe."""
 
-    def __init__(self, scripts: Executor, load: Callable[[], Executor]) -> None:
-        self._scripts, self._load = scripts, load
+    def __init__(self, inner: Executor, load: Callable[[Executor], Executor]) -> None:
+        self._inner, self._load = inner, load
         self._loaded: Executor | None = None
         self._lock = threading.Lock()
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         if not task.spec.dependencies:
-            return self._scripts.run(task, cancelled, output)
+            return self._inner.run(task, cancelled, output)
         with self._lock:
-            loaded = self._loaded = self._loaded or self._load()
+            loaded = self._loaded = self._loaded or self._load(self._inner)
         return loaded.run(task, cancelled, output)
 
 

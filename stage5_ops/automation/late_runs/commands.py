@@ -30,7 +30,7 @@ def late(ctx: click.Context, /, as_json: bool, redis_url: str | None, **asked: A
 
     \b
     Examples:
-      dts submit --late-after 30m --notify mailto:ops@example.com ./backup.sh
+      dts submit --late-after 30m --notify mailto:ops@example.com /usr/local/bin/backup
       dts late
       dts late --all --job 'report*'
 

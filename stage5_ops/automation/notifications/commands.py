@@ -28,7 +28,7 @@ def notify() -> None:
     Examples:
       dts notify test https://example.com/hook
       dts notify list
-      dts submit ./backup.sh --notify mailto:ops@example.com
+      dts submit /usr/local/bin/backup --notify mailto:ops@example.com
     """
 
 
