@@ -96,7 +96,7 @@ class _Search:
         if PurePath(name).anchor or ".." in parts:
             raise InvalidBundle(
                 f"{name!r} must be a relative path inside {self._root}, without `..`. "
-                "For another folder, write `files` as {root: FOLDER, include: [paths]}"
+                "For another folder, write `files` as {root: FOLDER, include: [paths]}, or use --include from there"
             )
         # A name that exists is not a pattern, even with brackets.
         start = self._root

@@ -10,9 +10,9 @@ from urllib.parse import urlencode
 
 from dts_client.bundle_files import Selected, select
 from dts_client.errors import Unanswered, Unready
+from dts_client.fields import Selection
 from dts_client.http import Document, Http, Refused
 from dts_client.resources import item_path, read_item
-from dts_client.selections import Selection
 
 PATH = "/api/v1/bundles"
 PIECE = 512 << 10

@@ -5,7 +5,7 @@ the values; these functions raise InvalidTask only for those that the conversion
 """
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import date, datetime, timedelta, tzinfo
 from typing import Any
 
@@ -14,6 +14,8 @@ from dts_client.errors import InvalidTask
 from dts_client.names import call_of
 from dts_client.times import interval_text, time_text
 
+Selection = Sequence[str | os.PathLike[str]] | Mapping[str, Any]
+"""Files, folders and patterns, or {"root": folder, "include": such a list}."""
 _DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
 _INTERVALS = frozenset({"every", "offset", "within"})
 _TIMES = frozenset({"startAt", "startBy", "from", "until", "paused"})

@@ -1,17 +1,13 @@
 """Replaces the paths in the `files` of a definition by bundle ids. Internal."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from copy import copy
-from os import PathLike
 from typing import TYPE_CHECKING, Any
 
 from dts_client.errors import InvalidTask
 
 if TYPE_CHECKING:
     from dts_client.http import Http
-
-Selection = Sequence[str | PathLike[str]] | Mapping[str, Any]
-"""Files, folders and patterns, or {"root": folder, "include": such a list}."""
 
 
 def uploader(http: "Http") -> Callable[[Any], str]:

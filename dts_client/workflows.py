@@ -7,10 +7,10 @@ from typing import Any
 
 from dts_client.clock import Clock
 from dts_client.errors import Unanswered
-from dts_client.fields import workflow_document
+from dts_client.fields import Selection, workflow_document
 from dts_client.http import Document, Http, repeat_with
 from dts_client.resources import item_path, read_all, read_item
-from dts_client.selections import Selection, uploader, with_bundle_ids
+from dts_client.selections import uploader, with_bundle_ids
 from dts_client.status import Status
 from dts_client.times import Duration, seconds
 

@@ -54,7 +54,7 @@ def test_files_folders_and_patterns_are_selected(tmp_path: Path, selection: obje
 @pytest.mark.parametrize(
     ("selection", "message"),
     [
-        *((wrong, "write a list of paths") for wrong in ("a.py", [], {"root": "."})),
+        *((wrong, "write a list of paths") for wrong in ("a.py", (), {"root": "."})),
         ({"include": ["a.py"], "exclude": []}, "unknown field 'exclude'"),
         *(([wrong], "is not a path") for wrong in (1.1, "", "a\0")),
         (["a.py", "*.sql"], r"'\*.sql' matches no file"),

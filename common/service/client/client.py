@@ -21,6 +21,7 @@ from dts_client.artifacts import Artifacts
 from dts_client.calendars import Calendars
 from dts_client.client import LOOK, PATIENCE, Tasks
 from dts_client.clock import Clock, SystemClock
+from dts_client.fields import Selection
 from dts_client.http import Document, Http
 from dts_client.jobs import Jobs
 from dts_client.late_runs import LateRuns
@@ -28,7 +29,7 @@ from dts_client.login import Login, with_saved_login
 from dts_client.notifications import Notifications
 from dts_client.problems import Problems
 from dts_client.secrets import Secrets
-from dts_client.selections import Selection, uploader, with_bundle_ids
+from dts_client.selections import uploader, with_bundle_ids
 from dts_client.sessions import Sessions
 from dts_client.status import Submitted
 from dts_client.task import document_of
