@@ -9,8 +9,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path, PurePath
 
-from dts_client import bundle_format
-from dts_client.bundle_format import Entry, InvalidBundle
+from dts_client.bundle_format import MAX_FILES, Entry, InvalidBundle, bundle_id, pack
 from dts_client.bundle_ignored import Ignored, work_tree
 
 _FORMS = "write a list of paths, like [report.py, sql/], or {root: ../src, include: [report.py]}"
@@ -34,7 +33,7 @@ class Selected:
     def pack(self) -> bytes:
         """Return the bundle. Raises InvalidBundle if it is too large, or if a file has changed."""
         with _reading():
-            return bundle_format.pack(self.entries, lambda entry: (self.root / entry.path).read_bytes())
+            return pack(self.entries, lambda entry: (self.root / entry.path).read_bytes())
 
 
 def select(selection: object, beside: Path | None = None) -> Selected:
@@ -51,7 +50,7 @@ def select(selection: object, beside: Path | None = None) -> Selected:
         for name in names:
             search.add(name)
         entries = search.entries()
-    return Selected(root, entries, bundle_format.bundle_id(entries), search.warnings())
+    return Selected(root, entries, bundle_id(entries), search.warnings())
 
 
 def _parse(selection: object) -> tuple[str, list[str]]:
@@ -110,8 +109,8 @@ class _Search:
         for path in self._matches(start, parts):
             matched = True
             self._files.add(path)
-            if len(self._files) > bundle_format.MAX_FILES:
-                raise InvalidBundle(f"{name!r}: a bundle has at most {bundle_format.MAX_FILES:,} files; name fewer")
+            if len(self._files) > MAX_FILES:
+                raise InvalidBundle(f"{name!r}: a bundle has at most {MAX_FILES:,} files; name fewer")
         if not matched:
             raise InvalidBundle(
                 f"{name!r} matches no file in {self._root}; correct or remove it. "
@@ -121,7 +120,7 @@ class _Search:
     def entries(self) -> list[Entry]:
         entries = sorted(map(self._without_hash, self._files))
         # Checks the limits before a large file is read.
-        bundle_format.bundle_id(entries)
+        bundle_id(entries)
         return [self._with_hash(entry) for entry in entries]
 
     def warnings(self) -> list[str]:

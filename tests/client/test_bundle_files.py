@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from dts_client import bundle_format
+from dts_client import bundle_files
 from dts_client.bundle_files import select
 from dts_client.bundle_format import InvalidBundle
 
@@ -94,7 +94,7 @@ def test_too_many_bytes_or_files_are_refused_before_reading(tmp_path: Path, monk
     os.truncate(tmp_path / "data/huge", 2**39)
     with pytest.raises(InvalidBundle, match="256 MiB; the largest is data/huge"):
         select(["data"], tmp_path)
-    monkeypatch.setattr(bundle_format, "MAX_FILES", 1)
+    monkeypatch.setattr(bundle_files, "MAX_FILES", 1)
     with pytest.raises(InvalidBundle, match="'data': a bundle has at most"):
         select(["data"], tmp_path)
     (tmp_path / "data/huge").unlink()
