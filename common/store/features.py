@@ -26,6 +26,11 @@ def only_checking() -> Iterator[None]:
         _marking.reset(before)
 
 
+def is_only_checking() -> bool:
+    """Return whether the caller is in a block of `only_checking`."""
+    return not _marking.get()
+
+
 class Features(ClockOperations):
     """A feature is refused until all processes have it. Its first use keeps out those that lack it. Thread-safe."""
 

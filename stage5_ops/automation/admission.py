@@ -14,6 +14,7 @@ from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.automation.jobs.inputs import decide_inputs
 from stage5_ops.automation.jobs.protection import Protection
+from stage5_ops.history.bundles.admission import check_bundles
 
 
 class Admission(stage5.Admission):
@@ -25,6 +26,8 @@ class Admission(stage5.Admission):
     def check(self, work: Work) -> None:
         if not caller.get().trusted and (why := self._why_only_admins(work)):
             raise NeedsAdmin(why)
+        if work.bundles:
+            check_bundles(self._store, work)
         # Nobody waits for the answer at a schedule's time. Its run fails at the start gate, and so sends notifications.
         if work.way not in (Way.TIME, Way.DRAFT):
             check_secrets(self._store, [(task, _job_of(task, work)) for task in work.tasks], work.refusal)

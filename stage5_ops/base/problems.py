@@ -31,6 +31,7 @@ class ProblemKind(StrEnum):
     RUN_LATE = "run-late"
     ARCHIVE_FAILING = "archive-failing"
     ARCHIVE_BEHIND = "archive-behind"
+    FILES_LOST = "files-lost"
     NOTIFICATIONS_FAILING = "notifications-failing"
     HOOK_FAILING = "hook-failing"
     CERTIFICATE_EXPIRES = "certificate-expires"

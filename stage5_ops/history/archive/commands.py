@@ -40,6 +40,7 @@ def off(ctx: click.Context, /, data: Path | None, yes: bool, as_json: bool, redi
 
     Stop the server, or all task-managers, first. Afterwards, ended tasks are deleted after DTS_RETENTION. Start the
     server with --no-archive, or task-managers without DTS_ARCHIVE_URL; otherwise they switch the archive on again.
+    Jobs with `files` need the archive.
 
     \b
     Examples:

@@ -1,9 +1,8 @@
 """Internal. The check of `files` in the one admission."""
 
-from collections.abc import Collection
-
 from common.domain.phrases import phrase
 from common.domain.work import Way, Work
+from common.store.features import is_only_checking
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.binding import bound_id
 from stage5_ops.history.archive.handle import archive_of
@@ -16,14 +15,15 @@ NO_ARCHIVE = phrase(
 )
 
 
-def check_bundles(store: TaskStore, bundle_ids: Collection[str], work: Work) -> None:
+def check_bundles(store: TaskStore, work: Work) -> None:
     """Raise the work's refusal unless its bundles are stored, and keep them from the clean-up. Uses only Redis."""
-    unknown = BundleIndex(store).renew(bundle_ids)
+    # A dry run has uploaded nothing.
+    unknown = [] if is_only_checking() else BundleIndex(store).renew(work.bundles)
     # Nobody waits for the answer at a schedule's time. Its run fails on the agent, and so sends notifications.
     if work.way is Way.TIME:
         return
     if not (archive_of(store) or bound_id(store.redis, store.keys)):
         raise work.refusal(NO_ARCHIVE)
-    if unknown:
+    if unknown and work.way.is_new:
         text = "files: the server has no bundle {}. Send the files with `dts apply` or `dts submit --include`"
         raise work.refusal(phrase("bundle.unknown", text, unknown[0]))

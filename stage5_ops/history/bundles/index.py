@@ -68,8 +68,8 @@ class BundleIndex:
         """Move a bundle to the trash, unless it was renewed after that time."""
         self._scripts.call("discard", "", self._keys, [bundle_id, unused_since])
 
-    def trash(self, since: float = float("inf")) -> set[str]:
-        """Return the names of the objects that have been in the trash since that time; by default, all."""
+    def trash(self, since: int) -> set[str]:
+        """Return the names of the objects that have been in the trash since that time."""
         with redis_errors():
             return set(map(str, self._redis.zrangebyscore(self._trash, "-inf", since)))
 
@@ -81,6 +81,11 @@ class BundleIndex:
         """Return the names of the objects that were missed."""
         with redis_errors():
             return set(map(str, self._redis.smembers(self._lost)))
+
+    def lost_bundles(self) -> set[str]:
+        """Return the ids of the bundles whose present object was missed."""
+        missed = filter(None, map(BundleObject.named, self.lost()))
+        return {stored.bundle_id for stored in missed if self.get(stored.bundle_id) == stored}
 
     def note_lost(self, name: str, *, lost: bool = True) -> None:
         with redis_errors():

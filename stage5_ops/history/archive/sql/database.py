@@ -1,7 +1,7 @@
 """Internal. The archive's database: ended tasks, workflows and the audit log. It knows nothing of Redis."""
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
 import sqlalchemy as sa
@@ -21,6 +21,7 @@ from stage5_ops.history.archive.sql.records import (
     ListPage,
     TaskKey,
 )
+from stage5_ops.history.archive.sql.schema import task_tags
 
 
 class ArchiveDatabase:
@@ -109,6 +110,14 @@ class ArchiveDatabase:
             rows = list(lookups.task_rows(connection, keys).values())
             found = lookups.load_tasks(connection, rows, with_outputs=with_outputs)
         return {task.key: task for task in found}
+
+    def bundles_in_use(self, bundle_ids: Iterable[str]) -> set[str]:
+        """Return those of these bundles that a task names."""
+        first, found = sa.select(task_tags.c.tag).limit(1), set[str]()
+        for batch in batches(bundle_ids, 200):
+            with self.reading() as connection:
+                found.update(name for name in batch if connection.scalar(first.where(task_tags.c.tag == name)))
+        return found
 
     def revisions(self, keys: Sequence[TaskKey]) -> dict[TaskKey, int]:
         """Return the revisions of those of the tasks that exist."""

@@ -84,10 +84,12 @@ def tag_text(name: str, value: str) -> str:
 
 def tags_of(task: ArchivedTask) -> set[str]:
     """Return a task's rows in `task_tags`. As in Redis, tags that can't be read match no filter."""
+    bundle = {task.fields.get("files", "")[:MAX_INDEXED]} - {""}
     try:
-        return {tag_text(name, value) for name, value in dict(json.loads(task.fields.get("tags") or "{}")).items()}
+        tags = dict(json.loads(task.fields.get("tags") or "{}"))
+        return bundle | {tag_text(name, value) for name, value in tags.items()}
     except (ValueError, TypeError, RecursionError):
-        return set()
+        return bundle
 
 
 def task_run(task: ArchivedTask, workflow_job: str | None) -> Row | None:

@@ -1,13 +1,14 @@
 -- add: makes an object the one of its bundle. An earlier object goes to the trash.
 -- KEYS    8 stored  9 used  10 trash  11 lost
 -- ARGV    3 the bundle's id  4 the object's name
---         5 1 if the object was only found in the archive: then it replaces only a lost one, and stays in the trash
+--         5 1 if the object was only found in the archive: it replaces only a lost one, and undoes no deletion
 -- Returns nothing
 local old = redis.call('HGET', KEYS[8], ARGV[3])
 if old == ARGV[4] then
   return
 end
-if ARGV[5] == '1' and (redis.call('ZSCORE', KEYS[10], ARGV[4]) or old and redis.call('SISMEMBER', KEYS[11], old) == 0) then
+local repairs = old and redis.call('SISMEMBER', KEYS[11], old) == 1
+if ARGV[5] == '1' and not repairs and (old or redis.call('ZSCORE', KEYS[10], ARGV[4])) then
   redis.call('ZADD', KEYS[10], 'NX', now_text, ARGV[4])
   return
 end

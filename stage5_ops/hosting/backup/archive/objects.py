@@ -4,11 +4,12 @@ import tarfile
 import tempfile
 from collections.abc import Iterator
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import IO, Any
 
 from stage5_ops.history.archive.objects import MissingObject, ObjectInfo, ObjectStore
-from stage5_ops.history.archive.objects.names import TASKS, is_name
+from stage5_ops.history.archive.objects.names import LASTING, is_name
 from stage5_ops.hosting.backup.errors import BadBackup
 from stage5_ops.hosting.backup.file import BLOCK
 
@@ -19,7 +20,7 @@ BATCH, BATCH_BYTES = 64, 16 * BLOCK
 def write_objects(objects: ObjectStore, out: IO[bytes], folder: Path) -> Iterator[ObjectInfo]:
     """Copy all objects, and yield each. Those that are deleted meanwhile are left out. Large ones pass `folder`."""
     with tarfile.open(fileobj=out, mode="w|", bufsize=65_536) as tar:
-        for found in objects.list(TASKS):
+        for found in chain.from_iterable(map(objects.list, LASTING)):
             # The header needs the size, and an object can be replaced after it was listed.
             with tempfile.SpooledTemporaryFile(BATCH_BYTES, dir=str(folder)) as copy:
                 try:

@@ -10,7 +10,7 @@ from typing import IO
 
 from common.domain.batches import batches
 from stage5_ops.history.archive.objects import DamagedObject, MissingObject, StoredOutput, read_output
-from stage5_ops.history.archive.objects.names import TASKS
+from stage5_ops.history.archive.objects.names import LASTING
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.sql import dump
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask, ArchivedWorkflow, AuditRecord
@@ -41,7 +41,7 @@ class ArchiveRestore:
             if not empty:
                 name = self._tables.connections.name
                 raise TargetInUse(f"the archive's database {name} has data already. {ADVICE} DTS_ARCHIVE_URL")
-        if next(self._archive.objects.list(TASKS), None):
+        if any(next(self._archive.objects.list(prefix), None) for prefix in LASTING):
             place = self._archive.objects.place
             raise TargetInUse(f"{place} has files of an archive already. {ADVICE} DTS_ARCHIVE_FILES")
 
@@ -57,7 +57,8 @@ class ArchiveRestore:
             self._progress("deleting what an earlier restore has left …")
             with self._tables.writing(600) as connection:
                 more = dump.delete_some(connection)
-        self._archive.objects.delete_prefix(TASKS)
+        for prefix in LASTING:
+            self._archive.objects.delete_prefix(prefix)
 
     def write(self, backup: BackupFile, contents: ArchiveContents) -> None:
         """Write the objects, and then the rows. The search index is rebuilt."""

@@ -17,6 +17,7 @@ from stage5_ops.history.archive.sql import audit, counts, dump
 from stage5_ops.history.archive.sql.migrations import VERSIONS
 from stage5_ops.history.archive.sql.records import ArchivedTask, AuditRecord, TaskKey
 from stage5_ops.history.artifacts.manager.store import stored_objects
+from stage5_ops.history.bundles.index import BundleObject
 from stage5_ops.hosting.backup.archive.objects import write_objects
 from stage5_ops.hosting.backup.archive.rows import Row, line_of
 from stage5_ops.hosting.backup.errors import BackupError
@@ -38,6 +39,8 @@ class ArchiveBackup:
         self._pause, self._reading = ExitStack(), ExitStack()
         self._named: dict[str, TaskKey] = {}
         """The objects that rows name, and that are not copied yet."""
+        self._bundles: dict[str, TaskKey] = {}
+        """The same for bundles, by their ids, each with one of its tasks."""
         found, version = archive.tables.identify()
         if found != archive_id:
             raise BackupError(
@@ -76,6 +79,8 @@ class ArchiveBackup:
             for copied in write_objects(self._archive.objects, out, folder):
                 files, size = files + 1, size + copied.size
                 self._named.pop(copied.name, None)
+                if bundle := BundleObject.named(copied.name):
+                    self._bundles.pop(bundle.bundle_id, None)
                 progress(f"writing the archive's files: {files:,}, {size / 1e6:,.0f} MB …")
         own = str(self._own or "")
         return ArchiveContents(self._tasks, entries, files, size, self._missing(), self._last_audit, own)
@@ -91,6 +96,8 @@ class ArchiveBackup:
                 if isinstance(row, ArchivedTask):
                     self._named |= {one.key: row.key for one in row.outputs if one.key}
                     self._named |= dict.fromkeys(stored_objects(row.task_id, row.fields), row.key)
+                    if bundle_id := row.fields.get("files"):
+                        self._bundles[bundle_id] = row.key
                     if tasks % dump.BATCH == 0:
                         progress(f"writing archived tasks: {tasks:,} of {self._tasks:,} …")
                     tasks += 1
@@ -102,5 +109,5 @@ class ArchiveBackup:
             with suppress(MissingObject):
                 self._archive.objects.size(next(iter(self._named)))
                 raise UnlistedObject.at(self._archive.objects.place)
-        lacking = set(self._named.values())
+        lacking = {*self._named.values(), *self._bundles.values()}
         return sorted(key.task_id for key in self._archive.tables.revisions(list(lacking)))

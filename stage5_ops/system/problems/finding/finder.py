@@ -11,7 +11,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
-from stage5_ops.system.problems.finding import clock, cluster, expiry, hooks, late, space
+from stage5_ops.system.problems.finding import bundles, clock, cluster, expiry, hooks, late, space
 from stage5_ops.system.problems.finding.agents import AgentCheck
 from stage5_ops.system.problems.finding.notifications import NotificationCheck
 from stage5_ops.system.problems.finding.schedules import ScheduleCheck
@@ -48,6 +48,7 @@ class ProblemFinder:
             Check("disks", lambda survey: space.disks(survey, agents.fleet), [Kind.DISK_FULL]),
             Check("memory", space.memory, [Kind.MEMORY_FULL]),
             Check("archive", cluster.archive, [Kind.ARCHIVE_FAILING, Kind.ARCHIVE_BEHIND]),
+            Check("bundles", bundles.lost_files, [Kind.FILES_LOST]),
             Check("notifications", NotificationCheck(store).find, [Kind.NOTIFICATIONS_FAILING]),
             Check("hooks", hooks.invalid_deliveries, [Kind.HOOK_FAILING]),
             Check("certificates", expiry.certificates, [Kind.CERTIFICATE_EXPIRES]),

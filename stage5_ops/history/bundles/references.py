@@ -1,0 +1,51 @@
+"""Internal. Finds the definitions and runs that name bundles. All functions raise Unavailable.
+
+Definitions are searched as text, so a damaged one, or one of a newer version, also keeps its bundles.
+"""
+
+import re
+from collections.abc import Callable, Iterator
+from itertools import islice
+
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.store.writing import BATCH
+from common.transports.redis.client import redis_errors
+from dts_client.bundle_format import ID
+from stage5_ops.base.job_keys import JobKeys, field_of_jobs
+
+_ids_in = re.compile(ID).findall
+
+
+def named_in_store(store: TaskStore) -> Iterator[list[str]]:
+    """Yield the bundles that revisions, schedules and tasks in Redis name, a little at a time.
+
+    Definitions come first, because a run can outlive the definition that has just started it.
+    """
+    keys, jobs = store.keys, JobKeys(store.keys)
+    with redis_errors():
+        for job_id in store.redis.sscan_iter(jobs.all, count=BATCH):
+            yield _ids_in(str(store.redis.hget(jobs.job(job_id), "spec")))
+            yield [found for _, text in store.redis.hscan_iter(jobs.revisions(job_id)) for found in _ids_in(text)]
+        for source in ((keys.schedules, keys.schedule, "spec"), (keys.all, keys.task, "files")):
+            yield from (_ids_in(" ".join(batch.values())) for batch in _field_of_each(store, *source))
+
+
+def definitions_with(store: TaskStore, bundle_ids: set[str]) -> tuple[list[str], list[str]]:
+    """Return the jobs whose current revision names one of the bundles, and the schedules that do."""
+
+    def naming(specs: dict[str, str]) -> list[str]:
+        return sorted(name for name, spec in specs.items() if bundle_ids.intersection(_ids_in(spec)))
+
+    with redis_errors():
+        batches = _field_of_each(store, store.keys.schedules, store.keys.schedule, "spec")
+        schedules = {name: spec for batch in batches for name, spec in batch.items()}
+    return naming(field_of_jobs(store, "spec")), naming(schedules)
+
+
+def _field_of_each(store: TaskStore, index: str, key: Callable[[str], str], field: str) -> Iterator[dict[str, str]]:
+    """Yield batches of an index's members, with a field of each. Unlike a range, a scan skips no member that stays."""
+    members = store.redis.zscan_iter(index, count=BATCH)
+    scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+    while names := [name for name, _ in islice(members, BATCH)]:
+        yield dict(zip(names, scripts.call("read_field", "", list(map(key, names)), [field]), strict=True))
