@@ -1,1 +1,1 @@
-"""What has happened: runs, the archive, artifacts and the search in logs."""
+"""What has happened: runs, the archive, artifacts, bundles and the search in logs."""

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import FEATURES
+from common.domain.versions import FILES, JOBS
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.history.archive.binding import bind
@@ -27,9 +27,9 @@ def system(make_system: MakeSystem, local_archive: Archive) -> System:
 
 
 def bound(system: System) -> System:
-    assert system.archive
-    bind(system.redis, system.store.keys, system.archive)
-    system.store.announce("manager m1", FEATURES, [], 600)
+    system.redis.sadd(system.store.keys.used_features, FILES, JOBS)
+    if system.archive:
+        bind(system.redis, system.store.keys, system.archive)
     return system
 
 

@@ -37,7 +37,9 @@ def test_each_revision_keeps_its_bundle_until_the_job_is_deleted(system: System)
 def test_a_schedule_and_a_waiting_task_keep_theirs(system: System) -> None:
     workflow = {"tasks": {"a": {"content": "true", "files": OLD.upload(system.service)}}}
     system.service.put_schedule("s", Schedule.parse(json.dumps({"cron": "0 3 * * *", "workflow": workflow})), "test")
-    system.service.submit([Submission.of(content="true", files=NEW.upload(system.service), delay=9e5)], "test")
+    system.store.submit(
+        [Submission.of(content="true", files=NEW.upload(system.service), delay=9e5)], "test", system.ids
+    )
     system.redis.zadd("tasks:all", {"spoilt": 1})
     system.redis.set("task:spoilt", "not a hash")
     unused = packed({"run.sh": b""}).upload(system.service)
@@ -66,7 +68,7 @@ def test_a_run_keeps_its_bundle_on_its_way_to_the_archive_and_there(make_system:
 def test_an_apply_during_the_search_keeps_its_bundle(system: System, step: str) -> None:
     OLD.upload(system.service)
     # The search pauses at this task, after it has read all jobs.
-    system.service.submit([Submission.of(content="true")], "test")
+    system.store.submit([Submission.of(content="true")], "test", system.ids)
     pass_a_day(system)
     clean(system, meanwhile=cache(lambda: OLD.upload(system.service) if step == "upload" else put_job(system, OLD.id)))
     assert script(system, OLD.id) == b"echo old"

@@ -12,7 +12,6 @@ import pytest
 
 from common.domain.errors import InvalidJob, InvalidTask, Rejected, Unavailable
 from common.domain.task import Submission
-from common.domain.versions import FEATURES
 from common.process.settings import Settings
 from common.service.admission import admit
 from common.store.features import only_checking
@@ -105,8 +104,7 @@ def test_a_runner_can_not_read_the_files_of_its_own_job(system: System) -> None:
 
 
 def test_without_an_archive_files_are_refused_also_in_a_dry_run(make_system: MakeSystem) -> None:
-    system = make_system(None)
-    system.store.announce("manager m1", FEATURES, [], 600)
+    system = bound(make_system(None))
     with pytest.raises(InvalidBundle, match="no archive"):
         OLD.upload(system.service)
     with pytest.raises(InvalidJob, match="no archive"):
