@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.versions import FILES, JOBS
+from common.domain.versions import STAGE_5_FEATURES
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.history.archive.binding import bind
@@ -27,7 +27,7 @@ def system(make_system: MakeSystem, local_archive: Archive) -> System:
 
 
 def bound(system: System) -> System:
-    system.redis.sadd(system.store.keys.used_features, FILES, JOBS)
+    system.redis.sadd(system.store.keys.used_features, *STAGE_5_FEATURES)
     if system.archive:
         bind(system.redis, system.store.keys, system.archive)
     return system
