@@ -59,7 +59,12 @@ def test_a_run_keeps_its_bundle_on_its_way_to_the_archive_and_there(make_system:
     clean(system, days=2)
     assert script(system, OLD.id) == b"echo old"
     assert system.task("a").spec.tags == {}
-    until(lambda: settle(system, replace(GONE, archive=0.001)) or not system.store.get("a"))  # type: ignore[func-returns-value]
+
+    def expired() -> bool:
+        settle(system, replace(GONE, archive=0.001))
+        return not system.store.get("a")
+
+    until(expired)
     clean(system, days=2)
     assert objects(system) == []
 
@@ -86,7 +91,7 @@ def test_a_bundle_that_is_uploaded_again_survives_the_deletion_of_its_old_object
 @pytest.mark.parametrize("command", ["HSET restore:hold since then", "SET archive:id another"])
 def test_nothing_is_deleted_on_hold_or_with_another_database(system: System, command: str) -> None:
     OLD.upload(system.service)
-    system.redis.execute_command(*command.split())
+    system.redis.execute_command(*command.split())  # type: ignore[no-untyped-call]
     clean(system, days=2)
     assert script(system, OLD.id) == b"echo old"
 

@@ -16,6 +16,7 @@ from common.process.settings import Settings
 from common.service.admission import admit
 from common.store.features import only_checking
 from dts_client.bundle_format import InvalidBundle
+from dts_tools.lab.until import until
 from stage4_api.api.problems import Problem
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.base.agent_api.artifact_protocol import PIECE
@@ -62,6 +63,7 @@ def test_pieces_may_be_repeated_and_only_whole_bundles_can_be_used(make_system: 
         client.bundles.read(LARGE.id, "../data")
 
 
+@pytest.mark.long
 def test_invalid_uploads_are_refused_and_leave_nothing(system: System) -> None:
     system.serve()
     # It would unpack to 8 GiB.
@@ -170,7 +172,7 @@ def test_an_upload_continues_after_a_full_disk(make_system: MakeSystem, local_ar
 
 
 @pytest.mark.long
-def test_an_upload_continues_after_the_server_was_killed(own_site: Site, tmp_path: Path) -> None:
+def test_an_upload_outlasts_a_killed_server_and_its_loss_is_reported(own_site: Site, tmp_path: Path) -> None:
     (tmp_path / "data").write_bytes(DATA)
     files, offsets = {"root": str(tmp_path), "include": ["data"]}, list[int]()
 
@@ -184,3 +186,9 @@ def test_an_upload_continues_after_the_server_was_killed(own_site: Site, tmp_pat
     assert offsets[:-1] == [0, PIECE, 2 * PIECE]
     piece = {"packedSha256": OLD.sha256, "packedSize": 1, "dataBase64": "MQ=="}
     assert own_site.request("POST", f"/api/v1/bundles/{OLD.id}/pieces", piece).status == 422
+    with own_site.client() as client:
+        client.put_job("report", task={"content": "true"}, files=files)
+        (stored,) = own_site.server.data.glob("archive/**/bundles/*")
+        stored.unlink()
+        assert client.bundles.get(f"sha256:{stored.name[:64]}") is None
+    until(lambda: b"files-lost" in own_site.request("GET", "/api/v1/problems").data, within=60)
