@@ -96,6 +96,7 @@ def test_nothing_is_deleted_on_hold_or_with_another_database(system: System, com
     assert script(system, OLD.id) == b"echo old"
 
 
+@pytest.mark.long
 def test_an_archived_run_can_be_retried_after_redis_was_lost(system: System) -> None:
     failed_run(system, OLD.upload(system.service))
     settle(system, GONE)

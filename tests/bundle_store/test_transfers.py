@@ -49,6 +49,7 @@ def problems(system: System) -> list[str]:
     return [job for problem in lost_files(survey) for job in problem.jobs]
 
 
+@pytest.mark.long
 def test_pieces_may_be_repeated_and_only_whole_bundles_can_be_used(make_system: MakeSystem, archive: Archive) -> None:
     system = bound(make_system(archive))
     client = system.serve()
