@@ -22,6 +22,7 @@ from dts_client.errors import Rejected, Unavailable
 from dts_client.http import Document, Refused
 
 _DATA = re.compile(r"\.data\.\w+$")
+_EXPOSED = "`files` covers this definition, so viewers can read any URL or header of its `notify`; keep them in secrets"
 
 
 @dataclass
@@ -71,7 +72,7 @@ def prepare(body: Document, send: Callable[[Document], object]) -> Prepared:
         try:
             if not has_selection(texts.get(name, ""), selection):
                 raise Rejected("the paths can't be read in this form; write a plain list, like [run.sh, sql/]")
-            folder = Path.cwd() if name == STANDARD_INPUT else Path(name).resolve().parent
+            folder = Path(name).resolve().parent if Path(name).is_file() else Path.cwd()
             selected = select_once(json.dumps(selection), folder)
         except Rejected as error:
             errors.append({"file": name, "line": line, "message": f"files: {str(error).removeprefix('files: ')}"})
@@ -83,6 +84,8 @@ def prepare(body: Document, send: Callable[[Document], object]) -> Prepared:
             prepared.warnings += [f"{name}:{line}: {warning}" for warning in selected.warnings]
     if errors:
         raise invalid_files(errors)
+    notifying = (name for name in sorted(meant) if "://" in texts[name] and has_key(texts[name], "notify"))
+    prepared.warnings += [f"{name}: {_EXPOSED}" for name in notifying if _is_below(name, covered)]
     bundled = {name for name in texts if name not in ids and _is_below(name, covered)}
     # Servers before 0.6.0 refuse these fields, even if they are empty.
     added: Document = {name: {"bundled": True} for name in bundled} | {name: {"bundles": ids[name]} for name in ids}

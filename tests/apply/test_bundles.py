@@ -96,6 +96,21 @@ def test_a_stray_file_outside_the_files_of_all_jobs_is_still_an_error(tmp_path: 
     assert "move it out of the folder" in error["message"]
 
 
+@pytest.mark.parametrize("files", [".", "run"])
+def test_a_bundle_that_shows_the_url_of_a_receiver_gets_a_warning(files: str, tmp_path: Path) -> None:
+    write(tmp_path, {"a.yaml": f"{JOB}notify: [{{url: 'https://example.com/key'}}]\nfiles: [{files}]", "run": ""})
+    assert ("viewers can read" in str(offline(tmp_path)["warnings"])) == (files == ".")
+
+
+@pytest.mark.long
+def test_the_id_of_an_unknown_bundle_is_a_warning_in_a_dry_run_and_then_refused(site: Site, tmp_path: Path) -> None:
+    write(tmp_path, {"a.yaml": f"jobId: unsent\ntask: {{content: x}}\nfiles: sha256:{'1' * 64}"})
+    with site.client() as client:
+        assert "can't list the bundle" in client.apply(tmp_path, dry_run=True)["warnings"][0]
+        with pytest.raises(Refused, match=r"a\.yaml:3: .* no bundle"):
+            client.apply(tmp_path)
+
+
 @pytest.mark.long
 def test_a_changed_file_makes_one_revision_and_a_dry_run_stores_nothing(site: Site, tmp_path: Path) -> None:
     text = "jobId: brings\nfiles: [.]\ntask: {content: sh run}\n"

@@ -65,6 +65,7 @@ WITH_A_SERVER = {
     "reject one --yes": 4,
     "job list": 0,
     "job show greet": 0,
+    "job files greet": 3,
     "job history greet": 0,
     "hook deliveries greet": 0,
     "hook send greet < value": 4,
