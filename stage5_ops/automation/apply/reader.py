@@ -153,7 +153,7 @@ def _definition(
     (object_id,), model, problem = ids, None, ""
     fields, unsent = with_sent_bundles(values, file)
     try:
-        model = kind.parse(object_id, without_keys(_with_lines(fields, values), _ids(kind) | ignored | {"$schema"}))
+        model = kind.parse(object_id, without_keys(fields, _ids(kind) | ignored | {"$schema"}))
     except Rejected as error:
         problem = str(error)
     definition = Definition(kind, object_id, model, file, values, line, unsent)
