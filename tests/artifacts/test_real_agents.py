@@ -1,6 +1,8 @@
 """Files from the task to the download, with real servers and agents."""
 
 import json
+import os
+from contextlib import chdir
 from pathlib import Path
 
 import pytest
@@ -83,3 +85,8 @@ def test_direct_agents_upload_through_a_manager_that_is_killed_meanwhile(tmp_pat
             assert (second.status, killed.exists()) == ("SUCCESS", True), second
             # Output has a way of its own on the bus, and can arrive after the end.
             until(lambda: "" != client.log(second.task_id) == client.log("a"), within=60)
+            # Bundles use the same connection. This one has several pieces.
+            (tmp_path / "数据").write_bytes(os.urandom(1_200_000))
+            with chdir(tmp_path):
+                third = client.run("test $(wc -c < 数据) = 1200000", files=["数据"])
+            assert third.status == "SUCCESS", third
