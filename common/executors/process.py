@@ -52,7 +52,8 @@ def run_process(
         return limit_failure(error)
     except OSError as error:
         return spawn_failure(command, error)
-    launched = None if start else enclosure.launch(command, cancelled_fd)
+    # The launcher passes on no descriptors.
+    launched = None if start or command.descriptors else enclosure.launch(command, cancelled_fd)
     if launched and launched.ended:
         return _already_ended(launched, enclosure, output)
     try:

@@ -14,7 +14,7 @@ SECTIONS = {
         "slots labels weight env users task untrusted sandbox python preload reuse executors uv work grace cgroups"
     ),
     "Scheduling and storage": "strategy strategies pending max retention audit",
-    "Archive": "archive artifacts",
+    "Archive": "archive artifacts files",
     "Connection to ZooKeeper": "zookeeper",
     "Connection to Kafka": "kafka",
     "RPC": "rpc secret",
