@@ -34,6 +34,8 @@ Attempts = Sequence[tuple[str, int]]
 """A list of (task id, attempt)."""
 T = TypeVar("T")
 
+MARKER = "~"
+"""Before an agent's id in a StatusUpdate: the leader has put this empty update behind those of the agent."""
 LARGEST = 900_000
 """The largest encoded message in bytes. Kafka's default limit is 1 MB, including its own overhead."""
 MAX_BATCH_BYTES = 262_144

@@ -7,8 +7,9 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from common.clock import SystemClock
-from common.contracts import Bus, Registry
+from common.contracts import Bus, Queue, Registry
 from common.domain.ids import IdGenerator
+from common.domain.messages import StatusUpdate
 from common.process.settings import Settings
 from common.store.keys import Keys
 
@@ -72,6 +73,11 @@ class Resources:
         from common.messaging.factory import create_bus
 
         return self.opened(create_bus(self.settings, self._client, self.ids, self.member))
+
+    @cached_property
+    def status_updates(self) -> Queue[StatusUpdate]:
+        """The bus's queue of status updates, only for sending."""
+        return self.bus.status()
 
     def opened(self, resource: C) -> C:
         """Let `close` also close this, and return it."""

@@ -87,8 +87,9 @@ class Leader:
         live: LiveAgents,
         busy: Callable[[Candidate], float] = lambda _: 0.0,
         spare: Callable[[Task], bool] = lambda _: False,
+        settled: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> list[Service]:
-        """Return the services of one term. For `busy` and `spare` see Placement and StuckTaskScan."""
+        """Return the services of one term. For the functions see Placement, StuckTaskScan and LostAgentScan."""
         resources, store, dispatches, settings = self.resources, self.store, self._dispatches, self.resources.settings
         # Another leader may have assigned tasks.
         self.activity.begin()
@@ -116,7 +117,7 @@ class Leader:
         return [
             RedisFailoverScan(self._leases, term),
             live,
-            self.resting(LostAgentScan(store, resources.registry, term, agents=live.agents)),
+            self.resting(LostAgentScan(store, resources.registry, term, agents=live.agents, settled=settled)),
             self.resting(StuckTaskScan(store, dispatches, term, spare=spare)),
             self.resting(OverdueTaskScan(store, term, grace=settings.grace)),
             CrashLoopScan(store, term, agents=live.agents, clock=resources.clock),

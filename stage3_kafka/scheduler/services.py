@@ -6,6 +6,7 @@ from common.process.service import Service
 from stage2_zk.scheduler.leader import Leader
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
+from stage3_kafka.scheduler.last_reports import LastReports
 from stage3_kafka.scheduler.scans.agent_queues import QueueJanitor, QueueWarmer
 from stage3_kafka.scheduler.scans.commands import CommandSender
 from stage3_kafka.scheduler.scans.reconciliation import ReconciliationScan
@@ -15,8 +16,9 @@ from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, pulse: HeartbeatReader) -> list[Service]:
     """Return the services of one term: those of every leader, and those that need the bus."""
     resources, store, clock = leader.resources, leader.store, leader.resources.clock
+    reports = LastReports(resources.status_updates, store, f"{resources.boot}-{term.epoch}", clock)
     return [
-        *leader.duties(term, live, pulse.busy, pulse.may_have),
+        *leader.duties(term, live, pulse.busy, pulse.may_have, reports.settled),
         leader.slowed(pulse, 1.0),
         QueueWarmer(orders, agents=live.agents),
         ReconciliationScan(store, orders, term, pulse, clock),

@@ -15,6 +15,7 @@ from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.errors import Unavailable
 from common.domain.ids import IdGenerator
 from common.domain.messages import (
+    MARKER,
     Cancel,
     Dispatch,
     Drain,
@@ -215,6 +216,16 @@ def test_messages_that_a_silent_manager_did_not_settle_go_to_another(backend: Bu
     second.ack()
     assert some
     second.close()
+
+
+def test_a_marker_arrives_after_the_updates_of_its_agent(backend: BusBackend) -> None:
+    agents = [f"agent-{number}" for number in range(12)]
+    backend.handle().status().put([StatusUpdate(agent, "b", 1, [ReturnedAttempt(TASK)]) for agent in agents])
+    backend.handle().status().put([StatusUpdate(MARKER + agent, "term", 1, []) for agent in agents])
+    manager = backend.handle().status("manager-1")
+    order = [message.body.agent for message in taken(manager, 2 * len(agents))]
+    manager.close()
+    assert [agent for agent in agents if order.index(MARKER + agent) < order.index(agent)] == []
 
 
 def test_waiting_messages_can_be_observed_without_taking_them(backend: BusBackend) -> None:

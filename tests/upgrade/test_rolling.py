@@ -79,6 +79,32 @@ def versions(system: Roles) -> list[str]:
     return [line.split("\t")[-1] for line in system.dts("agent", "list").stdout.splitlines()]
 
 
+def assert_ran_once(system: Roles, journal: Journal, task_ids: list[str]) -> None:
+    journal.check()
+    starts = journal.starts()
+    for task_id in task_ids:
+        assert starts.count(task_id) == 1, system.dts("get", task_id, "--history").stdout
+
+
+@pytest.mark.parametrize("system", ["ZooKeeper and Kafka"], indirect=True)
+def test_a_task_runs_once_if_its_old_agent_stops_before_the_result_is_stored(
+    system: Roles, source_of: SourceOf, tmp_path: Path
+) -> None:
+    old, journal = source_of("0.3.0"), Journal(tmp_path)
+    system.start("scheduler-1", "manager-1", "api-1")
+    system.start("agent-1", source=old)
+    task = {"taskId": "last", "content": journal.task(meanwhile=journal.gate)}
+    until(lambda: system.ask("POST", "/tasks", task)[0] in (200, 201), WITHIN)
+    until(journal.starts, WITHIN)
+    system.stop("manager-1")
+    journal.open_gate()
+    system.stop("agent-1")
+    until(lambda: re.search("waiting for the last reports|taken back", system.log("scheduler-1")), WITHIN)
+    system.start("manager-1", "agent-1")
+    until(lambda: system.ended_well("last"), WITHIN, every=0.2)
+    assert_ran_once(system, journal, ["last"])
+
+
 @pytest.mark.parametrize(
     ("earlier", "system"), [("0.2.0", "Redis alone"), ("0.3.0", "ZooKeeper and Kafka")], indirect=["system"]
 )
@@ -105,8 +131,6 @@ def test_a_rolling_upgrade_and_the_way_back_lose_nothing(
     assert system.ask("POST", "/schedules/often/pause", {})[0] == 200
 
     until(lambda: all(map(system.ended_well, confirmed)), WITHIN, every=0.5, what="all tasks to succeed")
-    journal.check()
-    starts = journal.starts()
-    assert [task_id for task_id in confirmed if starts.count(task_id) != 1] == []
+    assert_ran_once(system, journal, confirmed)
     checked = system.dts("doctor", "--history", "--json")
     assert checked.returncode == 0, json.loads(checked.stdout)

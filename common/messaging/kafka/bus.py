@@ -10,7 +10,16 @@ from zlib import crc32
 
 from common.contracts import Beats, Inlet, Orders, Queue, Traffic
 from common.domain.errors import BadMessage
-from common.domain.messages import SCHEMA, Heartbeat, LogUpdate, Order, StatusUpdate, decode_order, join_heartbeat
+from common.domain.messages import (
+    MARKER,
+    SCHEMA,
+    Heartbeat,
+    LogUpdate,
+    Order,
+    StatusUpdate,
+    decode_order,
+    join_heartbeat,
+)
 from common.messaging.kafka.dead_letters import DeadLetterReader
 from common.messaging.kafka.queue import DEAD, Codec, Headers, KafkaQueue
 from common.messaging.kafka.traffic import traffic
@@ -52,9 +61,10 @@ class KafkaBus:
         def headers(update: StatusUpdate) -> Headers:
             return headers_of(update.agent, [(one.task.task_id, one.task.attempt) for one in update.updates])
 
-        return self._shared(
-            self._status, Codec(StatusUpdate.encode, StatusUpdate.decode, lambda one: one.agent, headers), MANAGERS
-        )
+        def key(update: StatusUpdate) -> str:
+            return update.agent.removeprefix(MARKER)
+
+        return self._shared(self._status, Codec(StatusUpdate.encode, StatusUpdate.decode, key, headers), MANAGERS)
 
     def logs(self, manager: str = "") -> Queue[LogUpdate]:
         def headers(update: LogUpdate) -> Headers:

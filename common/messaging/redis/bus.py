@@ -11,7 +11,7 @@ from redis import Redis
 from common.contracts import Beats, Inlet, Message, Orders, Queue, Traffic
 from common.domain.errors import BadMessage
 from common.domain.ids import IdGenerator
-from common.domain.messages import Heartbeat, LogUpdate, Order, StatusUpdate, decode_order
+from common.domain.messages import MARKER, Heartbeat, LogUpdate, Order, StatusUpdate, decode_order
 from common.messaging.redis.list import RedisDispatches, RedisListQueue
 from common.process.service import interrupt_of
 from common.store.keys import Keys
@@ -65,7 +65,7 @@ class RedisBus:
             for agent in agents:
                 queue = self._keys.agent_queue(agent)
                 pipe.hdel(self._keys.heartbeats, agent)
-                pipe.hdel(self._keys.applied, agent)
+                pipe.hdel(self._keys.applied, agent, MARKER + agent)
                 pipe.delete(queue, self._keys.moving(queue, agent), self._keys.held(queue, agent))
             pipe.execute()
 

@@ -43,7 +43,10 @@ class LostAgentScan(Service):
         *,
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock | None = None,
+        settled: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
+        """From stage 3 on, results wait in a queue. `settled` then leaves out the tasks that may have one there."""
+        self._settled = settled
         self._store, self._registry, self._term = store, registry, term
         self._agents, self._clock = agents, clock or SystemClock()
         self._holders: Sequence[str] = ()
@@ -98,7 +101,8 @@ class LostAgentScan(Service):
         unleased = [task for task in suspects if task.boot != leases[task.agent].get("boot")]
         # Without a cache, and only if necessary, because reading many members takes time.
         registered = self._registry.members(GROUP) if unleased else {}
-        return [task for task in unleased if task.boot != _boot(registered, task.agent)]
+        gone = [task for task in unleased if task.boot != _boot(registered, task.agent)]
+        return self._settled(gone) if gone else []
 
     def _take_back(self, tasks: Sequence[Task]) -> set[str]:
         """Returns the ids of the tasks whose attempts are over, whoever ended them."""

@@ -1,0 +1,71 @@
+"""LastReports: finds out when all that an agent sent before it stopped or died is stored. Internal."""
+
+import logging
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from common.clock import Clock
+from common.contracts import Queue
+from common.domain.errors import DtsError
+from common.domain.messages import MARKER, StatusUpdate
+from common.domain.task import Task
+from common.store.reading import TaskReader
+
+log = logging.getLogger("dts.scans")
+
+RESEND_AFTER = 2.0
+"""After how many seconds to send a marker again."""
+GIVE_UP_AFTER = 60.0
+"""How long to wait for a marker, in seconds. By default, a stuck task-manager is replaced after 20."""
+FORGET_AFTER = 120.0
+"""After how many seconds a boot needs a new marker. In stage 5, it can come back and send more."""
+
+
+@dataclass
+class _Wait:
+    number: int
+    """The first marker that was sent after the boot was gone."""
+    since: float
+    send_at: float
+    over: bool = False
+
+
+class LastReports:
+    """The last results of an agent that is gone may still be in the queue. If their tasks were taken back, they would
+    run twice. So this puts a marker behind them, an empty update, and waits until a task-manager has stored its number.
+
+    `sender` must differ for each instance. Use it in one thread.
+    """
+
+    def __init__(self, status: Queue[StatusUpdate], store: TaskReader, sender: str, clock: Clock) -> None:
+        self._status, self._store, self._sender, self._clock = status, store, sender, clock
+        self._waits: dict[tuple[str, str], _Wait] = {}
+        self._number = 0
+
+    def settled(self, tasks: Sequence[Task]) -> list[Task]:
+        """Return those of the tasks for which no report is expected any more. Their boots must be gone."""
+        now, applied = self._clock.monotonic(), self._store.last_applied()
+        self._waits = {boot: wait for boot, wait in self._waits.items() if now < wait.since + FORGET_AFTER}
+        self._number += 1
+        markers = []
+        for agent, boot in sorted({(task.agent, task.boot) for task in tasks}):
+            wait = self._waits.setdefault((agent, boot), _Wait(self._number, since=now, send_at=now))
+            sender, number = applied.get(MARKER + agent, ("", 0))
+            if wait.over or (sender == self._sender and number >= wait.number):
+                wait.over = True
+            elif now >= wait.since + GIVE_UP_AFTER:
+                log.warning("no task-manager has read the last reports of %s within %g s", agent, GIVE_UP_AFTER)
+                wait.over = True
+            elif now >= wait.send_at:
+                log.info("waiting for the last reports of %s, which is gone", agent)
+                wait.send_at = now + RESEND_AFTER
+                markers.append(StatusUpdate(MARKER + agent, self._sender, self._number, ()))
+        if markers:
+            self._send(markers)
+        return [task for task in tasks if self._waits[task.agent, task.boot].over]
+
+    def _send(self, markers: Sequence[StatusUpdate]) -> None:
+        try:
+            self._status.put(markers)
+        except DtsError as error:
+            log.warning("can't check whether the last reports of an agent are stored: %s", error)
