@@ -7,6 +7,7 @@ import functools
 import gc
 import logging
 import os
+import re
 import signal
 import sys
 import tempfile
@@ -19,6 +20,7 @@ from typing import Any, NoReturn
 import pytest
 from redis import Redis
 
+import dts_tools.cli.commands.grep  # noqa: F401  it has one of the LIMITS, and `dts` loads it only when needed
 from common.store.keys import Keys
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.fork_server import ForkServer
@@ -42,6 +44,7 @@ AddressOf = Callable[[str], str]
 ReusableStages = Callable[[str, str, float], ReusableStage]
 SHARED = pytest.StashKey[SharedServers | RemoteSharedServers]()
 LOGIN = pytest.StashKey[Path]()
+ALL_LONG = re.compile(rb"^pytestmark = \[?pytest\.mark\.long\b", re.MULTILINE)
 
 
 class _Loggers(dict[str, Any]):
@@ -262,6 +265,12 @@ def keys() -> Keys:
     return Keys()
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """`make test` does not load files that have only long tests."""
+    quick = config.option.markexpr == "not long" and collection_path.match("test_*.py")
+    return True if quick and ALL_LONG.search(collection_path.read_bytes()) else None
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Run tests that share an ensemble, topics or a module fixture on one worker: the longest first, `timed` last."""
@@ -290,6 +299,8 @@ def pytest_collection() -> Generator[None, object, object]:
         return (yield)
     finally:
         gc.freeze()
+        # By default, it would take a tenth of the time of the tests.
+        gc.set_threshold(20_000, 2, 2)
         gc.enable()
 
 

@@ -73,10 +73,12 @@ class _Rule(Rule):
     """Compiles the code for `url_for` only if that is called. It would take most of the time to create an API."""
 
     def _compile_builder(self, append_unknown: bool = True) -> Callable[..., tuple[str, str]]:
-        builder = cache(partial(super()._compile_builder, append_unknown))
+        builder: Callable[..., tuple[str, str]] | None = None
 
         def build(rule: Rule, /, *args: Any, **values: Any) -> tuple[str, str]:
-            return builder()(rule, *args, **values)
+            nonlocal builder
+            builder = builder or super(_Rule, self)._compile_builder(append_unknown)
+            return builder(rule, *args, **values)
 
         return build
 

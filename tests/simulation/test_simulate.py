@@ -20,6 +20,7 @@ def simulated(stage: int, first: int, seeds: int, processes: int = 1) -> dict[in
     return {one["seed"]: one for one in found}
 
 
+@pytest.mark.long
 def test_seeds_are_divided_among_processes() -> None:
     simulated(1, first=1, seeds=2, processes=2)
 
