@@ -28,11 +28,11 @@ WARM_UP = 5
 def upload(client: Client, root: Path, count: int) -> str:
     """Upload files of 2 KiB, ten in each folder. Returns the id of their bundle."""
     for number in range(count):
-        file = root / "code" / f"package{number // 10}" / f"module{number}.py"
+        file = root / "shop" / f"package{number // 10}" / f"module{number}.py"
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(f"# {os.urandom(1024).hex()}\n")
     with chdir(root):
-        return client.bundles.upload(["code/"])
+        return client.bundles.upload(["shop/"])
 
 
 def milliseconds(client: Client, **task: Any) -> float:

@@ -131,6 +131,20 @@ def test_while_the_archive_is_away_runs_are_accepted_and_agents_wait(system: Sys
     assert problems(system) == []
 
 
+def test_agents_wait_while_the_disk_of_the_archive_is_not_mounted(system: System, local_archive: Archive) -> None:
+    put_job(system, OLD.upload(system.service))
+    agent, folder = system.agent("db1"), Path(local_archive.objects.place)
+    attempt = agent.running("a", files=OLD.id)
+    disk = folder.rename(folder.with_name("away"))
+    folder.mkdir()
+    for _ in range(2):
+        with pytest.raises(Unavailable):
+            agent.ask("files/piece", **attempt, offset=0)
+    assert problems(system) == ["report"]
+    disk.rename(folder)
+    assert b64decode(agent.ask("files/piece", **attempt, offset=0)["dataBase64"]) == OLD.data
+
+
 def test_a_lost_bundle_is_a_problem_until_it_is_back_or_sent_again(system: System, local_archive: Archive) -> None:
     put_job(system, OLD.upload(system.service))
     (name,), agent = objects(system), system.agent("db1")

@@ -1,13 +1,12 @@
 """Internal. BundleDownloads: reads packed bundles in pieces, for people and for agents."""
 
 from base64 import b64encode
-from contextlib import suppress
 
 from common.store.tasks import TaskStore
 from stage5_ops.base.agent_api.artifact_protocol import PIECE, FilesPieceAnswer, FilesPieceRequest
 from stage5_ops.base.agent_api.needs import running_fields
 from stage5_ops.history.archive.handle import archive_of
-from stage5_ops.history.archive.objects import MissingObject
+from stage5_ops.history.archive.objects.errors import MissingFolder, MissingObject
 from stage5_ops.history.archive.reading.guard import Guard
 from stage5_ops.history.bundles.index import BundleIndex
 
@@ -26,10 +25,16 @@ class BundleDownloads:
         if offset >= stored.size:
             return b"", stored.size
         if archive := self._archive:
-            with suppress(MissingObject):
+            try:
                 data = self._guard.call(lambda: archive.objects.get(stored.name, offset, offset + PIECE))
-                if len(data) == min(PIECE, stored.size - offset):
-                    return data, stored.size
+            except MissingFolder:
+                # Tasks wait until the disk is back, or the files are sent again.
+                self._index.note_lost(stored.name)
+                raise
+            except MissingObject:
+                data = b""
+            if len(data) == min(PIECE, stored.size - offset):
+                return data, stored.size
             self._index.note_lost(stored.name)
         return b"", 0
 

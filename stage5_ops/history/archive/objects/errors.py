@@ -16,6 +16,10 @@ class MissingObject(Unready):
         return cls(f"the archive has no file {name} in {place}; check DTS_ARCHIVE_FILES, or restore it from a backup")
 
 
+class MissingFolder(MissingObject):
+    """The whole folder of the object store is missing or empty. Its disk may not be mounted."""
+
+
 class DamagedObject(Unready):
     """An object is not as it was written."""
 

@@ -13,7 +13,7 @@ from typing import BinaryIO
 
 from common.domain.errors import Unready
 from stage5_ops.base.files import sync
-from stage5_ops.history.archive.objects.errors import MissingObject
+from stage5_ops.history.archive.objects.errors import MissingFolder, MissingObject
 from stage5_ops.history.archive.objects.names import checked_name, checked_prefix, is_name
 from stage5_ops.history.archive.objects.probe import probe
 from stage5_ops.history.archive.objects.store import CHUNK, ObjectInfo
@@ -118,7 +118,8 @@ class FolderStore:
         try:
             return os.fdopen(os.open(self._path(name), os.O_RDONLY | os.O_NOFOLLOW), "rb")
         except FileNotFoundError:
-            raise MissingObject.named(name, self.place) from None
+            missing = MissingObject if any(self.folder.glob("*")) else MissingFolder
+            raise missing.named(name, self.place) from None
 
     @contextmanager
     def _incoming(self) -> Iterator[tuple[BinaryIO, Path]]:
