@@ -1,6 +1,6 @@
 """Join tokens and joined agents, by the REST API. docs/agents.md explains them."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from math import ceil
 
 from dts_client.http import Document, Http, Refused
@@ -41,6 +41,19 @@ class Agents:
     def joined_agents(self) -> list[Document]:
         """Return the agents that have joined, also revoked ones."""
         return list(self._http.ask("GET", "/api/v1/joined-agents")["joinedAgents"])
+
+    def label_agent(
+        self, agent: str, labels: Mapping[str, str] | None = None, *, remove: Sequence[str] = ()
+    ) -> dict[str, str] | None:
+        """Set and remove labels of a joined agent. Returns all its labels, or None if it has not joined."""
+        body = {"labels": dict(labels or {}), "remove": [remove] if isinstance(remove, str) else list(remove)}
+        try:
+            return dict(self._http.ask("POST", f"{item_path('/api/v1/agents', agent)}/labels", body)["labels"])
+        except Refused as error:
+            # The 404 may be for the route, because the API is older.
+            if error.status != 404 or agent in {joined["agent"] for joined in self.joined_agents()}:
+                raise
+            return None
 
     def revoke_agent(self, agent: str) -> bool:
         """End the access of a joined agent at once. Returns whether an agent has joined with this name."""

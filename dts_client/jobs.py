@@ -2,7 +2,7 @@
 
 import threading
 import uuid
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date
 from typing import Any
@@ -34,7 +34,7 @@ class Run:
     status: Status
     job_id: str
     revision: int
-    params: Mapping[str, str | int | bool]
+    params: Mapping[str, Any]
     """All values, with the defaults. Dates are text, like "2027-01-03"."""
     started_by: str
     created_at: str
@@ -61,7 +61,11 @@ class Jobs:
     _http: Http
 
     def run_job(
-        self, job_id: str, params: Mapping[str, str | int | bool | date] | None = None, *, request_id: str = ""
+        self,
+        job_id: str,
+        params: Mapping[str, str | float | date | Sequence[str | float | date] | None] | None = None,
+        *,
+        request_id: str = "",
     ) -> Run:
         """Start a run of a job, and return it: `run_job("report", {"day": date(2027, 1, 3)})`.
 
@@ -155,7 +159,7 @@ class Jobs:
     def _read_run(self, run_id: str, wait: float = 0.0, *, is_workflow: bool) -> Run:
         """Read a run. The API waits up to `wait` seconds for its end."""
         path = item_path(WORKFLOWS, run_id) if is_workflow else path_of(run_id)
-        found = self._http.ask("GET", path, headers=prefer_wait(wait))
+        found = self._http.ask("GET", path, headers=prefer_wait(wait, minimal=is_workflow))
         if not found.get("job"):
             raise _no_run(run_id)
         return _run(found, found["job"])

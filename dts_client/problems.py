@@ -9,7 +9,9 @@ from dts_client.resources import if_found
 from dts_client.times import Duration, seconds
 
 PATH = "/api/v1/problems"
-_HOLDING_UP = frozenset({"no-leader", "server-down", "agent-lost", "agent-unready", "no-agent-fits", "schedule-stuck"})
+_HOLDING_UP = frozenset(
+    {"no-leader", "server-down", "agent-lost", "agent-unready", "no-agent-fits", "schedule-stuck", "steps-stuck"}
+)
 """Other kinds also name jobs and schedules, but their runs go on."""
 
 

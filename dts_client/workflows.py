@@ -71,9 +71,9 @@ class Workflows:
         end = float("inf") if timeout is None else clock.monotonic() + seconds(timeout)
         while True:
             asked = clock.monotonic()
-            found = self._http.ask("GET", item_path(PATH, workflow_id), headers=prefer_wait(end - asked))
+            found = self._http.ask("GET", item_path(PATH, workflow_id), headers=prefer_wait(end - asked, minimal=True))
             if Status(found["status"]).final or clock.monotonic() >= end:
-                return found
+                return found if found.get("tasks") != [] else self._http.ask("GET", item_path(PATH, workflow_id))
             rest_until(clock, min(asked + LOOK_EVERY, end))
 
     def cancel_workflow(self, workflow_id: str, *, always: bool = False) -> Document:
@@ -93,19 +93,25 @@ class Workflows:
         return self._http.ask("POST", PATH, body)
 
 
-def last_to_end(workflow: Document) -> str:
+def last_to_end(steps: Sequence[Document]) -> str:
     """Return the id of a task that has not ended, and that no other such task needs; '' if all have ended. Internal.
 
     The workflow can't end before this task, so it is enough to wait for it and then look again.
     """
-    left = [task for task in workflow["tasks"] if not Status(task["status"]).final]
+    left = [task for task in steps if not Status(task["status"]).final]
     needed = {name for task in left for name in task["needs"]}
     return next((str(task["taskId"]) for task in reversed(left) if task["name"] not in needed), "")
 
 
-def prefer_wait(left: float) -> dict[str, str]:
-    """Return the headers that let a request wait for up to `left` seconds. The API takes whole ones. Internal."""
-    return {"Prefer": f"wait={int(min(left, LONGEST_WAIT))}"} if left >= 1 else {}
+def prefer_wait(left: float, *, minimal: bool = False) -> dict[str, str]:
+    """Return the headers that let a request wait for up to `left` seconds. The API takes whole ones. Internal.
+
+    With `minimal`, a workflow that is large or has not ended comes without its tasks.
+    """
+    wanted = [f"wait={int(min(left, LONGEST_WAIT))}"] if left >= 1 else []
+    if minimal:
+        wanted.append("return=minimal")
+    return {"Prefer": ", ".join(wanted)} if wanted else {}
 
 
 def rest_until(clock: Clock, moment: float) -> None:

@@ -53,6 +53,8 @@ from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
 from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
+from stage5_ops.agents.values.report import ValuesReport
+from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.parts import parts_of
@@ -76,6 +78,7 @@ def compose_agent(
     users, assigned = task_users(settings, always=False), AssignedAttempts(resources.member, resources.boot)
     agent_process = AgentProcess(resources, signals, fence_link, users=users)
     transfers = ManagerServer(resources.opened(managers.sibling()), settings.agent)
+    support_values(agent_process, users)
     uploader = support_artifacts(agent_process, users, transfers, ManagerServer(managers, settings.agent))
     support_secrets(agent_process, users)
     janitor = support_dependencies(agent_process, users)
@@ -85,14 +88,13 @@ def compose_agent(
     gate = RemoteService(managers)
     wait = support_wait(agent_process, assigned, gate.start, gate.confirm)
     seen = AgentMetrics(metrics, resources.clock, agent_process.runs, assigned, settings)
-    metered, on_deadline = partial(MeteredReport, seen=seen), seen.recording(wait.on_deadline)
     first = [*first, uploader, janitor, *wait.services]
     return bus_agent(
         agent_process,
         assigned,
         wait.start,
-        metered=metered,
-        on_deadline=on_deadline,
+        metered=lambda report: MeteredReport(ValuesReport(report, transfers), seen),
+        on_deadline=seen.recording(wait.on_deadline),
         first=first,
         reporting=wait.reporting,
     )

@@ -86,6 +86,9 @@ def coerce_parameter(value: Any, parameter: Mapping[str, Any]) -> Any:
         # Its type may have been forgotten, and the text "false" is true for a Python function.
         return plain
     kind = trimmed(str(parameter.get("type"))).lower()
+    if kind == "list":
+        item = {"type": parameter.get("of")}
+        return [coerce_parameter(each, item) for each in value] if isinstance(value, list) else plain
     return _converted(value, {"type": JSON_TYPES.get(kind, "string")}, "", {})
 
 
@@ -113,6 +116,7 @@ def _converted(value: Any, schema: Schema, name: str, defined: Schema) -> Any:
     if (
         isinstance(value, str | UnquotedScalar)
         and "string" not in forms
+        and "boolean" not in forms
         and _is_list_of_words(forms.get("array", {}), name)
     ):
         value = re.split(r"[\s,]+", str(value).strip().replace(" / ", "/"))
@@ -142,13 +146,29 @@ def _object(values: Mapping[Any, Any], schema: Schema, defined: Schema) -> dict[
             # For YAML that is null, but people mean their home directory.
             found[key] = "~"
         elif _is_null(value):
-            found |= {key: None} if name in schema.get("required", ()) else {}
+            found |= {key: None} if name in schema.get("required", ()) or name == "equals" else {}
         elif name == "default":
             found[key] = coerce_parameter(value, values)
         else:
             texts = name == "args" and trimmed(str(values.get("type"))).upper() != "CALL"
-            found[key] = _converted(value, _TEXTS if texts else fields[name], name, defined)
+            variables = name in ("params", "forEach") and "forEach" in fields and _is_command(values)
+            given = _with_digits(value) if variables else value
+            found[key] = _converted(given, _TEXTS if texts else fields[name], name, defined)
     return found
+
+
+def _is_command(step: Mapping[Any, Any]) -> bool:
+    return "job" not in step and trimmed(str(step.get("type"))).upper() != "CALL"
+
+
+def _with_digits(value: Any) -> Any:
+    """Turn numbers into text where a command would get other digits than were written: 1.10 is not 1.1."""
+    if isinstance(value, dict):
+        return {key: _with_digits(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return list(map(_with_digits, value))
+    plain = to_plain(value)
+    return str(value) if type(plain) in (int, float) and str(plain) != str(value) else value
 
 
 def _is_null(value: Any) -> bool:

@@ -1,11 +1,10 @@
 """Reads documents that people write, like schedules and workflows. Error messages name each wrong field."""
 
 from collections.abc import Callable, Mapping
-from difflib import get_close_matches
+from difflib import SequenceMatcher, get_close_matches
 from typing import Any, TypeVar
 
-from pydantic import BaseModel, ConfigDict, ValidationError
-from pydantic.alias_generators import to_camel
+from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails, to_json
 
 from common.domain.coercion import coerce, first_valid, parse_json
@@ -15,20 +14,13 @@ from common.domain.phrases import Phrase, in_sequence, phrase
 from common.domain.stage5.approval import ONLY_JOBS
 from common.domain.syntax.values import TOO_DEEP, BadSyntax, DuplicateKey, line_of
 from common.domain.text import json_document
+from common.domain.validation import DOCUMENT_CONFIG, BadField, checking
+
+__all__ = ["DOCUMENT_CONFIG", "BadField", "DocumentReader", "checking"]
 
 T = TypeVar("T")
 M = TypeVar("M", bound=BaseModel)
-DOCUMENT_CONFIG = ConfigDict(
-    strict=True,
-    extra="forbid",
-    frozen=True,
-    alias_generator=to_camel,
-    validate_by_name=True,
-    validate_by_alias=True,
-    allow_inf_nan=False,
-)
-"""Settings of the models: JSON names are camelCase, unknown fields and wrong types are refused."""
-_SKIPPED = frozenset({"str", "list[str]", "bool", "list[constrained-str]"})
+_SKIPPED = frozenset({"str", "list[str]", "bool", "list[any]", "list[constrained-str]"})
 """Parts of a location that name a type, not a field."""
 
 
@@ -96,9 +88,10 @@ class DocumentReader:
     def _refused(self, model: type[BaseModel], error: ValidationError, values: Any) -> Rejected:
         sentences: dict[str, str] = {}
         for detail in error.errors()[:10]:
-            parts = (str(part) for part in detail["loc"] if part not in _SKIPPED)
+            path = (*detail["loc"], *getattr(detail.get("ctx", {}).get("error"), "path", ()))
+            parts = (str(part) for part in path if part not in _SKIPPED)
             where = ".".join(part for part in parts if "function-" not in part)[:100]
-            line = line_of(values, detail["loc"])
+            line = line_of(values, path)
             # A field with several types has an error for each. One is enough.
             message = self._error_message(model, detail, where)
             sentences.setdefault(where, phrase("document.line", "{} (line {})", message, line) if line else message)
@@ -120,5 +113,11 @@ class DocumentReader:
             return ONLY_JOBS
         part = self._other_parts.get(path.partition(".")[0], self._parts) if path else model
         known = [info.alias or field for field, info in part.model_fields.items()]
-        near = get_close_matches(name, known, n=1)
+        near = similar_fields(name, known)
         return Phrase(f"; did you mean {near[0]!r}?", "document.near", near[0]) if near else ""
+
+
+def similar_fields(name: str, known: list[str]) -> list[str]:
+    """Return the fields that may be meant, best first. In a tie, the earlier one wins: `retries` before `returns`."""
+    near = get_close_matches(name, known)
+    return sorted(near, key=lambda field: (-SequenceMatcher(None, field, name).ratio(), known.index(field)))

@@ -18,6 +18,13 @@ def format_size(count: float) -> str:
     return f"{count:.1f} GiB"
 
 
+def shorten_value(text: str, longest: int = 131_072) -> str:
+    """Return a value for people: of a large one, only the beginning, its size, and the command that prints it all."""
+    if len(text) <= longest:
+        return text
+    return f"{text[:2000]} ... ({format_size(len(text.encode(errors='replace')))}: dts get --json)"
+
+
 def compact_json(value: object) -> str:
     """Return JSON without blanks, in which characters outside ASCII are not escaped."""
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"))

@@ -19,3 +19,5 @@ class NeededResult:
     returned_json: str = ""
     read: Callable[[int], LogPage] | None = None
     """Returns the part of its output from a byte offset; raises Unavailable. None if it has no output."""
+    large_value: bool = False
+    """Whether its value is left out for its size. Thousands of tasks may need it without reading it."""

@@ -39,6 +39,8 @@ class Reason(StrEnum):
 
 LARGEST_VALUE = 65_536
 """The largest value that a function may return, in bytes of JSON."""
+LARGEST_RETURN = 4 * 1_048_576
+"""The same for a task with `returns`."""
 
 CHARGED = frozenset({Reason.EXIT_CODE, Reason.SIGNAL, Reason.TIMEOUT, Reason.SPAWN_ERROR, Reason.EXECUTOR_ERROR})
 """Reasons that count against the task's `retries`."""
@@ -98,7 +100,7 @@ class Result:
     background_ended: int = 0
     whole: bool = True
     returned_json: str = ""
-    """What the function of a CALL task returned, as JSON; empty for other tasks."""
+    """What a function, or a command with `returns`, returned, as JSON; empty for other tasks."""
     retryable: bool = True
     """False for a failure after the work was done. It is final, whatever the task's `retries`."""
     has_artifacts: bool = False
@@ -108,7 +110,7 @@ class Result:
 
     @property
     def returned(self) -> Any:
-        """What the function of a CALL task returned; None for other tasks."""
+        """What a function, or a command with `returns`, returned; None for other tasks."""
         return json.loads(self.returned_json) if self.returned_json else None
 
     @property

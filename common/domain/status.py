@@ -51,6 +51,8 @@ class Verb(StrEnum):
     """It begins to wait for an approval. Only stage 5 has this verb, APPROVE and REJECT."""
     APPROVE = "approve"
     REJECT = "reject"
+    RESOLVE = "resolve"
+    """A task-manager of stage 5 gives a step its values, skips it, or starts or ends a step that no agent runs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +85,7 @@ TRANSITIONS = MappingProxyType(
         Verb.ASK: _transition("PENDING", "PENDING"),
         Verb.APPROVE: _transition("PENDING", "PENDING"),
         Verb.REJECT: _transition("PENDING", "CANCELLED"),
+        Verb.RESOLVE: _transition("PENDING", "PENDING SUCCESS FAILED CANCELLED"),
     }
 )
 

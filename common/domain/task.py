@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from difflib import get_close_matches
 from typing import Any, Self, TypeVar
 
 from pydantic import ValidationError, field_validator
@@ -10,6 +9,7 @@ from pydantic.alias_generators import to_camel
 from pydantic_core import ErrorDetails
 
 from common.domain.coercion import coerce, first_valid, parse_json
+from common.domain.documents import similar_fields
 from common.domain.errors import BadText, InvalidTask
 from common.domain.names import WORKFLOW_FIELDS, RequestId, TaskId, error_message
 from common.domain.notify import NotifyValue
@@ -199,7 +199,7 @@ def _error_message(detail: ErrorDetails) -> str:
         return f"{where!r} is not a field of a task{ONLY_JOBS}"
     if detail["type"] == "extra_forbidden":
         known = [to_camel(name) for name in Submission.model_fields]
-        near = get_close_matches(where, known, n=1)
+        near = similar_fields(where, known)
         return f"{where!r} is not a field of a task" + (f" (did you mean {near[0]!r}?)" if near else "")
     message = error_message(detail)
     if detail["loc"][-1:] == ("[key]",):

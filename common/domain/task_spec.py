@@ -42,6 +42,7 @@ _set = object.__setattr__
 _LATER = (
     *("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs"),
     *("user", "secrets", "secret_files", "reuse", "dependencies", "late_after", "sandbox", "max_lost", "files"),
+    "returns",
 )
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
@@ -98,7 +99,8 @@ class TaskSpec(BaseModel):
     task that has not ended so many seconds after it was due is reported as late. And with `sandbox`, which keeps
     the task away from the other processes and files of its machine. And with `max_lost`, which replaces DTS_MAX_LOST,
     and also counts attempts that their agent stopped: with 1, only a retry starts the command again. And with
-    `files`, the id of an uploaded bundle: each attempt gets a private copy of its files.
+    `files`, the id of an uploaded bundle: each attempt gets a private copy of its files. And with `returns`, the
+    format of the value that a command writes to the file $TASK_RETURN; with it, a function can return larger values.
     """
 
     model_config = DOCUMENT_CONFIG
@@ -142,6 +144,7 @@ class TaskSpec(BaseModel):
     sandbox: bool = False
     max_lost: int | None = Field(default=None, ge=1, le=1000)
     files: BundleId = ""
+    returns: Literal["json", "text", "lines"] | None = None
 
     @property
     def secret_names(self) -> list[str]:
@@ -194,7 +197,7 @@ class TaskSpec(BaseModel):
             self._check_needs()
         if self.secrets or self.secret_files:
             self._check_variables()
-        if self.reuse or self.dependencies:
+        if self.reuse or self.dependencies or self.returns:
             self._check_type()
         if self.dependencies:
             self._check_dependencies()
@@ -206,6 +209,9 @@ class TaskSpec(BaseModel):
             if getattr(self, name) and self.type not in types:
                 english = "only {} tasks take it, and this task's type is {}"
                 raise ValueError(in_field(name, phrase("field.other-type", english, ", ".join(types), self.type)))
+        if self.type == CALL and self.returns not in (None, "json"):
+            english = "a function always returns JSON: write `json`, or leave the field out"
+            raise ValueError(in_field("returns", phrase("field.returns-json", english)))
 
     def _check_dependencies(self) -> None:
         if self.dependencies != "inline":

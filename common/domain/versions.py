@@ -17,12 +17,14 @@ from pydantic.alias_generators import to_camel
 
 from common.domain.notify import NotifyValue, needs_0_3, needs_0_5, needs_0_6, secrets_of_receivers
 from common.domain.stage5.trust import WITHHELD
-from common.domain.task import TaskSpec
+from common.domain.task import CALL, TaskSpec
+from common.domain.workflows.workflow import WorkflowTaskSpec
 
 WAIT, USER, MAX_LOST = "onAgentLost:wait", "user", "maxLost"
 SECRETS, SECRET_FILES = "secrets", "secretFiles"
 REUSE, DEPENDENCIES, SANDBOX = "reuse", "dependencies", "sandbox"
 FILES, PROJECT = "files", "dependencies:project"
+RETURNS, PARAM_FILES = "returns", "paramFiles"
 STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     WAIT: lambda spec: spec.on_agent_lost == "wait",
     USER: lambda spec: spec.user,
@@ -33,23 +35,43 @@ STAGE_5_FIELDS: Mapping[str, Callable[[TaskSpec], object]] = {
     MAX_LOST: lambda spec: spec.max_lost,
     FILES: lambda spec: spec.files,
     PROJECT: lambda spec: spec.dependencies == "project",
+    RETURNS: lambda spec: spec.returns,
+    # Only the server gives `kwargs` to a command: they become the files in $TASK_PARAMS.
+    PARAM_FILES: lambda spec: spec.kwargs and spec.type != CALL,
 }
 """The fields, or values of fields, that only stage 5 has, and whether a task uses each. Add each to codec.BRIEF."""
-LATE_AFTER, CALENDAR = "lateAfter", "calendar"
+LATE_AFTER, CALENDAR, AFTER = "lateAfter", "calendar", "after"
 SERVER_FIELDS = {
     LATE_AFTER: "late_after",
     CALENDAR: "calendar",
+    AFTER: "after",
     "onDayOff": "on_day_off",
     "anyInput": "any_input",
     "startByNext": "start_by_next",
 }
 """The fields of tasks, workflows, schedules and jobs that only stage 5 has, but that agents need not know."""
+STEPS = "steps"
+"""Values between the steps of a workflow, conditions, forEach and rollouts. Agents need not know them."""
+FROM_PARAMETER = "from"
+"""{from: NAME} in the env, labels or command of a job."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
 APPROVAL, HOOK, ALLOW_EMPTY = "approval", "hook", "allowEmpty"
+PARAMS_0_6 = "params-0.6"
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
-    {*STAGE_5_FIELDS, *SERVER_FIELDS, NOTIFY_SECRET, JOINED_AGENTS, JOBS, ARCHIVE, APPROVAL, HOOK, ALLOW_EMPTY}
-)
+    {
+        *STAGE_5_FIELDS,
+        *SERVER_FIELDS,
+        NOTIFY_SECRET,
+        JOINED_AGENTS,
+        JOBS,
+        ARCHIVE,
+        APPROVAL,
+        HOOK,
+        ALLOW_EMPTY,
+        PARAMS_0_6,
+    }
+) | {STEPS, FROM_PARAMETER}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""
 FIELDS = (
     *(name for name in map(to_camel, TaskSpec.model_fields) if name not in {*STAGE_5_FIELDS, *SERVER_FIELDS}),
@@ -65,11 +87,13 @@ _added = itemgetter(*_ADDED)
 _NOT_EVERYWHERE = frozenset((*map(to_camel, _ADDED), *STAGE_5_FIELDS))
 
 NOTIFY_0_3, NOTIFY_0_5, NOTIFY_0_6 = "notify-0.3", "notify-0.5", "notify-0.6"
+AGENT_LABELS = "agent-labels"
 FEATURES = {
     NOTIFY_0_3: "notify: several receivers, headers, the event `succeeded` and the chats of version 0.3.0",
     NOTIFY_0_5: "notify: the events `late` and `approval`",
     NOTIFY_0_6: "notify: the events `warning`, `problem` and `resolved`",
     REUSE: "the field `reuse`",
+    AGENT_LABELS: "new labels for a running agent",
 }
 """The features that an older scheduler or task-manager would break, and how to name them to users."""
 _FIELD_FEATURES = frozenset({*STAGE_5_FIELDS, REUSE})
@@ -86,6 +110,8 @@ def features_used(
     tasks = list(tasks)
     used = {name for task in tasks for name in fields_used(task) & _FIELD_FEATURES}
     for part in chain(tasks, around):
+        if isinstance(part, WorkflowTaskSpec) and _uses_steps(part):
+            used.add(STEPS)
         used.update(name for name, attribute in _OF_ANY_PART.items() if getattr(part, attribute, None))
     features = sorted(used)
     if newer := [value for value in notify if value and needs_0_3(value)]:
@@ -93,6 +119,12 @@ def features_used(
         features += [NOTIFY_0_5] if any(map(needs_0_5, newer)) else []
         features += [NOTIFY_0_6] if any(map(needs_0_6, newer)) else []
     return features
+
+
+def _uses_steps(step: WorkflowTaskSpec) -> bool:
+    values = step.params and (not step.job or any(to.task for to in step.param_references.values()))
+    rollout = step.at_once or step.stop_after or step.require_all or not isinstance(step.on_each, bool)
+    return bool(values or rollout) or step.only_if is not None or step.for_each is not None
 
 
 def stage_5_fields_used(spec: TaskSpec) -> list[str]:

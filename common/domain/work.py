@@ -28,6 +28,8 @@ class Way(Enum):
     """The leader starts a run of a schedule."""
     RETRY = auto()
     """Somebody runs tasks again."""
+    RETRY_MANY = auto()
+    """Somebody runs unrelated tasks again. What the start gate checks must not stop the others."""
 
     @property
     def is_new(self) -> bool:

@@ -13,7 +13,7 @@ from common.domain.task import Task
 from common.executors.commands import CommandRunner
 from common.executors.context import ExecutorContext
 from common.executors.failures import machine_failure
-from common.executors.outcomes import explained, read_outcome
+from common.executors.outcomes import explained, largest_value, read_outcome
 from common.executors.spawn import Command
 from common.executors.task_files import NO_ENVIRONMENT, environment_python, hides_loaded_module, import_roots
 from common.executors.warm.interpreter import PROGRAM, ForkedProcess, InterpreterGone
@@ -101,7 +101,7 @@ class CallExecutor:
                 return interpreters.fork(writing, call.fileno(), interpreter)
 
             result = self._commands.run(task, [function], cancelled, output, start=start)
-            outcome = _outcome_in(call)
+            outcome = _outcome_in(call, task)
         if isinstance(late := outcome.get("late"), list):
             interpreters.learn(module for module in SAFE if module in late)
         return explained(result, outcome)
@@ -130,7 +130,9 @@ class CallExecutor:
             )
 
         with call:
-            return explained(self._commands.run(task, [function], cancelled, output, adapt=adapt), _outcome_in(call))
+            return explained(
+                self._commands.run(task, [function], cancelled, output, adapt=adapt), _outcome_in(call, task)
+            )
 
     def _load_workers(self) -> "WorkerRunner":
         from common.executors.reuse.runner import WorkerRunner  # Most agents never need it.
@@ -141,13 +143,13 @@ class CallExecutor:
 
     def _request(self, task: Task, command: Command) -> bytes:
         spec = task.spec
-        call = {"function": spec.content, "args": spec.args, "kwargs": spec.kwargs, "most": LARGEST_VALUE}
+        call = {"function": spec.content, "args": spec.args, "kwargs": spec.kwargs, "most": largest_value(spec)}
         preload = [] if task.paths.files else self._preload
         new_python = needs_new_python(spec.env) or hides_loaded_module(task)
         return request_for(command, spec.env, preload=preload, new_python=new_python, roots=import_roots(task), **call)
 
 
-def _outcome_in(call: IO[bytes]) -> Mapping[str, Any]:
+def _outcome_in(call: IO[bytes], task: Task) -> Mapping[str, Any]:
     call.seek(0)
-    report, _, returned = call.read(8 * LARGEST_VALUE).partition(b"\n")
+    report, _, returned = call.read(7 * LARGEST_VALUE + largest_value(task.spec)).partition(b"\n")
     return read_outcome(report, returned)

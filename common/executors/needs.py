@@ -67,6 +67,9 @@ class NeedsWriter:
         directory = self._directory / result.name
         directory.mkdir()
         values = {"status": result.status, "exitCode": result.exit_code, "returned": result.returned_json or None}
+        if result.large_value:
+            # Reading it must fail. An empty file would mean that there is no value.
+            del values["returned"]
         for name, value in values.items():
             (directory / name).write_bytes(b"" if value is None else f"{value}\n".encode())
         with (directory / "output").open("wb") as file:

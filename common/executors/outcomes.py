@@ -6,11 +6,17 @@ from typing import Any
 
 from pydantic_core import from_json
 
-from common.domain.result import Reason, Result, exit_result
+from common.domain.result import LARGEST_RETURN, LARGEST_VALUE, Reason, Result, exit_result
 from common.domain.status import Status
+from common.domain.task import TaskSpec
 from common.executors.warm.running import NOT_REPORTED
 
 _NOT_RETRIED = "The task is not retried, because that would repeat the function's work"
+
+
+def largest_value(spec: TaskSpec) -> int:
+    """Return how many bytes of JSON the function of this task may return."""
+    return LARGEST_RETURN if spec.returns else LARGEST_VALUE
 
 
 def read_outcome(report: str | bytes, returned: str | bytes) -> Mapping[str, Any]:

@@ -35,14 +35,14 @@ def admit(store: TaskStore, given: Admitted, way: Way = Way.SUBMIT) -> Admitted:
     return stage5.admission(store).decide_inputs(given) if isinstance(given, Workflow) else given  # type: ignore[return-value]
 
 
-def admit_retry(store: TaskStore, task_ids: Sequence[str]) -> None:
+def admit_retry(store: TaskStore, task_ids: Sequence[str], way: Way = Way.RETRY) -> None:
     """Call `admit` for those of these tasks that a retry would run again."""
     again = [
         Submission.trusted({**task.spec.__dict__, "task_id": task.task_id, "request_id": None}).as_run(task.job)
         for task in store.each(task_ids)
         if isinstance(task, Task) and task.status in (Status.FAILED, Status.CANCELLED)
     ]
-    admit(store, again, Way.RETRY)
+    admit(store, again, way)
 
 
 def scheduled_run(
@@ -79,4 +79,6 @@ def _work_of(given: Sequence[Submission] | Submission | Workflow | Schedule, way
             job,
             [JOBS] if job or any(one.job or one.job_run for one in steps) else [],
         )
-    return Work(way, InvalidTask, [given] if isinstance(given, Submission) else given)
+    submitted = [given] if isinstance(given, Submission) else given
+    of_jobs = not way.is_new and any(task.job_run for task in submitted)
+    return Work(way, InvalidTask, submitted, features=[JOBS] if of_jobs else [])

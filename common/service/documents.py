@@ -149,6 +149,8 @@ def latest_decision(task: Task, history: Sequence[Mapping[str, Any]], waiting: s
         if "because" in stored:
             because = phrase("expired-after", "{}; before that, {}", because, stored["because"])
         return stored | {"because": because}
+    if task.result and history and history[-1].get("verb") == "resolve":
+        return {"because": task.result.error or phrase("step-done", "the tasks that it started have succeeded")}
     assigned = next((entry for entry in reversed(history) if entry.get("verb") == "assign"), None)
     if assigned is None:
         return {"because": NO_DECISION}

@@ -1,14 +1,18 @@
 """The operations on workflows."""
 
 from collections.abc import Sequence
+from dataclasses import replace
+from functools import cached_property
 
 from common.domain.errors import InvalidWorkflow, QueueFull
 from common.domain.notify import NotifyValue, is_hidden, list_receivers
 from common.domain.notify_headers import HIDDEN_URL
+from common.domain.phrases import Phrase
 from common.domain.status import Answer, Status
 from common.domain.work import Way
-from common.domain.workflows.dependencies import RETRIED, WorkflowTaskState, workflow_status
+from common.domain.workflows.dependencies import RETRIED, WorkflowTaskState, without_items, workflow_status
 from common.domain.workflows.expansion import task_id_of
+from common.domain.workflows.steps import label, listed_tasks, with_steps
 from common.domain.workflows.workflow import Workflow, check_id
 from common.process.tokens import Role
 from common.service import stage5
@@ -16,6 +20,7 @@ from common.service.admission import admit, admit_retry, store_workflow
 from common.service.audit import Audited
 from common.service.codecs import ANSWER, SUBMITTED, TUPLE, WORKFLOW
 from common.service.operations import Document, Operations, changes, reads
+from common.service.workflow_samples import Sampler, many_items
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.status import Submitted, warning_documents
@@ -23,6 +28,8 @@ from dts_client.status import Submitted, warning_documents
 PATH = "/api/v1/workflows/{workflowId}"
 TRIES = 1000
 """How many ids to try for a workflow that is submitted again."""
+VALUE_LENGTH = 80
+"""How many characters of a returned value a step shows."""
 
 
 def notify_fields(workflow: Workflow) -> list[NotifyValue | None]:
@@ -61,6 +68,27 @@ class StoreWorkflows(Operations):
         (stored,) = self._store.workflows([workflow_id])
         return workflow_document(stored, self._store.members(stored), whole=True) if stored else None
 
+    @reads(Role.VIEWER, f"GET {PATH}/steps")
+    def workflow_steps(
+        self, workflow_id: str, step: str = "", page: int = 1, since: str = "", values: bool = False
+    ) -> Document | None:
+        """Get a workflow by steps; see common.domain.workflows.steps.with_steps.
+
+        With `values`, tasks have the beginning of what they returned. Returns None if it does not exist.
+        """
+        (stored,) = self._store.workflows([workflow_id])
+        if stored is None:
+            return None
+        sample = self._sampler.read(stored, step, page, since) if many_items(stored) else None
+        members = _with_named_causes(stored, sample.tasks if sample else self._store.members(stored))
+        workflow = workflow_document(stored, members, whole=True) | ({"counts": sample.counts} if sample else {})
+        shown = with_steps(workflow, step, page, since, sample.items if sample else None)
+        if values and (tasks := [task for task in listed_tasks(shown["steps"]) if task["status"] is Status.SUCCESS]):
+            for task, text in zip(tasks, self._store.returned_texts([task["taskId"] for task in tasks]), strict=True):
+                if text not in ("", "null"):
+                    task["value"] = text if len(text) <= VALUE_LENGTH else f"{text[:VALUE_LENGTH]}…"
+        return shown
+
     @reads(Role.VIEWER, "GET /api/v1/workflows", result=TUPLE)
     def workflows(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
         """List workflows, newest first.
@@ -68,8 +96,21 @@ class StoreWorkflows(Operations):
         Returns up to `limit` of them without their tasks, and the next cursor ('' at the end).
         """
         found, following = self._store.workflow_page(limit, cursor)
-        pairs = zip(found, self._store.members_of_each(found), strict=True)
-        return [workflow_document(stored, members, whole=False) for stored, members in pairs], following
+        members = iter(self._store.members_of_each([stored for stored in found if not many_items(stored)]))
+        return [
+            self._summary_of_large(stored)
+            if many_items(stored)
+            else workflow_document(stored, next(members), whole=False)
+            for stored in found
+        ], following
+
+    def _summary_of_large(self, stored: StoredWorkflow) -> Document:
+        sample = self._sampler.read(stored)
+        return workflow_document(stored, sample.tasks, whole=False) | {"counts": sample.counts}
+
+    @cached_property
+    def _sampler(self) -> Sampler:
+        return Sampler(self._store)
 
     @changes("workflow.cancel", Role.OPERATOR, f"DELETE {PATH}", first="id", result=ANSWER)
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
@@ -91,7 +132,7 @@ class StoreWorkflows(Operations):
         if stored is None:
             return Answer.NOT_FOUND
         tasks = self._store.members(stored)
-        again = [task for task in tasks if task.status.final and task.how in RETRIED]
+        again = without_items([task for task in tasks if task.status.final and task.how in RETRIED])
         if not again:
             return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE
         admit_retry(self._store, _ids(workflow_id, again))
@@ -153,11 +194,19 @@ def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], 
         "warnings": warning_documents(kept.warnings(tasks)),
         **({"each": kept.each} if whole and kept.each else {}),
         "counts": {status: count for status, count in counts.items() if count},
-        **({"tasks": [_task_document(kept.workflow_id, task) for task in tasks]} if whole else {}),
+        **({"parent": parent} if (parent := kept.fields.get("parent")) else {}),
+        **({"tasks": task_documents(kept, tasks)} if whole else {}),
     }
 
 
-def _task_document(workflow_id: str, task: WorkflowTaskState) -> Document:
+def task_documents(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState]) -> list[Document]:
+    """Return the tasks of a workflow as JSON objects. Internal."""
+    # Tasks that were stored before 0.6.0 have no title.
+    machines = {f"{name}.{at}": agent for name, each in kept.each.items() for at, agent in enumerate(each["agents"])}
+    return [_task_document(kept.workflow_id, task, task.title or machines.get(task.name, "")) for task in tasks]
+
+
+def _task_document(workflow_id: str, task: WorkflowTaskState, title: str) -> Document:
     return {
         "name": task.name,
         "taskId": task_id_of(workflow_id, task.name),
@@ -173,7 +222,22 @@ def _task_document(workflow_id: str, task: WorkflowTaskState) -> Document:
         "waitsFor": task.waits_for or None,
         "warnings": warning_documents(task.warnings),
         **({"approval": task.approval} if task.approval else {}),
+        **({"title": title} if title else {}),
+        **({"silent": True} if title and task.silent else {}),
+        **({"held": True} if task.held else {}),
+        **({"child": task.child} if task.child else {}),
     }
+
+
+def _with_named_causes(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState]) -> list[WorkflowTaskState]:
+    """Let skipped tasks name the machine or item that failed, instead of its id."""
+    failed = task_documents(kept, [task for task in tasks if task.status is Status.FAILED])
+    errors = {
+        f"failure {task['taskId']}": Phrase(f"skipped: {label(task)} failed", "skipped.failure", label(task))
+        for task in failed
+        if "title" in task
+    }
+    return [replace(task, error=errors[task.cause]) if task.cause in errors else task for task in tasks]
 
 
 def _ids(workflow_id: str, tasks: Sequence[WorkflowTaskState]) -> list[str]:

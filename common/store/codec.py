@@ -18,6 +18,7 @@ from common.domain.stage5.approval import decode_approval, waiting_text
 from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.run_warnings import task_warnings
 from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
+from common.domain.stage5.steps import OPEN, VALUES, step_text
 from common.domain.stage5.trust import Trust, callers_trust
 from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
@@ -63,7 +64,7 @@ def encode_submission(submission: Submission) -> list[str]:
 
 def encode_job(run: JobRun) -> list[str]:
     """Return the fields and values with which a task or workflow records its job."""
-    flat = ["job", run.job_id, "jobRevision", str(run.revision), "jobParams", compact_json(run.params)]
+    flat = ["job", run.job_id, "jobRevision", str(run.revision), *run.cause, "jobParams", compact_json(run.params)]
     if run.approval:
         flat += ["approval", compact_json(run.approval), "unapproved", "1", "linked", "1", "stage5", "1"]
     return [*flat, "jobStartedBy", run.started_by, *(("jobRequest", run.request) if run.request else ())]
@@ -154,6 +155,8 @@ def _waiting_reason(fields: dict[str, str]) -> str:
     """Return why a task waits: what it needs, its approval, its limit, or the leading scheduler's reason."""
     if "waitsFor" in fields:
         return needs_text(fields["waitsFor"], fields.get("workflow", ""))
+    if (phase := fields.get("unresolved", "")) == VALUES or (phase == OPEN and "waiting" not in fields):
+        return step_text(phase)
     if "unapproved" in fields:
         return waiting_text(json.loads(fields["approval"])["role"])
     if "limitedBy" in fields:
@@ -167,6 +170,7 @@ def _waiting_reason(fields: dict[str, str]) -> str:
 _ASKED = (
     *("name", "type", "timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
     *("labels", "strategy", "user", "secrets", "secretFiles", "dependencies", "sandbox", "maxLost", "files"),
+    *("returns", "paramFiles"),
 )
 BRIEF = (
     *("status", "attempt", "createdAt", "updatedAt", "failures", "lost", "requestId", "traceparent"),
@@ -207,7 +211,9 @@ def decode_brief(task_id: str, values: Sequence[str]) -> Task:
 
 @lru_cache(1024)
 def _spec_without_content(requirements: tuple[str, ...]) -> TaskSpec:
-    return _spec({"content": ""} | {name: value for name, value in zip(_ASKED, requirements, strict=True) if value})
+    asked = {name: value for name, value in zip(_ASKED, requirements, strict=True) if value}
+    # `paramFiles` is a command's `kwargs` without their values, which can be large.
+    return _spec({"content": "", "kwargs": asked.get("paramFiles", ""), **asked})
 
 
 _NEEDED = (
@@ -299,6 +305,7 @@ _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when", "files"), str),
     **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user", "dependencies"), str),
     **dict.fromkeys(("max_retry_delay", "delay", "start_within", "late_after", "max_lost"), _number),
+    "returns": str,
 }
 _DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}
 _OPTIONAL = {to_camel(name): (name, _DEFAULTS[name], written) for name, written in _WRITERS.items()}

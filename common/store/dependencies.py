@@ -39,7 +39,9 @@ def decode_dependency_results(text: str) -> list[DependencyResult]:
 
 
 def needs_text(task_id: str, workflow_id: str) -> str:
-    """Return the reason why a task waits that needs another one."""
+    """Return the reason why a task waits that needs another one. Without an id, it waits for a place in its group."""
+    if not task_id:
+        return phrase("at-once", "waits for its turn among the tasks of its step (atOnce)")
     return phrase("needs", "needs {}", name_of(task_id, workflow_id))
 
 

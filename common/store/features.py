@@ -7,12 +7,13 @@ from contextvars import ContextVar
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.domain.versions import FEATURES, JOINED_AGENTS, STAGE_5_FEATURES
+from common.domain.versions import FEATURES, JOINED_AGENTS, STAGE_5_FEATURES, STEPS
 from common.store.clock import ClockOperations, ClockReading
 from common.store.writing import milliseconds
 from common.transports.redis.client import redis_errors
 
 UPGRADE = "`dts docs upgrade` explains it"
+_NAMES = {STEPS: "a step with params, onlyIf, forEach, atOnce, stopAfter, requireAll or a list in onEach"}
 _marking = ContextVar("marking", default=True)
 
 
@@ -81,7 +82,7 @@ def _announcement(features: Iterable[str], silent: Sequence[str] | None, seconds
 
 def _needs_stage_5(feature: str, lacking: Sequence[str]) -> str:
     joining = feature == JOINED_AGENTS
-    what = "an agent that joins" if joining else f"`{feature.replace(':', ': ')}`"
+    what = "an agent that joins" if joining else _NAMES.get(feature, f"`{feature.replace(':', ': ')}`")
     needs = f"{what} needs stage 5 (`dts server` or `dts up 5`)"
     if lacking:
         why = f"these are of an earlier stage or release: {', '.join(sorted(set(lacking)))}. Replace them"

@@ -21,7 +21,7 @@ def left_out_warnings(redis: Redis, keys: Keys, workflow: Workflow, each: Mappin
     """Return the field `warnings` of a new workflow. Raises Unavailable."""
     away = {name: why for one in each.values() for name, why in one.left_out.items() if why in ("gone", "quarantined")}
     # A run that succeeds skips the tasks for failures on all machines.
-    tasks = {name: task for name, task in workflow.tasks.items() if name in each and task.when != "failure"}
+    tasks = {name: task for name, task in workflow.tasks.items() if task.on_each is True and task.when != "failure"}
     trust, records = workflow.trust or callers_trust(), []
     for agent in _expected(redis, keys, list(away)) if away else ():
         steps = [name for name, task in tasks.items() if not agent.refuses(task, task.trust or trust)]
@@ -30,9 +30,19 @@ def left_out_warnings(redis: Redis, keys: Keys, workflow: Workflow, each: Mappin
     return encode_warnings(records)
 
 
+def joined_agents(redis: Redis, keys: Keys) -> list[Agent]:
+    """Return the names and labels of the agents that have joined and are not revoked. Raises Unavailable."""
+    with redis_errors():
+        credentials = redis.hvals(keys.joined_agents)
+        texts = redis.hmget(keys.agent_credentials, credentials) if credentials else []
+    identities = sorted((json.loads(text) for text in texts if text), key=lambda identity: identity["agent"])
+    return [agent_of(identity["agent"], identity) for identity in identities if not identity.get("revokedAt")]
+
+
 def agent_of(name: str, lease: Mapping[str, str], shut: str = "") -> Agent:
     """Return the agent with this lease."""
     types = [one for one in lease.get("types", "").split(",") if one]
+    shut = "revoked" if "revoked" in lease else shut
     return Agent(name, json.loads(lease.get("labels") or "{}"), types, shut, kinds_refused(lease))
 
 

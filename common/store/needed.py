@@ -7,7 +7,7 @@ from redis import Redis
 
 from common.domain.batches import batches
 from common.domain.needed import NeededResult
-from common.domain.result import Reason
+from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.stage5.trust import gives
 from common.domain.status import Status
 from common.domain.task import Task
@@ -20,7 +20,7 @@ PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
 AT_ONCE = 50
 """How many tasks to read with one request. Each may have returned 64 KiB."""
-_FIELDS = ("status", "exitCode", "returned", "attempt", "reason", "stub", "trusted")
+_FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted")
 
 
 class NeededResults:
@@ -40,12 +40,26 @@ class NeededResults:
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
                 for task_id in task_ids:
                     pipe.hmget(self._keys.task(task_id), *_FIELDS)
+                    pipe.hstrlen(self._keys.task(task_id), "returned")
                 answers = pipe.execute()
-            results += map(partial(self._result, workflow_id, wanted), task_ids, answers)
+            values = self._values(dict(zip(task_ids, answers[1::2], strict=True)))
+            results += map(partial(self._result, workflow_id, wanted), task_ids, answers[::2], values)
         return results
 
-    def _result(self, workflow_id: str, wanted: str, task_id: str, fields: list[str | None]) -> NeededResult:
-        status, exit_code, returned, attempt, reason, stub, trusted = fields
+    def _values(self, sizes: dict[str, int]) -> list[str | None]:
+        """Return the value of each task as JSON: '' if it has none, and None if it is large."""
+        values = {task_id: None if size > LARGEST_VALUE else "" for task_id, size in sizes.items()}
+        if small := [task_id for task_id, size in sizes.items() if 0 < size <= LARGEST_VALUE]:
+            with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+                for task_id in small:
+                    pipe.hget(self._keys.task(task_id), "returned")
+                values.update(zip(small, (value or "" for value in pipe.execute()), strict=True))
+        return list(values.values())
+
+    def _result(
+        self, workflow_id: str, wanted: str, task_id: str, fields: list[str | None], returned: str | None
+    ) -> NeededResult:
+        status, exit_code, attempt, reason, stub, trusted = fields
         name = name_of(task_id, workflow_id)
         # What the archive still has was brought back before the task became ready.
         if not status or stub:
@@ -56,4 +70,4 @@ class NeededResults:
         # A task that was skipped after a retry still has the log of its earlier run.
         ran = Status(status).final and reason != Reason.SKIPPED
         read = partial(self._logs.read, task_id, int(attempt or 0), limit=PAGE) if ran else None
-        return NeededResult(name, Status(status), code, returned or "", read)
+        return NeededResult(name, Status(status), code, returned or "", read, large_value=returned is None)

@@ -13,6 +13,7 @@ from common.domain.errors import CorruptTask
 from common.domain.phrases import Phrase, decode_phrases, phrase
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
+from common.domain.stage5.steps import OPEN, VALUES, step_text
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import UNPLACEABLE, Task
 from common.domain.timestamps import from_ms, to_seconds_or_none
@@ -107,6 +108,10 @@ class TaskReader(AgentReader):
     def summaries(self, task_ids: Sequence[str]) -> list[Task]:
         """Return those of these tasks that exist and are valid, shortened as by `find`. Internal."""
         return decode_valid_tasks(self._listed(task_ids)) if task_ids else []
+
+    def returned_texts(self, task_ids: Sequence[str]) -> list[str]:
+        """Return at least the beginning of the JSON that each task returned, or ''. Internal."""
+        return [fields.get("returned", "") if isinstance(fields, dict) else "" for fields in self._listed(task_ids)]
 
     def count(self, query: Query) -> tuple[int, bool]:
         """Return how many tasks match the query, and whether all were counted; see TaskFinder.count."""
@@ -218,13 +223,18 @@ class TaskReader(AgentReader):
             )
             pipe.zscore(self.keys.delayed, task_id)
             pipe.exists(self.keys.hold)
-            (word, ids, started_at, need, workflow, key), due, held = pipe.execute()
+            pipe.hget(self.keys.task(task_id), "unresolved")
+            (word, ids, started_at, need, workflow, key), due, held, phase = pipe.execute()
         if held and (hold := self.hold()):
             return _decision({"because": hold.reason, "hold": hold.since})
         if need:
             return _decision({"because": needs_text(str(need), str(workflow or "")), "needs": need})
+        if need == "":
+            return _decision({"because": needs_text("", "")})
         if key:
             return _decision(self._limited_by(str(key)))
+        if phase in (VALUES, OPEN) and not word:
+            return _decision({"because": step_text(phase)})
         if word or due is None:
             return Phrase(str(word or ""), "", *decode_phrases(ids))
         because = (

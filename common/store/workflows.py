@@ -3,30 +3,53 @@
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
-from common.domain.errors import CorruptTask
+from common.domain.batches import batches
+from common.domain.errors import CorruptTask, InvalidWorkflow
 from common.domain.phrases import Phrase, phrase
 from common.domain.stage5.approval import WAITING, decode_approval, expired_text
 from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.run_warnings import Warnings, task_warnings, workflow_warnings
+from common.domain.stage5.steps import CONDITION_FAILED
 from common.domain.stage5.trust import Trust, callers_trust, trust_of
 from common.domain.status import Answer, Status
 from common.domain.tracing import caller
-from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
-from common.domain.workflows.expansion import Agent, expand_tasks, expanded_names, name_of, select_agents, task_id_of
+from common.domain.workflows.dependencies import WorkflowTaskState, without_items, workflow_status
+from common.domain.workflows.expansion import (
+    Agent,
+    expand_tasks,
+    expanded_names,
+    fields_of_members,
+    name_of,
+    select_agents,
+    task_id_of,
+)
+from common.domain.workflows.plans import step_fields
 from common.domain.workflows.workflow import Workflow
 from common.store.codec import decode_job, encode_job, encode_submission
-from common.store.left_out import agent_of, left_out_warnings
+from common.store.left_out import agent_of, joined_agents, left_out_warnings
 from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
 from dts_client.status import Submitted
 
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
-    *("error", "reason", "exitCode", "expiresAt", "approval", "warnings"),
+    *("error", "reason", "exitCode", "expiresAt", "approval", "warnings", "title", "held", "child", "outputBytes"),
 )
 """The fields of its tasks that a workflow shows."""
+OUTLINES_AT_ONCE = 1000
+
+
+class TaskOutline(NamedTuple):
+    """What is needed to count and sort a task of a workflow. Internal."""
+
+    name: str
+    status: str
+    mark: str
+    """skipped; warned, if it succeeded with warnings; running, while its child run goes on; or ''."""
+    started_at: str
+    finished_at: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,10 +110,19 @@ class WorkflowOperations(TaskWriter):
         SAME means that it exists; CONFLICT, that the returned workflow or task has this id and says something else;
         FULL, that too many tasks wait; STALE_STATE, that it runs a job which has another revision by now.
         """
-        keys, args = self.keys, self.workflow_args(workflow_id, workflow)
+        try:
+            keys, args = self.keys, self.workflow_args(workflow_id, workflow)
+        except InvalidWorkflow:
+            # A machine may have gone since the first of two equal requests, even because of it.
+            if self.workflow_digest(workflow_id) != workflow.digest():
+                raise
+            self.await_replicas()
+            return Submitted(workflow_id, Answer.SAME)
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
         shared += [keys.workflows, keys.task_prefix, keys.workflow_prefix]
-        answer, found = self._scripts.call("workflow", by, shared, [self._limits.pending, *args])
+        # Steps that wait for their child runs can fill the queue, so those runs need room of their own.
+        bound = self._limits.pending * (1 + (workflow.job_run.depth if workflow.job_run else 0))
+        answer, found = self._scripts.call("workflow", by, shared, [bound, *args])
         return Submitted(found, Answer(answer))
 
     def workflow_args(self, workflow_id: str, workflow: Workflow) -> list[Any]:
@@ -98,7 +130,9 @@ class WorkflowOperations(TaskWriter):
         trust = workflow.trust or callers_trust()
         workflow = workflow.with_trust(trust)
         each = select_agents(
-            workflow, self._known_agents() if any(task.on_each for task in workflow.tasks.values()) else ()
+            workflow,
+            self._known_agents() if any(task.on_each for task in workflow.tasks.values()) else (),
+            joined_agents(self._redis, self.keys) if any(task.require_all for task in workflow.tasks.values()) else (),
         )
         members = list(expand_tasks(workflow, workflow_id, each))
         names = [name for group in expanded_names(workflow, each).values() for name in group]
@@ -112,8 +146,12 @@ class WorkflowOperations(TaskWriter):
         own += ["lateAfter", str(workflow.late_after)] if workflow.late_after else []
         args += [len(own), *own]
         noted = [*NOTIFIES, "workflow"] if workflow.notify or self._limits.notified else []
+        of_members = fields_of_members(workflow, workflow_id, each)
+        of_steps = step_fields(workflow, each)
         for member in members:
             fields = [*encode_submission(member), "workflow", workflow_id, *noted]
+            fields += of_members.get(member.task_id or "", ())
+            fields += of_steps.get(name_of(member.task_id or "", workflow_id).partition(".")[0], ())
             args += [member.task_id, member.digest(), len(fields), *fields]
         return args
 
@@ -157,6 +195,16 @@ class WorkflowOperations(TaskWriter):
         hashes = [dict(zip(MEMBER_FIELDS, one, strict=True)) if isinstance(one, list) else {} for one in answers]
         return decode_members(kept, hashes)
 
+    def outlines(self, workflow_id: str, names: Sequence[str]) -> list[TaskOutline] | None:
+        """Return the outlines of these tasks of a workflow; None if one of them is not in Redis. Internal."""
+        found, prefix = [], self.keys.task(task_id_of(workflow_id, ""))
+        for batch in batches(names, OUTLINES_AT_ONCE):
+            text = self._scripts.call("outline", "", [prefix], [" ".join(batch)])
+            if not text:
+                return None
+            found += [TaskOutline(name, *row.split(",")) for name, row in zip(batch, text.split(), strict=True)]
+        return found
+
     def members_of_each(self, workflows: Sequence[StoredWorkflow]) -> list[list[WorkflowTaskState]]:
         """Like `members`, for a page of workflows."""
         return [self.members(one) for one in workflows]
@@ -180,7 +228,8 @@ class WorkflowOperations(TaskWriter):
         if any(task.approval == WAITING for task in tasks) and not any(task.attempt for task in tasks):
             # Nothing has run, so there is nothing to clean up, and a step that stayed would ask for approval again.
             spared = ""
-        left = [task_id_of(workflow_id, task.name) for task in tasks if not task.status.final and task.when != spared]
+        unended = [task for task in tasks if not task.status.final and task.when != spared]
+        left = [task_id_of(workflow_id, task.name) for task in without_items(unended)]
         answers = self.cancel_together(left, by) if left else []
         self.note_cancelled(workflow_id, cancelled=True)
         return next((answer for answer in (Answer.REQUESTED, Answer.OK) if answer in answers), Answer.SAME)
@@ -237,6 +286,10 @@ def _task_state(name: str, workflow_id: str, fields: Mapping[str, str]) -> Workf
         name_of(known["waitsFor"], workflow_id) if status is Status.PENDING else "",
         state,
         task_warnings(known),
+        title=known["title"],
+        child=known["child"],
+        silent=status is Status.SUCCESS and known["outputBytes"] == "0",
+        held=status is Status.PENDING and bool(known["held"]) and not known["waitsFor"],
     )
 
 
@@ -245,6 +298,8 @@ def _error(fields: Mapping[str, str], approval: Mapping[str, Any] | None) -> str
     error, reason = fields["error"], fields["reason"]
     if reason == "SKIPPED":
         how, _, cause = fields["cause"].partition(" ")
+        if error == CONDITION_FAILED.format(cause):
+            return Phrase(error, "skipped.condition", cause)
         return Phrase(error, f"skipped.{how}", cause)
     if reason == "EXPIRED":
         return expired_text(error, fields["expiresAt"], approval)

@@ -131,6 +131,11 @@ class TaskWriter(TaskReader):
             )
         return decode_answers(answers)
 
+    @property
+    def pending_bound(self) -> int:
+        """How many tasks may wait. Internal."""
+        return self._limits.pending
+
     def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
         """Return these ready tasks with all their fields, as in lists. Those that can't be read stay as they are."""
         found = {task.task_id: task for task in decode_valid_tasks(self._listed([task.task_id for task in tasks]))}

@@ -99,6 +99,9 @@ class AgentPool:
         for one in sorted(live, key=_id):
             known = former.get(one.agent)
             members[one.agent] = known if known and known.boot == one.boot else one
+            if members[one.agent].labels != one.labels:
+                members[one.agent].labels = one.labels
+                self._views.clear()
         if list(members.values()) != list(former.values()):
             self._members = members
             for view in self._views.values():

@@ -19,12 +19,8 @@ class ApprovalNotes:
         self._noted: set[str] = set()
 
     def of_workflow(self, workflow: Mapping[str, Any]) -> None:
-        """Print the requests of a workflow that are new."""
-        waiting = dict[str, Mapping[str, Any]]()
-        for task in workflow.get("tasks", ()):
-            if task.get("approval") == "waiting":
-                # Shards share a request.
-                waiting.setdefault(task["name"].partition(".")[0], task)
+        """Print the requests of a workflow's steps that are new."""
+        waiting = {step["name"]: step for step in workflow["steps"] if step.get("approval") == "waiting"}
         # One that was decided may ask again after a retry.
         self._noted &= {*waiting, *([""] if waiting else ())}
         for name, task in waiting.items():

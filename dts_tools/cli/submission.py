@@ -65,7 +65,7 @@ _PAIRS = ("env", "labels", "tags", "secrets", "secret_files")
 _SAME_NAME = (
     *("name", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "output_limit", "output_encoding"),
     *("memory", "processes", "on_agent_lost", "strategy", "priority", "delay", "start_at", "task_id", "request_id"),
-    *("cwd", "when", "user", "dependencies", "late_after", "max_lost"),
+    *("cwd", "when", "user", "dependencies", "late_after", "max_lost", "returns"),
 )
 
 

@@ -58,6 +58,9 @@ class RedisCommands:
     def hget(self, key: str, name: str) -> Any:
         return self._do(("HGET", key, name))
 
+    def hstrlen(self, key: str, name: str) -> Any:
+        return self._do(("HSTRLEN", key, name))
+
     def hmget(self, key: str, first: str | Sequence[str], *names: str) -> Any:
         return self._do(("HMGET", key, *([first] if isinstance(first, str) else first), *names))
 

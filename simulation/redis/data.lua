@@ -364,6 +364,9 @@ return function()
     local hash = find(key, 'hash')
     return hash and #hash.names or 0
   end
+  function commands.HSTRLEN(key, name)
+    return #(commands.HGET(key, name) or '')
+  end
   function commands.HEXISTS(key, name)
     local hash = find(key, 'hash')
     return hash and hash.values[name] ~= nil and 1 or 0

@@ -1,6 +1,6 @@
 """The bodies of responses, for the OpenAPI document."""
 
-from typing import Literal
+from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, JsonValue
 
@@ -86,7 +86,7 @@ class JobRun(ApiModel):
 
     job_id: str
     revision: int
-    params: dict[str, str | int | bool]
+    params: dict[str, Any]
     started_by: str
     approval: TaskApproval | None = None
 

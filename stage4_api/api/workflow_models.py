@@ -23,6 +23,23 @@ class WorkflowListing(BaseModel):
     cursor: str = Field("", max_length=100, description="nextCursor of the previous page")
 
 
+class StepListing(BaseModel):
+    """Which tasks of fan-outs to list, beside the first page of each."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    step: str = Field(default="", max_length=100, description="the fan-out that `page` applies to")
+    page: Annotated[int, IN_DIGITS] = Field(
+        default=1, ge=1, le=1_000_000, description="pages have 50 tasks, failures first"
+    )
+    since: str = Field(
+        default="",
+        pattern=r"^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{8,15}Z)?$",
+        description="a time from an earlier answer: also list all tasks that have run since then",
+    )
+    values: Literal["true", "false"] = Field(default="false", description="add the beginning of each returned value")
+
+
 class WorkflowCancel(BaseModel):
     """What to cancel."""
 
@@ -75,6 +92,27 @@ class WorkflowTask(ApiModel):
     """The name of a task that it needs and that has not ended."""
     approval: ApprovalState | None = None
     warnings: list[RunWarning] = Field(default_factory=list)
+    title: str | None = None
+    """Its machine, or the beginning of its item."""
+    silent: bool = False
+    """Of a task with a title: it succeeded without output, so there is no log to read."""
+    held: bool = False
+    """Whether it waits only because of `atOnce`."""
+    child: str | None = None
+    """The id of the workflow that it started."""
+    value: str | None = None
+    """With `values`: the beginning of what it returned, as JSON text."""
+
+
+class WorkflowStep(WorkflowTask):
+    """A task, or all tasks of a fan-out. The `taskId` of a fan-out is one to approve, to wait for, or that failed."""
+
+    counts: dict[str, int] | None = None
+    """The tasks of a fan-out by state: failed, running, cancelled, succeeded, waiting, skipped."""
+    tasks: list[WorkflowTask] | None = None
+    """One page of them, in that order."""
+    page: int | None = None
+    pages: int | None = None
 
 
 class WorkflowSummary(ApiModel):
@@ -93,6 +131,8 @@ class WorkflowSummary(ApiModel):
     late: bool = False
     warnings: list[RunWarning] = Field(default_factory=list)
     counts: dict[Status, int]
+    parent: str | None = None
+    """The id of the task that started it as a step of another workflow."""
 
 
 class WorkflowShown(WorkflowSummary):
@@ -101,6 +141,13 @@ class WorkflowShown(WorkflowSummary):
     each: dict[str, EachAgent] | None = None
     """For tasks with `onEach`."""
     tasks: list[WorkflowTask]
+
+
+class WorkflowSteps(WorkflowSummary):
+    """A workflow with its steps."""
+
+    each: dict[str, EachAgent] | None = None
+    steps: list[WorkflowStep]
 
 
 class WorkflowPage(ApiModel):

@@ -1,8 +1,10 @@
 """Workflows: submit them, look at them, cancel them, and run them again."""
 
-from common.domain.errors import Unanswered, Unavailable
+from common.domain.errors import Unanswered, Unavailable, UnknownMethod
+from common.domain.phrases import phrase
 from common.domain.status import Answer, Status
-from common.domain.workflows.workflow import LARGEST, Workflow
+from common.domain.workflows.steps import with_steps
+from common.domain.workflows.workflow import LARGEST, MAX_TASKS, Workflow
 from common.service.schedules import Document
 from common.service.store_service import StoreService
 from dts_client.workflows import last_to_end
@@ -57,19 +59,55 @@ def submit_workflow(context: Context, request: Request) -> Reply:
 
 def get_workflow(context: Context, request: Request) -> Reply:
     """Get a workflow: its status, and how each of its tasks stands. With `Prefer: wait=N` the answer waits up to N
-    seconds until the workflow has ended.
+    seconds until the workflow has ended. With `Prefer: return=minimal`, `tasks` is empty while it runs, and if there
+    are more than 1,000.
     """
-    waited = preferred_wait(request)
-    workflow = wait_for_workflow(context, request.path["workflowId"], waited)
-    return Reply(workflow, headers={"Preference-Applied": f"wait={waited}"} if waited else {})
+    workflow_id, waited = request.path["workflowId"], preferred_wait(request)
+    headers = {"Preference-Applied": f"wait={waited}"} if waited else {}
+    if "return=minimal" not in request.headers.get("Prefer", ""):
+        return Reply(wait_for_workflow(context, workflow_id, waited), headers=headers)
+    workflow = wait_for_steps(context, workflow_id, waited)
+    if Status(workflow["status"]).final and sum(workflow["counts"].values()) <= MAX_TASKS:
+        return Reply(_shown(context, workflow_id), headers=headers)
+    summary = {name: value for name, value in workflow.items() if name != "steps"} | {"tasks": []}
+    return Reply(summary, headers=headers)
+
+
+def get_workflow_steps(context: Context, request: Request) -> Reply:
+    """Get a workflow by steps. A fan-out (`onEach`, `shards`, `forEach`) is one step with counts and a page of its
+    tasks, so the answer stays small.
+    """
+    return Reply(read_steps(context, request.path["workflowId"], request.query))
+
+
+def read_steps(context: Context, workflow_id: str, wanted: models.StepListing) -> Document:
+    """Return the workflow with its steps. Raises Problem if it or the wanted step does not exist. Internal."""
+    part = (wanted.step, wanted.page, wanted.since)
+    try:
+        found = context.service.workflow_steps(workflow_id, *part, wanted.values == "true")
+    except UnknownMethod:
+        # Task-managers before 0.6.0.
+        found = with_steps(_shown(context, workflow_id), *part)
+    if found is None:
+        raise _none(workflow_id)
+    if wanted.step and all(step["name"] != wanted.step for step in found["steps"]):
+        raise Problem(NOT_FOUND, phrase("page.no-step", "this workflow has no step {}", repr(wanted.step)))
+    return found
 
 
 def wait_for_workflow(context: Context, workflow_id: str, seconds: float) -> Document:
     """Return the workflow when it has ended, or after so many seconds. Raises Problem if it does not exist."""
+    if seconds:
+        wait_for_steps(context, workflow_id, seconds)
+    return _shown(context, workflow_id)
+
+
+def wait_for_steps(context: Context, workflow_id: str, seconds: float) -> Document:
+    """Like `wait_for_workflow`, but returns its steps instead of all tasks. Internal."""
     deadline = context.clock.monotonic() + seconds
     while True:
-        workflow = _shown(context, workflow_id)
-        awaited = last_to_end(workflow)
+        workflow = read_steps(context, workflow_id, models.StepListing())
+        awaited = last_to_end(workflow["steps"])
         if not awaited or not context.wait_for_end(awaited, deadline):
             return workflow
 
@@ -129,7 +167,7 @@ def _unanswered(error: Unavailable, workflow_id: str) -> Problem:
 
 
 def _none(workflow_id: str) -> Problem:
-    return Problem(NOT_FOUND, f"there is no workflow {workflow_id!r}")
+    return Problem(NOT_FOUND, phrase("page.no-workflow", "there is no workflow {}", repr(workflow_id)))
 
 
 LOCATION = {"Location": "where the workflow is found"}
@@ -157,6 +195,13 @@ ROUTES = [
         get_workflow,
         headers={"Prefer": "wait=N: wait up to N seconds (at most 60) for the workflow's end"},
         answers={200: ResponseSpec("The workflow.", models.WorkflowShown)},
+        problems=(NOT_FOUND,),
+    ),
+    route_for(
+        StoreService.workflow_steps,
+        get_workflow_steps,
+        query=models.StepListing,
+        answers={200: ResponseSpec("The workflow with its steps.", models.WorkflowSteps)},
         problems=(NOT_FOUND,),
     ),
     route_for(

@@ -6,14 +6,17 @@ from common.domain.errors import NeedsAdmin
 from common.domain.phrases import phrase
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import caller
+from common.domain.versions import STEPS
 from common.domain.work import Way, Work
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.service import stage5
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated
+from stage5_ops.automation.jobs.agent_values import check_agents
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.automation.jobs.inputs import decide_inputs
 from stage5_ops.automation.jobs.protection import Protection
+from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.history.bundles.admission import check_bundles
 
 
@@ -26,6 +29,13 @@ class Admission(stage5.Admission):
     def check(self, work: Work) -> None:
         if not caller.get().trusted and (why := self._why_only_admins(work)):
             raise NeedsAdmin(why)
+        check_agents(self._store, work)
+        named = {task.job for task in work.tasks if isinstance(task, WorkflowTaskSpec) and task.job}
+        if named and any(job.summary.get("kind") == "workflow" for job in JobStore(self._store).summaries([*named])):
+            # Also for a run, because a job can become a workflow after another one has named it.
+            self._store.require([STEPS], work.refusal)
+        if work.way is Way.RETRY_MANY:
+            return
         if work.bundles:
             check_bundles(self._store, work)
         # Nobody waits for the answer at a schedule's time. Its run fails at the start gate, and so sends notifications.
@@ -36,7 +46,7 @@ class Admission(stage5.Admission):
             check_receivers(self._store, work.notify, work.job, work.refusal)
 
     def decide_inputs(self, workflow: Workflow) -> Workflow:
-        if not any(task.job_run for task in workflow.tasks.values()):
+        if not any(task.job_run or task.job for task in workflow.tasks.values()):
             return workflow
         protection = Protection(self._store)
         return decide_inputs(workflow, cache(lambda job_id: bool(protection.why(job_id, None))))

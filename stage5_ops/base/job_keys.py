@@ -14,12 +14,18 @@ class JobKeys:
         self.deleted = f"{keys.namespace}jobs:deleted"
         self.keep = f"{keys.namespace}jobs:keep"
         self.approvals = f"{keys.namespace}jobs:approvals"
+        self.after_due = f"{keys.namespace}after:due"
+        self.after_ends = f"{keys.namespace}after:ends"
+        self.after_troubles = f"{keys.namespace}after:troubles"
 
     def job(self, job_id: str) -> str:
         return f"{self._prefix}{job_id}"
 
     def revisions(self, job_id: str) -> str:
         return f"{self._prefix}{job_id}:revisions"
+
+    def followers(self, job_id: str) -> str:
+        return f"{self._prefix}{job_id}:followers"
 
     def runs(self, job_id: str) -> str:
         return f"{self._prefix}{job_id}:runs"

@@ -57,15 +57,20 @@ def test_files_outlast_an_outage_of_the_server_and_a_crash_of_their_agent(own_si
     agent, go = site.join("db2", "role=late"), tmp_path / "go"
     with site.client() as client:
         wait = f"echo 1 > $TASK_ARTIFACTS/out; touch {go}; until rm {go}.now 2> /dev/null; do sleep 0.05; done"
-        client.submit(wait, task_id="late", labels={"role": "late"}, on_agent_lost="wait")
+        wait += "; seq 200000 > $TASK_RETURN"
+        client.submit(wait, task_id="late", labels={"role": "late"}, on_agent_lost="wait", returns="lines")
         until(go.exists, within=60)
         site.server.kill()
         go.with_suffix(".now").touch()
-        until(lambda: any(b"has_artifacts" in one for one in tree(agent.data / "spool").values()), within=60)
+        until(
+            lambda: any(b"has_artifacts" in one and b"200000" in one for one in tree(agent.data / "spool").values()),
+            within=60,
+        )
         agent.kill()
         site.start().end_lease(agent)
         agent.run()
         assert client.wait("late", 120).attempt == 1
+        assert len(client.result_of("late")) == 200_000
         client.download_artifacts("late", tmp_path / "out")
     assert tree(tmp_path / "out") == {"out": b"1\n"}
     until(lambda: not paths_in(agent.data / "artifacts"))
@@ -90,3 +95,6 @@ def test_direct_agents_upload_through_a_manager_that_is_killed_meanwhile(tmp_pat
             with chdir(tmp_path):
                 third = client.run("test $(wc -c < 数据) = 1200000", files=["数据"])
             assert third.status == "SUCCESS", third
+            # So do values that are too large for the bus.
+            fourth = client.submit("seq 200000 > $TASK_RETURN", returns="lines")
+            assert len(client.result_of(fourth.task_id)) == 200_000

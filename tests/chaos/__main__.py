@@ -81,6 +81,7 @@ def chaos(
     In stage 5, a job with a secret is started and edited all the time; at the end, all data is searched for its value.
     Approvals race with rejections and their expiry, runs are late, a webhook is repeated, and a calendar is changed.
     An operator writes steps before a protected job, retries runs of changed jobs, and is refused by one joined agent.
+    Rollouts stop and are retried. Fan-outs start child runs and followers, and managers die at their crash points.
     A receiver must get a message about each run that failed or was repeated, and about each lasting problem.
 
     \b

@@ -27,6 +27,7 @@ from dts_tools.lab.until import WaitTimeout
 from stage5_ops.history.archive.reading.store import open_store
 from tests.chaos.archive import RETENTION, ArchiveLoad
 from tests.chaos.faults import FaultInjector, FaultKind, FaultLoop, kinds
+from tests.chaos.flows.crashes import CRASHES, Crashes, crash_settings
 from tests.chaos.jobs import JobLoad, make_key_file
 from tests.chaos.joined import JOINED, JoinedFaults, Setting
 from tests.chaos.leaks import Contents, archive_contents, file_contents, find_leaks, store_contents, topic_contents
@@ -93,8 +94,11 @@ class Run:
             setting = Setting(cluster, queue_client.store, folder, journal, JOINED_LEASES * self._lease, on_call)
             joined = JoinedFaults(setting, faults, load, self._seed, cleanup)
             joined.join(plan.joined)
-            wanted = _selected_kinds([*kinds(cluster), *joined.kinds()], plan.only)
-            storm, over = FaultLoop(joined, rng, plan.every), time.monotonic() + plan.seconds
+            wanted = _selected_kinds([*kinds(cluster), *joined.kinds(), *(CRASHES if admin else ())], plan.only)
+            storm, over = (
+                FaultLoop(Crashes(cluster, folder, faults, joined), rng, plan.every),
+                time.monotonic() + plan.seconds,
+            )
             jobs = JobLoad(admin, queue_client.store, journal, folder / "code" if records else None) if admin else None
             files = _archive_load(setting, load, cleanup) if records else None
             team = _team_load(setting, load, jobs, cleanup) if jobs else None
@@ -136,7 +140,7 @@ class Run:
         env = {name: str(value) for name, value in settings.items()}
         if self._number == "5":
             env["DTS_SECRET_KEYS"] = str(make_key_file(home.parent))
-            env |= TEAM_SETTINGS | receiver_settings(receiver)
+            env |= TEAM_SETTINGS | receiver_settings(receiver) | crash_settings(home.parent)
         spec = stage(self._number)
         if self._archive != "none":
             env |= {"DTS_RETENTION": str(RETENTION), **self._local_archive(home.parent)}

@@ -48,7 +48,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     assert "not checked" not in shown.stdout
     assert all(
         f"{name}\t0 of " in shown.stdout
-        for name in ("jobs", "archive", "approvals", "late", "hooks", "calendar", "trust", "messages")
+        for name in ("jobs", "archive", "approvals", "late", "hooks", "calendar", "trust", "flows", "messages")
     )
 
 

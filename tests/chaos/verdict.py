@@ -118,13 +118,15 @@ def check_run(
 
 def _is_idle(queue_client: QueueClient) -> bool:
     """Return whether nothing is under way, including delayed retries. Waits as long as the backlog shrinks."""
-    moved, before = time.monotonic(), 0
+    moved, before, rested = time.monotonic(), 0, 0
 
     def over() -> bool:
-        nonlocal moved, before
+        nonlocal moved, before, rested
         ended = sum(count for status, count in queue_client.store.counts().items() if status.final)
         moved, before = (time.monotonic(), ended) if ended > before else (moved, before)
-        return _at_rest(queue_client) or time.monotonic() > moved + PATIENCE
+        # One look can miss a task that moves from one queue to another between its reads.
+        rested = rested + 1 if _at_rest(queue_client) else 0
+        return rested >= 3 or time.monotonic() > moved + PATIENCE
 
     with suppress(WaitTimeout):
         until(over, AT_MOST, every=0.1)

@@ -61,7 +61,7 @@ def test_a_workflow_is_shown_cancelled_and_run_again(dts: Dts) -> None:
     assert dts("workflow", "retry", "--all", "nightly").stdout == "nightly-2\n"
 
 
-@pytest.mark.parametrize("words", [["show"], ["cancel"], ["retry"], ["retry", "--all"]])
+@pytest.mark.parametrize("words", [["show"], ["wait"], ["cancel"], ["retry"], ["retry", "--all"]])
 def test_a_workflow_that_does_not_exist_is_not_found(dts: Dts, words: list[str]) -> None:
     result = dts("workflow", *words, "none")
     assert (result.exit_code, result.stdout) == (ExitCode.NOT_FOUND, "")
@@ -82,3 +82,22 @@ def test_a_task_may_need_others(dts: Dts) -> None:
     dts("submit", "true", "--task-id", "first")
     dts("submit", "true", "--task-id", "last", "--needs", "first", "--when", "always")
     assert "needs first" in dts("get", "last", "--explain").stdout
+
+
+def test_a_fan_out_is_one_row_for_people_and_all_rows_in_a_pipe(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
+    dts("workflow", "submit", "-", "--id", "w", stdin="tasks: {sums: {content: x, shards: 52}}")
+    dts("cancel", "w.sums.51")
+
+    def names(*options: str) -> list[str]:
+        return [line.split("\t")[0] for line in dts("workflow", "show", "w", *options).stdout.splitlines()]
+
+    assert names() == [f"sums.{at}" for at in range(52)]
+    assert names("--step", "sums") == [f"sums.{at}" for at in (51, *range(51))]
+    assert names("--step", "sums", "--page", "2") == ["sums.49", "sums.50"]
+    assert "its last page is 2" in dts("workflow", "show", "w", "--step", "sums", "--page", "3").stderr
+    assert "Its steps are: sums" in dts("workflow", "show", "w", "--step", "sum").stderr
+    for module in ("commands", "views"):
+        monkeypatch.setattr(f"dts_tools.cli.{module}.workflow.on_terminal", lambda: True)
+    (row,) = dts("workflow", "show", "w").stdout.splitlines()
+    assert row.endswith("1 cancelled, 51 waiting")
+    assert "Next: dts workflow show w --step sums --page 2" in dts("workflow", "show", "w", "--step", "sums").stderr

@@ -122,6 +122,7 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "end_session": lambda dts: dts.end_session("5f0c2a91be37"),
     "end_sessions": lambda dts: dts.end_sessions("alice"),
     "joined_agents": lambda dts: dts.joined_agents(),
+    "label_agent": lambda dts: dts.label_agent("none", {"role": "db"}),
     "revoke_agent": lambda dts: dts.revoke_agent("none"),
     "declare_agent_lost": lambda dts: dts.declare_agent_lost("none"),
 }

@@ -1,6 +1,7 @@
 """Workflows by the light client."""
 
 import pytest
+import urllib3
 
 from dts_client import Client, Refused
 from tests.client.backend import ApiBackend
@@ -24,3 +25,11 @@ def test_a_program_submits_waits_for_cancels_and_repeats_workflows(backend: ApiB
         assert dts.workflow("none") is None
         with pytest.raises(Refused, match="did you mean 'build'"):
             dts.submit_workflow({**TASKS, "more": {"content": "x", "needs": ["biuld"]}})
+
+
+def test_polls_leave_out_the_tasks_but_the_result_has_them(backend: ApiBackend) -> None:
+    with Client(backend.url) as dts:
+        dts.submit_workflow(TASKS, "w")
+        polled = urllib3.request("GET", f"{backend.url}/api/v1/workflows/w", headers={"Prefer": "return=minimal"})
+        assert (polled.json()["tasks"], polled.json()["counts"]) == ([], {"PENDING": 2})
+        assert len(dts.wait_for_workflow("w", timeout=0)["tasks"]) == 2

@@ -359,6 +359,7 @@ def test_a_time_has_the_same_digest_in_every_time_zone() -> None:
         {"lateAfter": 1},
         {"sandbox": True},
         {"maxLost": 1},
+        {"returns": "json"},
         {"files": "sha256:" + "a" * 64},
         {"limits": {"db": 1}},
         {"needs": ["a"]},
@@ -437,6 +438,7 @@ def test_the_digest_includes_every_field_of_a_request() -> None:
             "sandbox",
             "max_lost",
             "files",
+            "returns",
         )
     }
     assert set(Submission.model_fields) - set(TaskSpec.model_fields) == {"task_id", "request_id"}

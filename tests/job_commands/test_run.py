@@ -162,3 +162,26 @@ def test_a_function_that_is_scheduled_as_a_command_gets_advice_that_works(dts: D
     (options,) = re.findall("Python function, add (.*)", dts(*words).stderr)
     assert "shell command" not in dts(*words, *options.split()).stderr
     assert (client.schedule("n") or {})["task"]["type"] == "CALL"
+
+
+def test_a_list_is_given_by_repeating_its_name(dts: Dts, client: Client) -> None:
+    params = {"ports": {"type": "list", "of": "integer"}, "share": {"type": "number", "optional": True}}
+    client.put_job("scan", params=params, task={"content": "true"})
+    dts("run", "scan", "-p", "ports=22", "-p", "ports=80,443")
+    client.run_job("scan", {"ports": (22, 80, 443), "share": None})
+    assert [run.params for run in client.job_runs("scan")] == [{"ports": [22, 80, 443], "share": None}] * 2
+
+
+@pytest.mark.parametrize("older_api", [False, True])
+def test_output_beyond_the_first_page_of_a_fan_out_is_printed_once(
+    dts: Dts, client: Client, agent: FakeAgent, monkeypatch: pytest.MonkeyPatch, older_api: bool
+) -> None:
+    monkeypatch.setattr("common.domain.workflows.steps.PAGE", 1)
+    if older_api:
+        monkeypatch.setattr("dts_tools.cli.steps.PATH", "/api/v1/no-such-route")
+    tasks = {"a": {**BUILD, "shards": 3}, "b": {**BUILD, "needs": ["a"]}}
+    client.put_job("sums", workflow={"tasks": tasks})
+    dts.clock.acts.extend([lambda: agent.takes() and agent.succeeds("done\n")] * 4)
+    result = dts("run", "sums", "--wait")
+    assert result.stdout == "a.0\tdone\na.1\tdone\na.2\tdone\nb\tdone\n"
+    assert "(3 succeeded)" in result.stderr

@@ -229,3 +229,13 @@ def test_a_revoked_agent_ends_its_tasks_and_stays_down(site: Site, tmp_path: Pat
     assert "Traceback" not in agent.log
     again = dts(agent, "run")
     assert (again.returncode, "dts agent token --reuse gone" in again.stderr) == (REVOKED, True)
+
+
+@long
+def test_a_running_agent_gets_the_tasks_of_its_new_label(site: Site) -> None:
+    agent = site.join("moved", "zone=old")
+    with site.client() as client:
+        assert client.wait(submit(site, agent, "a", "true"), timeout=60).status == "SUCCESS"
+        waiting = submit(site, agent, "b", "true", labels={"room": "new"})
+        assert site.dts("agent", "label", "moved", "room=new", "--remove", "zone").stdout == "moved\troom=new\n"
+        assert client.wait(waiting, timeout=60).agent == "moved"

@@ -45,17 +45,18 @@ def test_secrets_needs_and_artifacts_work_and_the_fence_ends_a_sandbox(site: Sit
     agent.wrapper = ORDINARY if user == "ordinary" else ()
     site.wait_for(agent.join(site.url, site.token()))
     assert site.request("PUT", "/api/v1/secrets/db", {"value": "very-secret", "anyTask": True}).status < 300
-    make = "echo $$ ${#DB} $(wc -c <$FILE); echo A >$TASK_ARTIFACTS/a"
-    use = "import os; print(os.getpid()); os.system('cd $TASK_NEEDS/make; cat output artifacts/a')"
-    tasks = {
+    make = "echo $$ ${#DB} $(wc -c <$FILE); echo A >$TASK_ARTIFACTS/a; echo $DB >$TASK_RETURN"
+    use = "import os; print(os.getpid()); os.system('cd $TASK_NEEDS/make; cat output artifacts/a returned')"
+    tasks: dict[str, dict[str, object]] = {
         "make": {"content": make, "secrets": {"DB": "db"}, "secretFiles": {"FILE": "db"}, "sandbox": True},
         "use": {"content": use, "type": "PYTHON", "needs": ["make"], "sandbox": True},
     }
+    tasks["make"] = {**tasks["make"], "returns": "lines"}
     assert site.request("PUT", "/api/v1/jobs/report", {"workflow": {"tasks": tasks}}).status < 300
     run = site.dts("run", "report", "--wait", "--json")
     assert run.returncode == 0, run.stdout + run.stderr
     (last,) = [task for task in json.loads(run.stdout)["tasks"] if task["name"] == "use"]
-    assert output_of(operator, last["taskId"]) == "2\n2 11 11\nA\n"
+    assert output_of(operator, last["taskId"]) == '2\n2 11 11\nA\n["***"]\n'
 
     operator.submit("env -i setsid sleep 600 & wait", on_agent_lost="fail")
     sleeper = agent.part("sleep")

@@ -26,7 +26,7 @@ def check_history(
     """Return the outcome for each invariant. All tasks wrote the journal. `terms` are fields of CheckSettings."""
     now = time.time()
     lives, lines = TaskRecordsReader(queue_client.redis, queue_client.keys, archive), journal.by_task()
-    terms |= {"archived": archive is not None, "lookup": lives.fields}
+    terms |= {"archived": archive is not None, "lookup": lives.fields, "read_tasks": lives.task_fields}
     checker = HistoryChecker(CheckSettings(now, all_journaled=True, agents=lives.agents(), **terms), lines, client_log)
     for driver in lives.of(dict.fromkeys([*task_ids, *checker.missing])):
         checker.look(driver)

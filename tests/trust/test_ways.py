@@ -7,7 +7,8 @@ files      which ones it gets after those of its job were changed. Work without 
 receivers  it has lost its right to a receiver that is a secret
 approval   its job has got an approval
 features   a scheduler lacks a feature of the task. `earlier`: its definition or first run was refused already
-limits     the queue is full. `waits`: the task is created when there is room. `exempt`: it is not a new task
+limits     the queue is full. `waits`: the task is created when there is room. `exempt`: it is not a new task,
+           or the one item for which a step always has room
 trust      who must be an admin for the task to be trusted
 """
 
@@ -36,6 +37,10 @@ workflow        job   operator   refused  new       new    not-sent   asks      
 run             job   runner     refused  new       new    not-sent   asks      earlier   refused  author
 run_steps       job   runner     refused  new       new    not-sent   asks      earlier   refused  author
 hook            job   signature  refused  new       new    not-sent   asks      earlier   refused  always
+after           job   no-caller  refused  new       new    not-sent   asks      earlier   waits    author
+child           job   no-caller  refused  new       new    not-sent   asks      earlier   waits    author
+item            task  no-caller  fails    no-job    old    not-sent   no-job    earlier   exempt   author
+item            job   no-caller  fails    old       old    not-sent   asks      earlier   exempt   author
 schedule_time   task  no-caller  fails    no-job    old    not-sent   no-job    earlier   waits    author
 schedule_time   job   no-caller  fails    new       new    not-sent   asks      earlier   waits    author
 schedule_run    task  operator   refused  no-job    old    not-sent   no-job    earlier   waits    author
@@ -52,6 +57,8 @@ retry_archived  job   operator   refused  refused   old    not-sent   asks      
 retry_workflow  task  operator   refused  no-job    old    not-sent   no-job    earlier   exempt   author
 retry_workflow  job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
 retry_steps     job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
+retry_item      task  operator   refused  no-job    old    not-sent   no-job    earlier   exempt   author
+retry_child     job   operator   refused  refused   old    not-sent   asks      earlier   exempt   author
 copy_workflow   task  operator   refused  no-job    old    not-sent   no-job    earlier   refused  author
 copy_workflow   job   operator   refused  new       new    not-sent   asks      earlier   refused  author
 copy_steps      job   operator   refused  new       new    not-sent   asks      earlier   refused  author
@@ -91,8 +98,8 @@ def test_a_way_in_meets_every_guard(server: Site, receiver: WebhookReceiver, row
 
 FOLDERS = ("common", "stage*", "dts_tools/cli")
 STARTS = re.compile(
-    r"(?i:store)\b.*\.(submit|retry)$|\b(put_workflow|retry_together|act_on_schedules)$"
-    r"|\b(store_workflow|_?put_copy|_request_runs)$|(JobStarter\(.*|self\._starter)\.start$|DeadLetters\.replay$"
+    r"(?i:store)\b.*\.(submit|retry)$|\b(put_workflow|retry_together|act_on_schedules|_add_items)$"
+    r"|\b(store_workflow|_?put_copy|_request_runs)$|(JobStarter\(.*|self\._starter)\.start(_caused)?$|DeadLetters\.replay$"
 )
 """The methods of the store that make tasks pending, and the helpers around them that several ways could share."""
 CALLERS = {
@@ -101,17 +108,21 @@ CALLERS = {
     "common/service/schedules.py backfill_schedule": "backfill",
     "common/service/schedules.py run_schedule": "schedule_run",
     "common/service/store_service.py replay_letters": "replay",
-    "common/service/task_operations.py retry": "retry retry_ids retry_filter retry_archived",
+    "common/service/task_operations.py retry": "retry retry_ids retry_filter retry_archived retry_item",
     "common/service/task_operations.py submit_all": "submit batch",
     "common/service/workflows.py _put_copy": "copy_workflow copy_steps",
     "common/service/workflows.py repeat_workflow": "copy_workflow copy_steps",
-    "common/service/workflows.py retry_workflow": "retry_workflow retry_steps",
+    "common/service/workflows.py retry_workflow": "retry_workflow retry_steps retry_child",
     "common/service/workflows.py submit_workflow": "workflow",
     "stage1_mvp/agent/intake.py _submit": "push replay",
     "stage2_zk/scheduler/scans/schedules.py _act": "schedule_time",
+    "stage5_ops/automation/flows/children.py _start": "child",
+    "stage5_ops/automation/flows/followers.py _try": "after",
+    "stage5_ops/automation/flows/items.py _expand": "item",
+    "stage5_ops/automation/flows/items.py advance": "item",
     "stage5_ops/automation/jobs/operations.py run_job": "run run_steps",
     "stage5_ops/automation/jobs/resolver.py _put": "workflow copy_steps",
-    "stage5_ops/automation/jobs/starting.py _create": "run run_steps hook",
+    "stage5_ops/automation/jobs/starting.py _create": "run run_steps hook after child",
     "stage5_ops/automation/webhooks/receiver.py _start": "hook",
 }
 """The functions that use one of these, and the rows that try them."""
@@ -119,7 +130,7 @@ CALLERS = {
 
 def test_all_code_that_starts_work_has_a_row() -> None:
     root, found = Path(__file__).parents[2], set()
-    words = re.compile(r"submit|retry|_workflow|act_on_schedules|put_copy|_request_runs|[sS]tarter|replay")
+    words = re.compile(r"submit|retry|_workflow|act_on_schedules|put_copy|_request_runs|[sS]tarter|replay|_items")
     for path in (path for folder in FOLDERS for path in root.glob(f"{folder}/**/*.py")):
         if "executors" in path.parts or not words.search(text := path.read_text()):
             continue

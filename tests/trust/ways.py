@@ -2,10 +2,14 @@
 
 import json
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
+from common.domain.result import success
 from common.domain.schedules.timing import format_time
+from stage5_ops.automation.flows.resolver import StepResolver
+from stage5_ops.automation.flows.services import create_kinds
+from stage5_ops.automation.flows.store import StepStore
 from tests.trust.ways_site import ADMIN, STRANGER, Refused, Site
 from tests.webhooks.conftest import SECRET, github
 
@@ -67,6 +71,71 @@ def hook(work: Work) -> Enter:
             raise Refused(f"{answer.status_code} {answer.text}")
 
     return deliver
+
+
+def after(work: Work) -> Enter:
+    """The first run has gone to the archive before a task-manager sees its end."""
+    site, first = work.site, f"before-{work.name}"
+    site.do(ADMIN, "PUT", f"jobs/{first}", task={"content": "./first", "returns": "json"})
+    work.store_job(task=work.task, params={"tag": {}}, after={"job": first, "params": {"tag": {"task": first}}})
+    task_id = site.do(work.author, "POST", f"jobs/{first}/runs", params={})["taskId"]
+    site.backend.ends(site.backend.run(task_id), replace(success(), returned_json='"v1"'))
+    site.mover.settle()
+    assert not site.redis.hexists(site.keys.task(task_id), "returned")
+    return lambda _who: site.lead()
+
+
+def child(work: Work) -> Enter:
+    work.store_job(workflow={"tasks": {"step": work.task}})
+    work.post("workflows", workflowId=work.name, tasks={"outer": {"job": work.name}})(work.author)
+    return lambda _who: _open_step(work)
+
+
+def item(work: Work) -> Enter:
+    """The step is open, and its task-manager has died before it created the item."""
+    site, tasks = work.site, {"step": {**work.task, "forEach": ["only"]}}
+    if work.in_job:
+        work.store_job(workflow={"tasks": tasks})
+    (work.post(f"jobs/{work.name}/runs", params={}) if work.in_job else work.post("workflows", tasks=tasks))(
+        work.author
+    )
+    StepResolver(site.store, "m1", create_kinds(site.store, "m1")).resolve_due()
+    assert StepStore(site.store).take(10)[0]
+    return lambda _who: site.lead()
+
+
+def retry_item(work: Work) -> Enter:
+    """The run is in the archive."""
+    run_id = _failed(work, item)
+    work.site.notify()
+    work.site.mover.settle()
+
+    def retry_step(who: str) -> None:
+        work.post(f"tasks/{run_id}.step/retry")(who)
+        work.site.lead()
+
+    return retry_step
+
+
+def retry_child(work: Work) -> Enter:
+    """Both runs are in the archive."""
+    run_id = _failed(work, child)
+    work.site.lead()
+    work.site.notify()
+    work.site.mover.settle()
+    assert not work.site.redis.hexists(work.site.keys.task(f"{run_id}.step"), "content")
+
+    def retry_outer(who: str) -> None:
+        work.post(f"workflows/{work.name}/retry")(who)
+        _open_step(work)
+
+    return retry_outer
+
+
+def _open_step(work: Work) -> None:
+    work.site.lead()
+    if error := work.site.do(ADMIN, "GET", f"tasks/{work.name}.outer")["error"]:
+        raise Refused(error)
 
 
 def _schedule(work: Work) -> int:

@@ -74,6 +74,7 @@ class Guards:
         task_id = self._enter(enter)
         if task := self.site.run(task_id):
             return "runs" if task.job else "no-job"
+        self.site.backend.ready()
         self.site.do("bob", "POST", f"tasks/{task_id}/approve")
         assert self.site.run(task_id)
         return "asks"

@@ -24,7 +24,11 @@ from dts_client.bundle_format import Entry, bundle_id, pack
 from dts_tools.lab.until import until
 from stage1_mvp.agent.intake import Intake, decode, encode
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
+from stage5_ops.automation.flows.followers import Followers
+from stage5_ops.automation.flows.resolver import StepResolver
+from stage5_ops.automation.flows.services import create_kinds
 from stage5_ops.automation.notifications.services import manager_services
+from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
@@ -76,18 +80,34 @@ class Site(Team):
         for schedule_id in self.store.schedule_ids():
             self.redis.zadd(self.keys.schedules, {schedule_id: 0})
         ScheduleScan(self.store, Term("leader", 1), SystemClock()).step()
+        self._start_caused_runs()
         if self._intake_waits or self.redis.llen(self.keys.tasks_queue):
             self._intake_waits = bool(self.intake.step())
             for letter in self.letters.newest(1):
                 self.letters.drop(letter)
                 raise Refused(letter.reason)
 
+    def _start_caused_runs(self) -> None:
+        """Start child runs and followers at once. Raises Refused for a follower that may not run, and drops it."""
+        keys, resolver = JobKeys(self.keys), StepResolver(self.store, "m1", create_kinds(self.store, "m1"))
+        for key in (keys.after_due, self.keys.delayed):
+            for member in self.redis.zrange(key, 0, -1):
+                self.redis.zadd(key, {str(member): 0})
+        while self.store.promote("leader") or resolver.resolve_due():
+            pass
+        Followers(self.store, "m1").step()
+        for why in set(self.redis.hvals(keys.after_troubles)) - {"too many tasks wait"}:
+            self.redis.delete(keys.after_due, keys.after_troubles)
+            raise Refused(why)
+
     def limit(self, pending: int) -> None:
         """Set how many tasks may wait."""
         self.store._limits = replace(self.store._limits, pending=pending)
 
     def pending(self) -> list[str]:
-        return [task.task_id for task in self.store.page(status=Status.PENDING).tasks]
+        """Return the tasks that wait, without the steps that no agent gets."""
+        ids = [task.task_id for task in self.store.page(status=Status.PENDING).tasks]
+        return [task_id for task_id in ids if not self.redis.hexists(self.keys.task(task_id), "unresolved")]
 
     def run(self, task_id: str, *, fails: bool = False) -> Task | None:
         """Run a task, and return it as its agent got it; None if it may not start."""
@@ -102,6 +122,7 @@ class Site(Team):
 
     def notify(self) -> list[Any]:
         """Send the notifications that are due, and return all so far, newest first."""
+        self._start_caused_runs()
         settings, clock = Settings.load({}, notify_networks=("127.0.0.1",)), SystemClock()
         resources = SimpleNamespace(settings=settings, clock=clock, member="m1", ids=IdGenerator(clock))
         (service,) = manager_services(cast(Resources, resources), self.store)

@@ -22,6 +22,14 @@ class JobRun:
     """A digest of the request if it may be repeated. Stored, but not shown."""
     approval: Mapping[str, Any] | None = None
     """If a task needs an approval: its rule and, once stored, how it stands (common.domain.stage5.approval)."""
+    definition: str = field(default="", compare=False)
+    """The job as JSON, if the run is a step that gets some of its values later (common.domain.stage5.steps)."""
+    cause: tuple[str, ...] = field(default=(), compare=False)
+    """For a new child run or follower: fields and values that name its cause (store/scripts/stage5/ends.lua)."""
+    depth: int = field(default=0, compare=False)
+    """For a new child run: how many runs are around it. Not stored."""
+    agent_labels: Mapping[str, Mapping[str, str]] = field(default_factory=dict, compare=False)
+    """For the admission: the labels that each parameter demands of its agents. Not stored."""
 
     def document(self) -> dict[str, Any]:
         return {

@@ -39,6 +39,14 @@ class WorkflowTaskState:
     approval: str = ""
     """The state of its approval, if it needs one (common.domain.stage5.approval)."""
     warnings: Warnings = ()
+    title: str = ""
+    """Its machine or item, if its step has `onEach` or `forEach`."""
+    held: bool = False
+    """Whether it waits only for a place under the `atOnce` of its step."""
+    child: str = ""
+    """The id of the workflow that it started, if it names a job that is one."""
+    silent: bool = False
+    """Whether it succeeded without output."""
 
     @property
     def how(self) -> How:
@@ -64,6 +72,12 @@ def skip_reason(ends: Collection[How]) -> How:
     """Return why a task is skipped when those that it needs ended like this."""
     order: tuple[How, ...] = ("failure", "cancel", "gone")
     return next((how for how in order if how in ends), "ok")
+
+
+def without_items(tasks: Sequence[WorkflowTaskState]) -> list[WorkflowTaskState]:
+    """Leave out the items of the `forEach` steps among these. A cancel or retry of the step reaches them. Internal."""
+    names = {task.name for task in tasks}
+    return [task for task in tasks if task.name.rpartition(".")[0] not in names]
 
 
 def workflow_status(tasks: Sequence[WorkflowTaskState]) -> Status:

@@ -1,14 +1,15 @@
 """The tasks that a workflow creates, and what they are called."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.phrases import phrase
 from common.domain.stage5.trust import NOT_TRUSTED, TRUSTED, Trust, callers_trust
-from common.domain.task import Submission
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec, check_count
+from common.domain.task import CALL, Submission
+from common.domain.workflows.step_spec import fields_with
+from common.domain.workflows.workflow import STEP_FIELDS, Workflow, WorkflowTaskSpec, check_count
 
 TAG = "workflow"
 """The tag by which the tasks of a workflow are found."""
@@ -63,20 +64,25 @@ def name_of(task_id: str, workflow_id: str) -> str:
     return task_id.removeprefix(f"{workflow_id}.") if workflow_id else task_id
 
 
-def select_agents(workflow: Workflow, agents: Sequence[Agent]) -> dict[str, AgentSelection]:
-    """Return who gets the tasks with `onEach`, by their names. Raises InvalidWorkflow if nobody does, or too many."""
+def select_agents(
+    workflow: Workflow, agents: Sequence[Agent], joined: Sequence[Agent] = ()
+) -> dict[str, AgentSelection]:
+    """Return who gets the tasks with `onEach`, by their names. `joined` are the agents that `requireAll` is about.
+
+    Raises InvalidWorkflow if nobody does, or too many, or if an agent is missing that a task names or requires.
+    """
     found = {}
     for name, task in workflow.tasks.items():
         if task.on_each:
             trust = task.trust or workflow.trust or callers_trust()
-            left_out = {agent.agent_id: why for agent in agents if (why := agent.refuses(task, trust))}
-            found[name] = AgentSelection(
-                [agent.agent_id for agent in agents if agent.agent_id not in left_out], left_out
-            )
-            if not found[name].agents:
-                reasons = "; ".join(f"{agent}: {why}" for agent, why in left_out.items())
-                why = f" ({reasons[:300]})" if reasons else ""
-                raise InvalidWorkflow(phrase("trouble.no-agent", "{}: no agent can run it now{}", name, why))
+            refusals = {agent.agent_id: agent.refuses(task, trust) for agent in agents}
+            if isinstance(task.on_each, list):
+                found[name] = _named_agents(name, task.on_each, refusals)
+            elif task.on_each is True:
+                required = [agent.agent_id for agent in joined if task.require_all and not agent.refuses(task)]
+                found[name] = _all_agents(name, required, refusals)
+            else:
+                raise InvalidWorkflow(f"{name}.onEach: only a job has parameters; give true or a list of agents")
     try:
         check_count(
             sum(len(found[name].agents) if name in found else task.shards or 1 for name, task in workflow.tasks.items())
@@ -84,6 +90,31 @@ def select_agents(workflow: Workflow, agents: Sequence[Agent]) -> dict[str, Agen
     except ValueError as error:
         raise InvalidWorkflow(str(error)) from None
     return found
+
+
+def _named_agents(step: str, named: Sequence[str], refusals: Mapping[str, str]) -> AgentSelection:
+    """`refusals` has for each known agent why it can't run the step, or ''."""
+    if missing := _reasons(named, refusals):
+        english = "{}: some of its agents can't run it now ({}). Bring them back, or leave them out"
+        raise InvalidWorkflow(phrase("trouble.named-missing", english, step, missing))
+    return AgentSelection(list(named), {})
+
+
+def _all_agents(step: str, required: Sequence[str], refusals: Mapping[str, str]) -> AgentSelection:
+    if missing := _reasons(required, refusals):
+        english = (
+            "{}: it has requireAll, and some agents can't run it now ({}). Bring them back, relabel or revoke them"
+        )
+        raise InvalidWorkflow(phrase("trouble.required-missing", english, step, missing))
+    left_out = {agent: why for agent, why in refusals.items() if why}
+    if len(left_out) == len(refusals):
+        why = f" ({_reasons(left_out, refusals)})" if left_out else ""
+        raise InvalidWorkflow(phrase("trouble.no-agent", "{}: no agent can run it now{}", step, why))
+    return AgentSelection([agent for agent in refusals if agent not in left_out], left_out)
+
+
+def _reasons(agents: Iterable[str], refusals: Mapping[str, str]) -> str:
+    return "; ".join(f"{agent}: {why}" for agent in agents if (why := refusals.get(agent, "has never connected")))[:300]
 
 
 def expanded_names(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[str, list[str]]:
@@ -100,19 +131,47 @@ def expand_tasks(
     # Validated before: a need can stand for more tasks than a request may name. Copies, because constructing each task
     # takes three times as long as all else.
     plain = Submission.model_construct(content="")
+    sources = {reference.task for task in tasks.values() for reference in task.references.values()}
     for name in workflow.in_order():
         task = tasks[name]
-        if task.job:
+        if task.job and not task.content:
             raise InvalidWorkflow(f"{name}: a task that names a job can only be submitted by the API or by `dts`")
-        values = {one: getattr(task, one) for one in task.model_fields_set - {"shards", "on_each", "job", "params"}}
+        values = {one: getattr(task, one) for one in task.model_fields_set - STEP_FIELDS}
         values["needs"] = [task_id_of(workflow_id, one) for need in task.needs for one in names[need]]
         values.setdefault("name", name)
+        if task.params and _has_own_params(task, workflow):
+            values |= fields_with(task, task.constants)
+        if name in sources and task.type == CALL and not task.is_group:
+            # That allows a large value, like a list for `forEach`.
+            values["returns"] = "json"
         if len(task.tags) < MOST_TAGS:
             values["tags"] = {TAG: workflow_id, **task.tags}
         template = plain.as_run(task.job_run).with_trust(task.trust or workflow.trust)
         for number, member in enumerate(names[name]):
             own = _own(task, number, each.get(name))
             yield template.model_copy(update={"task_id": task_id_of(workflow_id, member), **values, **own})
+
+
+def fields_of_members(workflow: Workflow, workflow_id: str, each: Mapping[str, AgentSelection]) -> dict[str, list[str]]:
+    """Return the `member_fields` of the shards and of the tasks of agents, by their ids. Internal."""
+    return {
+        task_id_of(workflow_id, f"{name}.{number}"): member_fields(workflow_id, name, step, title)
+        for name, step in workflow.tasks.items()
+        for number, title in enumerate(each[name].agents if name in each else [""] * (step.shards or 0))
+    }
+
+
+def member_fields(workflow_id: str, name: str, step: WorkflowTaskSpec, title: str) -> list[str]:
+    """Return the fields and values that make a task one of the many of a step (stage5/groups.lua). Internal."""
+    own = {"title": title, "atOnce": step.at_once, "stopAfter": step.stop_after}
+    if step.at_once or step.stop_after:
+        own |= {"group": task_id_of(workflow_id, name), "linked": 1, "stage5": 1}
+    return [text for key, value in own.items() if value for text in (key, str(value))]
+
+
+def _has_own_params(task: WorkflowTaskSpec, workflow: Workflow) -> bool:
+    """Return False for the run of a named job, which has its values already."""
+    return not task.job and (task.job_run and task.job_run.job_id) == (workflow.job_run and workflow.job_run.job_id)
 
 
 def _names(name: str, task: WorkflowTaskSpec, each: AgentSelection | None) -> Iterator[str]:

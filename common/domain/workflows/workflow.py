@@ -6,22 +6,24 @@ import re
 from collections.abc import Mapping
 from difflib import get_close_matches
 from graphlib import CycleError, TopologicalSorter
-from typing import Annotated, Any, Self
+from typing import Annotated, Any, ClassVar, Self
 
-from pydantic import ConfigDict, Field, StringConstraints, field_validator, model_validator
-from pydantic.alias_generators import to_camel
+from pydantic import Field, StringConstraints, field_validator, model_validator
 
-from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
+from common.domain.documents import DOCUMENT_CONFIG, BadField, DocumentReader, checking
 from common.domain.errors import InvalidWorkflow
 from common.domain.notify import NotifyField
 from common.domain.phrases import Phrase, phrase
-from common.domain.stage5.fields import LATE_AFTER, JobName, LateAfter, Params
+from common.domain.stage5.fields import LATE_AFTER, LateAfter
 from common.domain.stage5.files import FILES_OF_TASKS, BundleId, check_projects, nearest_files
 from common.domain.stage5.job_run import MayBeRun
-from common.domain.task import MAX_NEEDS, TaskSpec
-from common.domain.task_spec import MAX_ARGUMENTS
+from common.domain.task import MAX_NEEDS
+from common.domain.workflows.step_spec import BESIDE_JOB, MAX_ITEMS, MAX_TASKS, STEP_FIELDS, WorkflowTaskSpec
+from common.domain.workflows.value_types import check_use, returned_type
 
-MAX_TASKS = 1000
+__all__ = ["BESIDE_JOB", "ID", "LARGEST", "MAX_ITEMS", "MAX_TASKS", "NAME", "STEP_FIELDS"]
+__all__ += ["Workflow", "WorkflowId", "WorkflowTaskSpec", "check_count", "check_id"]
+
 LARGEST = 2_500_000
 """Bytes of a workflow."""
 ID = r"[A-Za-z0-9][A-Za-z0-9._-]{0,83}"
@@ -32,56 +34,13 @@ _NOT_IN_TASKS = {
     "taskId": "the id of a task is made of the workflow's id and the task's name",
     "requestId": "give the workflow a workflowId: repeating the request is safe then",
 }
-_BESIDE_JOB = frozenset({"job", "params", "needs", "when", "approval"})
-"""The only fields of a task that names a job. Any other would change what the job runs. Only jobs take `approval`."""
-
-
-class WorkflowTaskSpec(TaskSpec, MayBeRun):
-    """A task of a workflow, which can stand for many.
-
-    `shards` tasks find their number in TASK_SHARD, from 0 on, and how many there are in TASK_SHARDS. With `on_each`,
-    every agent that is alive when the workflow is submitted gets a task of its own.
-
-    In stage 5 a task can have `job` and `params` instead of `content`. It is then a run of that job.
-    """
-
-    model_config = ConfigDict(json_schema_extra={"if": {"required": ["job"]}, "else": {"required": ["content"]}})
-
-    content: str | Annotated[list[str], Field(max_length=MAX_ARGUMENTS)] = ""
-    job: JobName | None = None
-    params: Params = Field(default_factory=dict)
-    shards: int | None = Field(None, ge=1, le=MAX_TASKS)
-    on_each: bool = False
-
-    @model_validator(mode="after")
-    def _one_way(self) -> Self:
-        if self.shards and self.on_each:
-            raise ValueError(phrase("workflow.both", "shards and onEach can't be combined: give one of them"))
-        return self
-
-    @model_validator(mode="after")
-    def _content_or_job(self) -> Self:
-        if not self.job and not self.content:
-            raise ValueError(phrase("workflow.content", "content: is missing; give a command, or the name of a `job`"))
-        if self.params and not self.job:
-            raise ValueError(
-                phrase("workflow.params", "params: only a job has parameters; give this task `env` or `args`")
-            )
-        if self.job and (others := sorted(self.model_fields_set - _BESIDE_JOB)):
-            raise ValueError(
-                Phrase(
-                    f"{', '.join(map(to_camel, others))}: a task that names a job has only params, needs and when; "
-                    "change the job itself",
-                    "workflow.job",
-                )
-            )
-        return self
 
 
 class Workflow(MayBeRun):
     """Tasks by their names. `needs` of a task are names of this workflow. Unknown fields are refused."""
 
     model_config = DOCUMENT_CONFIG
+    has_parameters: ClassVar[bool] = False
 
     workflow_id: WorkflowId | None = Field(None, description="chosen by you, or by dts if it is left out")
     tasks: dict[str, WorkflowTaskSpec] = Field(description="name -> task; up to 1,000")
@@ -127,28 +86,30 @@ class Workflow(MayBeRun):
                 )
             for need in task.needs:
                 if need not in self.tasks:
+                    place = _place_of_need(task, need)
                     near = get_close_matches(need, self.tasks, n=1)
                     hint = Phrase(f"; did you mean {near[0]!r}?", "document.near", near[0]) if near else ""
-                    raise ValueError(
-                        Phrase(
-                            f"{name}.needs: there is no task {need!r} in this workflow{hint}",
-                            "workflow.unknown",
-                            name,
-                            need,
-                            hint,
-                        )
-                    )
+                    why = phrase("workflow.unknown", "there is no task {} in this workflow{}", repr(need), hint)
+                    raise BadField(("tasks", name, *place), why)
         try:
             self.in_order()
         except CycleError as error:
-            circle = " needs ".join(reversed(error.args[1]))
-            raise ValueError(
-                Phrase(
-                    f"its tasks would wait for each other for ever: {circle}",
-                    "workflow.circle",
-                    " → ".join(reversed(error.args[1])),
-                )
-            ) from None
+            circle = error.args[1][::-1]
+            english = f"its tasks would wait for each other for ever: {' needs '.join(circle)}"
+            place = ("tasks", circle[0], *_place_of_need(self.tasks[circle[0]], circle[1]))
+            raise BadField(place, Phrase(english, "workflow.circle", " → ".join(circle))) from None
+        return self
+
+    @model_validator(mode="after")
+    def _values_fit(self) -> Self:
+        for name, task in self.tasks.items():
+            for place, reference in task.references.items():
+                with checking("tasks", name, *place):
+                    if reference.task:
+                        check_use(place[0], reference, returned_type(reference.task, self.tasks[reference.task]))
+                    elif not (self.has_parameters or task.is_item(place)):
+                        english = "only a job has parameters, and only the `params` of a forEach step have `item`"
+                        raise ValueError(phrase("reference.no-job", english))
         return self
 
     @property
@@ -197,6 +158,10 @@ class Workflow(MayBeRun):
     def digest(self) -> str:
         """Return a short hash that is equal for workflows that say the same."""
         return hashlib.blake2b(json.dumps(self.document(), sort_keys=True).encode(), digest_size=12).hexdigest()
+
+
+def _place_of_need(task: WorkflowTaskSpec, need: str) -> tuple[str, ...]:
+    return next((place for place, reference in task.references.items() if reference.task == need), ("needs",))
 
 
 def check_count(count: int) -> None:

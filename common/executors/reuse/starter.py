@@ -8,12 +8,13 @@ from hashlib import blake2b
 from pathlib import Path
 
 from common.domain.output import as_bytes
-from common.domain.result import LARGEST_VALUE, Result
+from common.domain.result import Result
 from common.domain.task import Task, TaskSpec
 from common.executors.commands import NEEDS, CommandRunner, inherited_environment
 from common.executors.containment.enclosure import LimitNotEnforceable
 from common.executors.context import ExecutorContext
 from common.executors.failures import limit_failure, machine_failure, spawn_failure
+from common.executors.outcomes import largest_value
 from common.executors.reuse.places import WorkerPlaces
 from common.executors.reuse.worker import Worker
 from common.executors.task_files import environment_python, import_roots
@@ -48,6 +49,7 @@ def sharing_key(spec: TaskSpec) -> Hashable:
     return (
         spec.files,
         spec.dependencies,
+        spec.returns,
         spec.cwd,
         spec.user,
         spec.memory,
@@ -147,7 +149,7 @@ class WorkerStarter:
             "directory": "" if task.paths.files else self._recipe.directory,
             "roots": import_roots(task),
             "preload": [] if task.paths.files else list(self._context.preload),
-            "most": LARGEST_VALUE,
+            "most": largest_value(task.spec),
             # Sizes from the settings are of a subclass of int, which `marshal` refuses.
             "growth": int(limits.growth),
             "memory": min((int(one) for one in (task.spec.memory, limits.task_memory) if one), default=None),

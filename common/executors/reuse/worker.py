@@ -71,6 +71,7 @@ class Worker:
 
     def __init__(self, command: Command, enclosure: Enclosure, settings: dict[str, Any]) -> None:
         self.enclosure, self._command = enclosure, command
+        self._longest = _LONGEST_ANSWER + settings["most"]
         self._unsent, self._received, self._reset = _message(settings), b"", False
         self._control, theirs = socket.socketpair()
         try:
@@ -157,7 +158,7 @@ class Worker:
         if events & ~select.POLLOUT:
             data = self._control.recv(_CHUNK)
             self._received += data
-            goes_on = goes_on and bool(data) and len(self._received) < _LONGEST_ANSWER
+            goes_on = goes_on and bool(data) and len(self._received) < self._longest
         elif events:
             self._send()
         if self._reading in ready:

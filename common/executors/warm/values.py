@@ -10,6 +10,8 @@ if TYPE_CHECKING:
 
 DEEPEST = 100
 """How many lists and dicts a returned value may have inside each other."""
+WITH_RETURNS = 4 * 1_048_576
+"""common.domain.result.LARGEST_RETURN, which the process of a call can't import."""
 _INFINITY = float("inf")
 
 
@@ -33,7 +35,8 @@ def returned_json(value: Any, most: int) -> str:
     except UnicodeEncodeError:
         raise ValueError("it has text that is not valid Unicode. Decode bytes with errors='replace'") from None
     if size > most:
-        raise ValueError(f"it is {size:,} bytes of JSON, and at most {most:,} are taken. Save it, and return where")
+        advice = "Save it, and return where" + (", or set `returns: json` (stage 5)" if size <= WITH_RETURNS else "")
+        raise ValueError(f"it is {size:,} bytes of JSON, and at most {most:,} are taken. {advice}")
     return text
 
 

@@ -18,7 +18,7 @@ from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_script
 
-READING = frozenset({"leader", "summaries", "inspect", "members", "watch"})
+READING = frozenset({"leader", "summaries", "outline", "inspect", "members", "watch"})
 """Scripts that write nothing that a replica must have."""
 
 SHARED = {
@@ -34,12 +34,26 @@ SHARED = {
 """What scripts share with others, in addition to FOR_ALL."""
 STAGE_5 = tuple(
     f"stage5/{name}"
-    for name in ("approvals", "archive", "clock", "runs", "schedules", "tasks", "trust", "wait", "warnings")
+    for name in (
+        "approvals",
+        "archive",
+        "clock",
+        "ends",
+        "groups",
+        "items",
+        "runs",
+        "schedules",
+        "steps",
+        "tasks",
+        "trust",
+        "wait",
+        "warnings",
+    )
 )
 FOR_ALL = ("prelude", "clock", "dependencies", *STAGE_5)
-ON_DEMAND = "stage5/approvals"
-"""Few tasks need an approval, so the many functions of this file are created only by a call that uses them."""
-FOR_PLUGINS = ("write_schedule", "retention")
+ON_DEMAND = ("stage5/approvals", "stage5/ends", "stage5/groups", "stage5/items")
+"""Few tasks need these files, so their many functions are created only by a call that uses them."""
+FOR_PLUGINS = ("write_schedule", "retention", "create_task")
 """What the scripts of plug-ins can use, in addition to FOR_ALL and their own shared.lua."""
 CALLED = {"exchange": ["report", "claim"]}
 """Whole scripts that others call as functions."""
@@ -95,7 +109,7 @@ def _needed(names: frozenset[str], parts: Sequence[_Part]) -> list[_Part]:
 @cache
 def _parts(name: str, folder: str = __name__) -> list[_Part]:
     parts = [_part(text) for text in _read(name, folder).strip().split("\n\n")]
-    if name == ON_DEMAND:
+    if name in ON_DEMAND:
         return [_wrapped(function, _needed(part.defines, parts)) for part in parts for function in part.defines]
     return parts
 

@@ -9,7 +9,7 @@ local answers = {}
 local k = 12
 
 local function cancel(task, history, id)
-  local found = fields(task, 'status', 'attempt', 'cancelRequested', 'agent', 'linked', 'watches')
+  local found = fields(task, 'status', 'attempt', 'cancelRequested', 'agent', 'linked', 'watches', 'unresolved')
   local status, attempt = found[1], found[2]
   if not status then
     return 'NOT_FOUND'
@@ -17,6 +17,11 @@ local function cancel(task, history, id)
     return 'SAME'
   elseif final[status] then
     return 'TERMINAL'
+  elseif found[7] == 'open' then
+    for _, item in ipairs(stage5.items_to_cancel(id)) do
+      cancel(space .. 'task:' .. item, space .. 'task:' .. item .. ':history', item)
+    end
+    return stage5.cancel_step(id, task)
   elseif status == 'RUNNING' then
     redis.call('PUBLISH', ARGV[3] .. found[4], id)
     if found[3] == '1' then

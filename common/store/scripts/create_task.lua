@@ -5,7 +5,7 @@
 -- Returns those fields of a request that decide when the task can start, and those for stage 5. The
 -- fields are ARGV[from] to ARGV[to].
 local TURN = { startAt = true, delay = true, startBy = true, startWithin = true, priority = true, needs = true,
-  workflow = true, lateAfter = true, unapproved = true }
+  workflow = true, lateAfter = true, unapproved = true, unresolved = true, group = true }
 local function turn_of(from, to)
   local asked = {}
   for i = from, to, 2 do
@@ -43,8 +43,13 @@ local function create(task, history, id, digest, request_id, from, to)
   local asked = turn_of(from, to)
   local due = set_times(task, id, asked)
   local held_back = stage5.on_create(task, id, from, asked)
-  if asked.needs then
+  if asked.group then
+    stage5.hold_member(task, id, asked.group)
+  end
+  if asked.needs or asked.group then
     wait_for_needs(KEYS[11], task, id, asked.needs, asked.workflow)
+  elseif asked.unresolved then
+    stage5.wait_for_server(id)
   elseif held_back then
     stage5.wait_for_approval(id, task)
   else

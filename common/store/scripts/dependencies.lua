@@ -85,9 +85,12 @@ end
 
 -- Called with each task that has the field `linked` when it leaves its agent, or ends.
 local function settle(task, id, after)
-  local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies', 'approval')
+  local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed')
+  if found[7] then
+    stage5.skip_held_items(id, after, settle)
+  end
   if final[after] then
-    stage5.on_end(task, id, after, unpack(found, 3, 5))
+    stage5.on_end(task, id, after, found[3], found[4], found[5], found[8])
   end
   if found[2] then
     redis.call('ZREM', space .. 'limit:' .. found[2] .. ':waiting', id)
@@ -97,6 +100,9 @@ local function settle(task, id, after)
     if redis.call('SREM', space .. 'limit:' .. key, id) == 1 then
       next_in_limit(space .. 'limit:' .. key)
     end
+  end
+  if found[6] then
+    stage5.leave_group(task, id, after, found[6], settle)
   end
   if final[after] and redis.call('EXISTS', task .. ':needed') == 1 then
     -- Only a hint: whoever judges looks at how they stand.

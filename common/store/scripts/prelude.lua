@@ -190,11 +190,11 @@ local function wait_in_turn(delayed, pending, bell, id, due, priority)
 end
 
 -- Returns when a task is due, and its priority, as arguments for `wait_in_turn`. A task that waits for others, for a
--- place under a limit or for an approval, is checked again after LOOK_AGAIN ms.
+-- place under a limit or for stage 5, is checked again after LOOK_AGAIN ms.
 local LOOK_AGAIN = 5000
 local function turn(task)
-  local found = fields(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy', 'unapproved')
-  return (found[3] or found[4] or found[5]) and iso(now + LOOK_AGAIN) or found[1], found[2]
+  local found = fields(task, 'dueAt', 'priority', 'waitsFor', 'limitedBy', 'unapproved', 'unresolved')
+  return (found[3] or found[4] or found[5] or found[6]) and iso(now + LOOK_AGAIN) or found[1], found[2]
 end
 
 -- Stores the start deadline of a task, if its request has one: `startBy` is a time, `startWithin` counts seconds from
@@ -211,6 +211,13 @@ local function set_deadline(expiring, task, id, again)
     redis.call('ZADD', expiring, at, id)
   elseif again then
     redis.call('HDEL', task, 'expiresAt')
+  end
+end
+
+-- Lets `startWithin` count from now. `startBy` is left as it is, because a retry may have lifted it.
+local function restart_deadline(expiring, task, id)
+  if fields(task, 'startWithin')[1] then
+    set_deadline(expiring, task, id)
   end
 end
 

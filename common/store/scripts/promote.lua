@@ -24,9 +24,11 @@ end
 follow_hints(limit)
 local due = redis.call('ZRANGEBYSCORE', KEYS[8], '-inf', now, 'LIMIT', 0, limit)
 for _, id in ipairs(due) do
-  local found = fields(KEYS[11] .. id, 'priority', 'status', 'waitsFor', 'limitedBy', 'unapproved')
+  local found = fields(KEYS[11] .. id, 'priority', 'status', 'waitsFor', 'limitedBy', 'unapproved', 'unresolved')
   if found[2] == 'PENDING' and found[3] then
     judge(id)
+  elseif found[2] == 'PENDING' and found[6] then
+    stage5.go_on(id, KEYS[11] .. id)
   elseif found[5] then
     stage5.await_approval(id, KEYS[11] .. id)
   elseif found[2] == 'PENDING' and found[4] then

@@ -17,9 +17,9 @@ local KEPT_FOR = 60000
 local over = {}
 local gone = 0
 
--- Returns whether `found(status, finishedAt)` is true for one of the workflow's tasks that still exist.
-local function any_member(workflow, found)
-  for name in string.gmatch(fields(space .. 'workflow:' .. workflow, 'tasks')[1] or '', '%S+') do
+-- Returns whether `found(status, finishedAt)` is true for one of the named tasks of a workflow that still exist.
+local function any_member(workflow, names, found)
+  for name in string.gmatch(names or '', '%S+') do
     local status, finished = unpack(fields(space .. 'task:' .. workflow .. '.' .. name, 'status', 'finishedAt'), 1, 2)
     if status and found(status, finished) then
       return true
@@ -31,14 +31,14 @@ end
 -- Returns whether a task of the workflow has not ended, or ended too recently to be deleted.
 local function goes_on(workflow)
   if over[workflow] == nil then
-    over[workflow] = not any_member(workflow, function(status, finished)
+    over[workflow] = not any_member(workflow, stage5.step_names(space .. 'workflow:' .. workflow), function(status, finished)
       return not final[status] or (instant(finished or '') or 0) >= tonumber(ARGV[3])
     end)
   end
   return not over[workflow]
 end
 
-local k = 10
+local k, shrunk = 10, {}
 for at = 5, #ARGV, 3 do
   local id, count, all = ARGV[at], tonumber(ARGV[at + 1]), ARGV[at + 2] == '1'
   local status, workflow, linked, job = unpack(fields(KEYS[k], 'status', 'workflow', 'linked', 'job'), 1, 4)
@@ -63,13 +63,18 @@ for at = 5, #ARGV, 3 do
       redis.call('ZREM', KEYS[8], id)
       redis.call('ZREM', KEYS[9], id)
       gone = gone + 1
-      if workflow and not any_member(workflow, function() return true end) then
-        stage5.on_remove_workflow(workflow)
-        redis.call('UNLINK', space .. 'workflow:' .. workflow)
-        redis.call('ZREM', space .. 'workflows:all', workflow)
+      if workflow then
+        shrunk[workflow] = space .. 'workflow:' .. workflow
       end
     end
   end
   k = k + count
+end
+for workflow, key in pairs(shrunk) do
+  if not any_member(workflow, fields(key, 'tasks')[1], function() return true end) then
+    stage5.on_remove_workflow(workflow)
+    redis.call('UNLINK', key)
+    redis.call('ZREM', space .. 'workflows:all', workflow)
+  end
 end
 return gone

@@ -8,7 +8,7 @@
 --         budget ('retries': uses up a retry; 'lost': counts as a lost agent; 'none': returned; '': final),
 --         jitter from 0 to 1 or '', log offset, log text, proof that its processes have ended as JSON or '',
 --         how many ms it ran, if the agent does not use the start gate, so that its start is stored now, or '',
---         how many background processes were ended with it, or '', what a function returned as JSON, or '',
+--         how many background processes were ended with it, or '', its value as JSON, 'uploaded' or '',
 --         '', or '1' for `stage5.on_report`, warnings or '', how many ms it ran or 0
 -- Returns per task {answer, status, and for a final status when the task was due or created}
 --         OK; SAME: reported before; STALE_ATTEMPT; FENCED: another boot runs this attempt; STALE_STATE; TERMINAL;
@@ -103,9 +103,13 @@ local function report(task, history, log, held, at)
   elseif attempt ~= '1' then
     redis.call('HDEL', task, 'backgroundEnded')
   end
-  if ARGV[at + 17] ~= '' then
+  local returned = ARGV[at + 17]
+  if returned == 'uploaded' then
+    returned, status, reason, error_text = stage5.uploaded_value(id, attempt, status, reason, error_text)
+  end
+  if returned ~= '' then
     since[#since + 1] = 'returned'
-    since[#since + 1] = ARGV[at + 17]
+    since[#since + 1] = returned
   end
   stage5.on_report(task, attempt, ARGV[at + 18])
   if status == 'FAILED' then

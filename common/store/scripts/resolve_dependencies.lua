@@ -101,12 +101,19 @@ local function all_ended(needs)
 end
 
 -- Judge a task once all that it needs has ended. `hint` is the task whose end led here: it waits for one at a time.
+local repaired_groups = {}
 local function judge(id, hint)
   local task = KEYS[11] .. id
   local found = fields(task, 'status', 'waitsFor', 'needs', 'when', 'attempt', 'linked', 'workflow', 'watches',
-    'unapproved')
+    'unapproved', 'group', 'unresolved', 'itemOf', 'parked')
   if found[1] ~= 'PENDING' or not found[2] or hint and found[2] ~= hint then
     return
+  elseif found[13] then
+    redis.call('ZADD', KEYS[8], now + 12 * LOOK_AGAIN, id)
+    return
+  elseif found[12] then
+    -- The step of an item has judged `needs` and `when` (stage5/items.lua).
+    found[3], found[4] = '[]', 'success'
   end
   if not hint then
     -- Most looks without one are too early.
@@ -118,6 +125,9 @@ local function judge(id, hint)
   end
   local needs = decoded(found[3])
   local causes, goes_on, again = all_ended(needs)
+  if found[12] and fields(KEYS[11] .. found[12], 'cancelRequested')[1] then
+    causes.cancel = found[12]
+  end
   local runs = causes and RUNS[found[4] or 'success'](causes)
   if runs then
     goes_on, again = stage5.fetch_needs(id, needs, found[7]), LOOK_AGAIN
@@ -130,6 +140,12 @@ local function judge(id, hint)
     redis.call('ZADD', KEYS[8], now + again, id)
     return
   end
+  if runs and found[10] then
+    runs, causes.failure = stage5.take_group_place(task, id, found[10], repaired_groups)
+    if not (runs or causes.failure) then
+      return
+    end
+  end
   -- A task outside of a workflow stays in these sets, because a retry has no other way to find it.
   for _, need in ipairs(found[7] and needs or {}) do
     redis.call('SREM', KEYS[11] .. need .. ':needed', id)
@@ -138,10 +154,13 @@ local function judge(id, hint)
   redis.call('ZREM', KEYS[8], id)
   if runs then
     redis.call('RPUSH', task .. ':history', entry('judge', 'PENDING', 'PENDING', found[5], ''))
+    if found[11] then
+      return stage5.wait_for_server(id)
+    end
     if found[9] then
       return stage5.await_approval(id, task)
     end
-    set_deadline(KEYS[12], task, id)
+    restart_deadline(KEYS[12], task, id)
     wait_in_turn(KEYS[8], KEYS[9], KEYS[10], id, turn(task))
   else
     skip(id, task, found[5], causes, found[6], found[8])

@@ -22,7 +22,7 @@ local graphs = {}
 local function graph_of(workflow)
   if not graphs[workflow] then
     local graph, lists = {}, {}
-    for name in string.gmatch(fields(space .. 'workflow:' .. workflow, 'tasks')[1] or '', '%S+') do
+    for name in string.gmatch(stage5.step_names(space .. 'workflow:' .. workflow), '%S+') do
       local id = workflow .. '.' .. name
       local needs = fields(key_of(id), 'needs')[1] or ''
       if not lists[needs] then
@@ -39,7 +39,9 @@ local function graph_of(workflow)
   return graphs[workflow]
 end
 
--- Returns lists of the tasks that need this one: those outside of workflows, and those of its workflow.
+-- Returns lists of the tasks that need this one: those outside of workflows, those that its failure has skipped in its
+-- group, and those of its workflow.
+local skipped_members = {}
 local function dependents_of(id)
   local task, outside = key_of(id), {}
   for _, other in ipairs(redis.pcall('SMEMBERS', task .. ':needed')) do
@@ -48,8 +50,12 @@ local function dependents_of(id)
       outside[#outside + 1] = other
     end
   end
-  local workflow = fields(task, 'workflow')[1]
-  return { outside, unpack(workflow and graph_of(workflow)[id] or {}) }
+  local workflow, status, group = unpack(fields(task, 'workflow', 'status', 'group'), 1, 3)
+  group = status == 'FAILED' and group
+  if group then
+    skipped_members[group] = skipped_members[group] or stage5.skipped_by_stop(group)
+  end
+  return { outside, group and skipped_members[group] or {}, unpack(workflow and graph_of(workflow)[id] or {}) }
 end
 
 -- Returns whether a skipped task will be skipped again, because its cause has not changed.
@@ -93,7 +99,7 @@ local function followers_of(ids)
 end
 
 -- Sets an ended task to PENDING. `follows` is the needed task that runs again, if that is the cause.
-local reopened = {}
+local reopened, failed_members = {}, {}
 local function reopen(id, follows)
   if reopened[id] then
     return
@@ -104,10 +110,10 @@ local function reopen(id, follows)
     'returned', 'approval', 'job')
   local status, needs, workflow = found[1], found[7], found[8]
   local held_back, note = stage5.on_retry(task, workflow, found[10], found[11], ARGV[3], follows and not together)
-  -- The old result leaves the hash; the history keeps it.
+  -- The old result leaves the hash; the history keeps it, except for a large value.
   local detail = ',"was":{"reason":' .. cjson.encode(found[3] or '') .. ',"exitCode":' .. cjson.encode(found[4] or '')
     .. ',"error":' .. cjson.encode(found[5] or '') .. ',"result":' .. cjson.encode(found[6] or '')
-    .. (found[9] and ',"returned":' .. cjson.encode(found[9]) or '') .. '}'
+    .. (found[9] and #found[9] <= 65536 and ',"returned":' .. cjson.encode(found[9]) or '') .. '}'
     .. (follows and ',"follows":' .. cjson.encode(follows) or '') .. (note or '')
   forget_result(task)
   redis.call('HDEL', task, 'cancelRequested', 'startedAt', 'finishedAt', 'waiting', 'waitingIds', 'limitedBy', 'warnings')
@@ -119,8 +125,23 @@ local function reopen(id, follows)
     -- The next cancel is a first one again, and spares the clean-up.
     redis.call('HDEL', space .. 'workflow:' .. workflow, 'cancelled')
   end
-  if needs then
+  local group, step = unpack(fields(task, 'group', 'itemOf'), 1, 2)
+  if step then
+    stage5.on_item_retry(task, step)
+    needs = nil
+  end
+  if group then
+    stage5.hold_member(task, id, group)
+    failed_members[group] = failed_members[group] or {}
+    if status == 'FAILED' then
+      table.insert(failed_members[group], id)
+    end
+  end
+  local unresolved = workflow and stage5.resolve_again(task)
+  if needs or group then
     wait_for_needs(KEYS[10], task, id, needs, workflow)
+  elseif unresolved then
+    stage5.wait_for_server(id)
   elseif held_back then
     stage5.wait_for_approval(id, task)
   else
@@ -131,10 +152,12 @@ end
 
 -- Retries these ended tasks with their followers, or changes nothing. Returns the answer.
 local function retry(ids)
-  local followers = followers_of(ids)
+  ids = stage5.with_items_and_steps(ids)
+  local followers = ids and followers_of(ids)
   if not followers then
     return 'STALE_STATE'
   end
+  stage5.add_following_items(followers)
   for i = 1, #ids + #followers do
     if stage5.is_archived(ids[i] or followers[i - #ids][1]) then
       return 'ARCHIVED'
@@ -189,5 +212,8 @@ if outcome ~= 'OK' then
   for i = 1, count do
     answers[i] = outcome
   end
+end
+for group, failed in pairs(failed_members) do
+  stage5.resume_group(group, failed)
 end
 return answers

@@ -8,7 +8,7 @@ local function run_goes_on(tasks, workflows, run)
   if status then
     return not final[status]
   end
-  for name in string.gmatch(fields(workflows .. run, 'tasks')[1] or '', '%S+') do
+  for name in string.gmatch(stage5.step_names(workflows .. run), '%S+') do
     status = fields(tasks .. run .. '.' .. name, 'status')[1]
     if status and not final[status] then
       return true

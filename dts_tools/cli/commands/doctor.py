@@ -34,7 +34,7 @@ _WAYS_TO_A_STORE = (
 @click.command(short_help="Check this machine, Redis and the stored data.")
 @click.option("--repair", is_flag=True, help="Repair what can be repaired safely, and list the repairs.")
 @click.option("--all", "everything", is_flag=True, help="Read every task with its history, not only a sample.")
-@click.option("--history", is_flag=True, help="Check the histories of all tasks against the invariants I1 to I30.")
+@click.option("--history", is_flag=True, help="Check the histories of all tasks against the invariants I1 to I36.")
 @click.option("--journal", type=RECORD, metavar="PATH", help="With --history: a record written by the tasks.")
 @click.option("--client-log", type=RECORD, metavar="FILE", help="With --history: a client's record of its calls.")
 @click.option("--data", type=RECORD, metavar="DIR", help="Check the data directory of `dts server`, as its owner.")

@@ -71,7 +71,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
     warn_of_functions([] if given["type"] else [schedule], "--type CALL --replace")
     with open_connection(ctx, redis_url) as place:
         if schedule.job and schedule.params:
-            schedule = schedule.model_copy(update={"params": _typed(place.tasks, schedule.job, schedule.params)})
+            schedule = schedule.model_copy(update={"params": _typed(place.tasks, schedule.job, given["params"])})
         before = place.tasks.schedule(schedule_id)
         if before is not None and not replace and (fields := changed_fields(schedule, before)):
             raise Refused(
@@ -99,8 +99,6 @@ def _fields(
     if not given["job"] and command is None:
         raise click.UsageError("say what it runs: a COMMAND, or --job JOB")
     params = given.pop("params")
-    if len(dict(params)) < len(params):
-        raise click.UsageError("a parameter is given twice: give each only once")
     notify = notify_from(given.pop("notify"), given.pop("notify_on"), given.pop("notify_header"))
     given["onDayOff"] = given.pop("on_day_off")
     given["lateAfter"] = given.pop("late_after")
@@ -108,9 +106,13 @@ def _fields(
     return {name: value for name, value in fields.items() if value or value == 0}
 
 
-def _typed(tasks: Any, job_id: str, texts: dict[str, str]) -> dict[str, Any]:
+def _typed(tasks: Any, job_id: str, pairs: Sequence[tuple[str, str]]) -> dict[str, Any]:
     """Convert values to the types of the job's parameters. Invalid text stays, so that the server refuses it."""
-    from common.domain.stage5.parameter_values import value_of
+    from common.domain.stage5.parameter_values import texts_by_name, typed_value
 
     declared = (tasks.job(job_id) or {}).get("params") or {}
-    return {name: value_of(declared.get(name, {}).get("type"), text) for name, text in texts.items()}
+    try:
+        texts = texts_by_name(declared, pairs)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    return {name: typed_value(declared.get(name, {}), text) for name, text in texts.items()}

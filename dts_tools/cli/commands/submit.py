@@ -87,6 +87,11 @@ if TYPE_CHECKING:
 )
 @click.option("--reuse", is_flag=True, help="Call the function in a long-lived worker process; see `dts docs reuse`.")
 @click.option("--argv", is_flag=True, help="Run CONTENT and all further arguments as a list, without a shell.")
+@click.option(
+    "--returns",
+    type=click.Choice(["json", "text", "lines"]),
+    help="The format of the value that it writes to $TASK_RETURN (stage 5); see `dts docs values`.",
+)
 @click.option("--output-limit", metavar="BYTES", help="Keep this much of its output.  [default: 8 MiB]")
 @click.option("--output-encoding", metavar="NAME", help="The encoding of its output, like gbk.  [default: UTF-8]")
 @click.option("--memory", metavar="BYTES", help="Stop it if its processes use more memory than this, like 512MiB.")

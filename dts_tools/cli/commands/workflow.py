@@ -152,30 +152,54 @@ def list_workflows(ctx: click.Context, limit: int, as_json: bool, redis_url: str
 
 @workflow.command(short_help="Show a workflow and its tasks.")
 @click.argument("workflow_id", metavar="ID")
+@click.option("--step", metavar="NAME", default="", help="Show only this step, with its machines or items.")
+@click.option("--page", type=click.IntRange(1, 1_000_000), metavar="N", help="A page of that step; each has 50 tasks.")
 @json_option
 @tasks_option
 @click.pass_context
-def show(ctx: click.Context, workflow_id: str, as_json: bool, redis_url: str | None) -> None:
-    """Show a workflow: each task below the one that it waits for, with its status and the reason if it was skipped.
+def show(
+    ctx: click.Context, workflow_id: str, as_json: bool, redis_url: str | None, step: str = "", page: int | None = None
+) -> None:
+    """Show a workflow: each step below the one that it waits for, with its status and the reason if it was skipped.
 
-    In a pipe the columns are: name, status, attempt, agent, run time in seconds, needs, message.
+    A step with onEach, shards or forEach is one row with counts. --step lists its tasks, failures first.
+    A pipe gets a row for every task: name, status, attempt, agent, run time in seconds, needs, message.
+
+    \b
+    Examples:
+      dts workflow show nightly
+      dts workflow show release --step install
+
+    \b
+    Exit codes: 0 shown, whatever its status · 3 there is no such workflow, step or page · 5 no server
+    """
+    from dts_tools.cli.connection import open_tasks
+
+    if page and not step:
+        raise click.UsageError("--page turns the pages of one step; name it with --step.")
+    with open_tasks(ctx, redis_url) as place:
+        _print(place, _read(place, workflow_id, step, page, as_json=as_json), step, as_json=as_json)
+
+
+@workflow.command("wait", short_help="Wait for the end of a workflow.")
+@click.argument("workflow_id", metavar="ID")
+@json_option
+@tasks_option
+@click.pass_context
+def wait_for_end(ctx: click.Context, workflow_id: str, as_json: bool, redis_url: str | None) -> None:
+    """Wait until all tasks of a workflow have ended, then show it.
 
     \b
     Example:
-      dts workflow show nightly
+      dts workflow retry release && dts workflow wait release
 
     \b
-    Exit codes: 0 shown, whatever its status · 3 there is none of that id · 5 no server
+    Exit codes: 0 it succeeded · 1 it failed or was cancelled · 3 there is none of that id · 5 no server
     """
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.views.workflow import show_workflow
 
     with open_tasks(ctx, redis_url) as place:
-        found = require_workflow(place, workflow_id)
-        if as_json:
-            print_json(found)
-        else:
-            show_workflow(found, place.clock.time())
+        ctx.exit(watch_workflow(place, workflow_id, as_json=as_json))
 
 
 @workflow.command(short_help="Cancel a workflow.")
@@ -194,9 +218,10 @@ def cancel(ctx: click.Context, workflow_id: str, always: bool, redis_url: str | 
     Exit codes: 0 cancelled, or requested · 3 there is none of that id · 4 it had ended already · 5 no server
     """
     from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.steps import read_steps
 
     with open_connection(ctx, redis_url) as place:
-        found = require_workflow(place, workflow_id)
+        found = read_steps(place, workflow_id)
         if Status(found["status"]).final:
             raise Refused(f"{workflow_id} has ended already: {found['status']}")
         answer = place.tasks.cancel_workflow(workflow_id, BY, "" if always or found["cancelled"] else "always")
@@ -250,10 +275,41 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
 
 def require_workflow(place: "TaskConnection", workflow_id: str) -> dict[str, Any]:
     """Return the workflow. Raises NotFound."""
+    from dts_tools.cli.steps import no_workflow
+
     found = place.tasks.workflow(workflow_id)
     if found is None:
-        raise NotFound(f"there is no workflow {workflow_id!r}. `dts workflow list` shows the existing ones")
+        raise no_workflow(workflow_id)
     return found
+
+
+def _read(
+    place: "TaskConnection", workflow_id: str, step: str = "", page: int | None = None, *, as_json: bool
+) -> dict[str, Any]:
+    """Return the workflow with `steps` for people. Programs get `tasks`: all, those of a step, or those of a page."""
+    from common.domain.workflows.steps import listed_tasks, steps_of
+    from dts_tools.cli.steps import read_steps
+
+    for_people = on_terminal() and not as_json
+    if not step:
+        return read_steps(place, workflow_id, values=True) if for_people else require_workflow(place, workflow_id)
+    found = read_steps(place, workflow_id, step, page or 1, values=for_people)
+    steps = found.pop("steps")
+    if not (for_people or page):
+        steps = steps_of(require_workflow(place, workflow_id)["tasks"])
+    chosen = next(known for known in steps if known["name"] == step)
+    if page and page > (last := chosen.get("pages", 1)):
+        raise NotFound(f"{step} has no page {page}; its last page is {last}")
+    return found | ({"steps": [chosen]} if for_people else {"tasks": listed_tasks([chosen])})
+
+
+def _print(place: "TaskConnection", found: dict[str, Any], step: str = "", *, as_json: bool) -> None:
+    from dts_tools.cli.views.workflow import show_workflow
+
+    if as_json:
+        print_json(found)
+    else:
+        show_workflow(found, place.clock.time(), step)
 
 
 def _preview(workflow_id: str | None, wanted: "Workflow", *, as_json: bool) -> None:
@@ -294,18 +350,17 @@ def watch_workflow(place: "TaskConnection", workflow_id: str, *, as_json: bool) 
     """Wait until the workflow has ended and show it. Returns the exit code."""
     from dts_client.workflows import last_to_end
     from dts_tools.cli.approval_notes import ApprovalNotes
-    from dts_tools.cli.views.workflow import progress_of, show_workflow
+    from dts_tools.cli.steps import read_steps, rest_if_large
+    from dts_tools.cli.views.workflow import progress_of
     from dts_tools.cli.watcher import TaskWatcher
 
     print_note(f"workflow {workflow_id}")
     watcher, approvals = TaskWatcher(place.tasks, place.clock, workflow_id), ApprovalNotes(place)
     with noting_workflow_continues(workflow_id), waiting() as update:
-        while not Status((found := watcher.request(lambda: require_workflow(place, workflow_id)))["status"]).final:
+        while not Status((found := watcher.request(lambda: read_steps(place, workflow_id)))["status"]).final:
             approvals.of_workflow(found)
             update(status_cell(found["status"]), progress_of(found))
-            watcher.await_end(last_to_end(found), brief=True)
-    if as_json:
-        print_json(found)
-    else:
-        show_workflow(found, place.clock.time())
+            rest_if_large(place, found)
+            watcher.await_end(last_to_end(found["steps"]), brief=True)
+    _print(place, watcher.request(lambda: _read(place, workflow_id, as_json=as_json)), as_json=as_json)
     return ExitCode.OK if found["status"] == Status.SUCCESS else ExitCode.FAILED

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from common.domain.formatting import shorten_value
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
 from common.domain.task_limits import UNPLACEABLE
 from common.domain.terminal import render_plain
@@ -37,7 +38,9 @@ def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
         filled = value is not False and value not in (None, "", [], {})
         unusual = {"when": bool(document.get("needs")), "backgroundEnded": bool(value), "warnings": False}
         if name == "returned" and value is not None:
-            yield name, json.dumps(value, ensure_ascii=False)
+            yield name, shorten_value(json.dumps(value, ensure_ascii=False))
+        elif name == "kwargs" and value:
+            yield name, shorten_value(_text(value))
         elif name == "status":
             yield name, status_cell(value, task.warnings)
             yield from (("warning", warning.message) for warning in task.warnings)

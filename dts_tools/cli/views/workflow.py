@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from common.domain.timestamps import seconds_between, to_seconds_or_none
+from common.domain.workflows.steps import counts_text, visible_tasks, with_steps
 from dts_tools.cli.views.task import job_details
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
@@ -30,14 +31,13 @@ def workflow_row(workflow: Mapping[str, Any], now: float) -> Sequence[Cell | str
 def progress_of(workflow: Mapping[str, Any]) -> str:
     """How far it is, in words."""
     ended, all_tasks = _counts(workflow)
-    return f"{ended} of {all_tasks} tasks have ended"
+    return f"{ended:,} of {all_tasks:,} tasks have ended"
 
 
-def show_workflow(workflow: Mapping[str, Any], now: float) -> None:
-    """Print the workflow with its tasks."""
-    rows = ((_drawn(name, depth), *_task_cells(task, now)) for name, depth, task in tree_of(workflow["tasks"]))
+def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> None:
+    """Print the workflow: in a pipe its tasks; on a terminal its steps, and a page of the `opened` one."""
     if not on_terminal():
-        print_table(TREE, rows)
+        print_table(TREE, ((name, *_task_cells(task, now)) for name, _, task in tree_of(workflow["tasks"])))
         print_run_warnings(workflow)
         return
     took = _took(workflow, now)
@@ -52,10 +52,40 @@ def show_workflow(workflow: Mapping[str, Any], now: float) -> None:
         print_note(f"{'late since' if workflow['late'] else 'late at'} {workflow['lateAt']}")
     if job := workflow.get("job"):
         print_note(", ".join(f"{name} {value}" for name, value in job_details(job)))
+    if parent := workflow.get("parent"):
+        print_note(f"started by the step {parent}")
+    steps = (workflow if "steps" in workflow else with_steps(workflow, opened))["steps"]
+    rows = _step_rows(steps, opened, now)
     # The tree shows what each task needs; the message has the reason why it did not run.
     shown = [at for at, column in enumerate(TREE) if column != "needs"]
     print_table([TREE[at] for at in shown], ([row[at] for at in shown] for row in rows), elastic=["message"])
+    _print_next_commands(workflow["workflowId"], steps, opened)
     print_run_warnings(workflow)
+
+
+def _step_rows(steps: Sequence[Mapping[str, Any]], opened: str, now: float) -> Iterator[Sequence[Cell | str]]:
+    for name, depth, step in tree_of(steps):
+        yield _drawn(name, depth), *_task_cells(step, now)
+        for task in visible_tasks(step, opened):
+            # Commands like `dts logs` take the name, so an opened step has both.
+            names = [task["name"], task.get("title", "")] if opened else [task.get("title") or task["name"]]
+            yield f"{'  ' * depth}· {' '.join(names)}", *_task_cells(task, now)
+
+
+def _print_next_commands(workflow_id: str, steps: Sequence[Mapping[str, Any]], opened: str) -> None:
+    """Print how to see more of the fan-out that has the most failures."""
+    step = max(
+        (step for step in steps if "tasks" in step), key=lambda step: step["counts"].get("failed", 0), default=None
+    )
+    if step is None:
+        return
+    command = f"dts workflow show {workflow_id} --step {step['name']}"
+    if not opened:
+        print_note(f"All tasks of {step['name']}: {command}")
+    elif step["page"] < step["pages"]:
+        print_note(f"Page {step['page']} of {step['pages']}. Next: {command} --page {step['page'] + 1}")
+    if (failed := visible_tasks(step)) and not failed[0].get("child"):
+        print_note(f"Output of the first failure: dts logs {failed[0]['taskId']}")
 
 
 def print_run_warnings(workflow: Mapping[str, Any]) -> None:
@@ -94,17 +124,27 @@ def _drawn(name: str, depth: int) -> Cell:
 
 def _task_cells(task: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
     status = status_cell(task["status"], task.get("warnings"))
-    waits = f"needs {task['waitsFor']}" if task["waitsFor"] else ""
-    if task.get("approval") == "waiting":
-        waits = f"waits for approval: dts approve {task['taskId']}"
     return (
         Cell("SKIPPED", "dim", plain=str(task["status"])) if task["skipped"] else status,
         str(task["attempt"] or ""),
         str(task["agent"] or ""),
         _took(task, now),
         " ".join(task["needs"]),
-        str(task["error"] or waits).removeprefix("skipped: "),
+        _message(task),
     )
+
+
+def _message(task: Mapping[str, Any]) -> str:
+    waits = f"needs {task['waitsFor']}" if task["waitsFor"] else "waits for its turn" if task.get("held") else ""
+    if task.get("approval") == "waiting":
+        waits = f"waits for approval: dts approve {task['taskId']}"
+    parts = (
+        counts_text(task),
+        f"run {task['child']}" if task.get("child") else "",
+        str(task["error"] or waits).removeprefix("skipped: "),
+        f"returned {task['value']}" if task.get("value") else "",
+    )
+    return "; ".join(filter(None, parts))
 
 
 def _took(one: Mapping[str, Any], now: float) -> Cell | str:

@@ -37,7 +37,11 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
             evidence = tuple(one.raw for one in (retried, asked, entry) if one)
             yield from (Violation(I25, life.task_id, seen, evidence) for seen in wrong)
             asked = None
-        elif entry.verb is Verb.ASSIGN and not approved and entry.attempt > (life.stored.approval.after or 0):
+        elif (
+            (entry.verb is Verb.ASSIGN or entry.opens)
+            and not approved
+            and entry.attempt > (life.stored.approval.after or 0)
+        ):
             seen = f"attempt {entry.attempt} was assigned without {'a new' if retried else 'an'} approval"
             yield Violation(I25, life.task_id, seen, tuple(one.raw for one in (retried, entry) if one))
 
@@ -60,12 +64,15 @@ def _wrong_person(approve: Entry, rule: StoredApproval, started_by: str, retried
 
 
 def _wrong_time(approve: Entry, rule: StoredApproval, asked: Entry | None, task: StoredTask) -> Iterator[str]:
+    if task.item_of and approve.more.get("withStep") == task.item_of:
+        # The history of its step has the request.
+        return
     if task.workflow and rule.after is not None:
         # All steps get a new rule at once, and only the history of the first must show the new request.
         return
     if asked is None:
         # A task that still waits for others is approved together with its workflow.
-        if not task.needs:
+        if not (task.needs or task.group or task.is_step):
             yield "it was approved before anybody was asked"
         return
     # Also from the task's own rule, because the time in the entry could be wrong.

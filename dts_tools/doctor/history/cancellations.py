@@ -12,7 +12,8 @@ from dts_tools.doctor.history.runs import PRECISION
 def check_cancellations(life: TaskRecords, *, within: float, now: float, quiet: FaultPeriods) -> Iterator[Violation]:
     """Yield each violation. Running tasks must be stopped `within` so many seconds."""
     for number, entry in enumerate(life.entries):
-        if entry.flags:
+        # A server step ends after its tasks, which are checked themselves.
+        if entry.flags and entry.before is Status.RUNNING:
             following = next(iter(life.entries[number + 1 :]), None)
             # With `onAgentLost: wait` its agent may be unreachable, which the history does not show.
             due = max(entry.at, life.stored.wait_until if life.stored else 0.0)

@@ -10,6 +10,7 @@ from common.store.keys import Keys
 from dts_tools.doctor.history.approvals import check_approvals
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.cancellations import check_cancellations
+from dts_tools.doctor.history.caused_runs import CausedRuns
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.concurrency_limits import ConcurrencyLimitCheck
 from dts_tools.doctor.history.cross_task import AgentConcurrency, Assignments, Requests, TaskIds
@@ -17,6 +18,7 @@ from dts_tools.doctor.history.days_off import check_days_off
 from dts_tools.doctor.history.dependencies import DependencyCheck
 from dts_tools.doctor.history.durability import check_durability
 from dts_tools.doctor.history.fault_periods import FaultPeriods
+from dts_tools.doctor.history.groups import GroupCheck
 from dts_tools.doctor.history.holds import HoldPeriod, check_held_schedule, check_held_task
 from dts_tools.doctor.history.hook_runs import Deliveries
 from dts_tools.doctor.history.invariants import I24, INVARIANTS, Invariant, RecordKind, Violation
@@ -31,6 +33,7 @@ from dts_tools.doctor.history.revocations import Revocations, check_revocations
 from dts_tools.doctor.history.runs import check_runs
 from dts_tools.doctor.history.schedule_times import ScheduleHistory, check_schedule_times
 from dts_tools.doctor.history.secret_uses import check_secret_uses
+from dts_tools.doctor.history.step_values import ReadTasks, check_step
 from dts_tools.doctor.history.transitions import check_transitions
 from dts_tools.doctor.history.trust import Lookup, TrustCheck, check_refusals
 from dts_tools.doctor.history.waiting import check_waiting
@@ -66,6 +69,8 @@ class CheckSettings:
     """Whether the system has an archive, in which ids and requestIds can recur."""
     lookup: Lookup | None = None
     """Reads the jobs, workflows and needs of tasks. Without it, the rules that depend on them are left out."""
+    read_tasks: ReadTasks | None = None
+    """Reads the values and items of steps. Without it, I33 and I34 are left out."""
 
 
 @dataclass(slots=True)
@@ -109,6 +114,7 @@ class HistoryChecker:
         self._places, self._deliveries = ConcurrencyLimitCheck(), Deliveries()
         self._crowds = AgentConcurrency(terms.agents.slots)
         self._trust = TrustCheck(terms.lookup, terms.now) if terms.lookup else None
+        self._groups, self._causes = GroupCheck(terms.now), CausedRuns(terms.lookup) if terms.lookup else None
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
         self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
@@ -140,7 +146,7 @@ class HistoryChecker:
             if task.fields.get("job") and not place[0].exists(place[1].history(task.task_id)):
                 self._note(check_run(task.task_id, task.fields))
             if number % FORGET_EVERY == 0:
-                self._forget(life.created)
+                self._forget(life.stored.created if life.stored and life.stored.item_of else life.created)
         self._note(Violation(I24, task_id, seen) for task_id, seen in archive.missing())
 
     def look_at_schedule(self, plan: ScheduleHistory) -> None:
@@ -172,6 +178,7 @@ class HistoryChecker:
         self._note(self._assignments.violations())
         self._note(self._crowds.violations())
         self._note(self._places.violations())
+        self._note(self._groups.violations())
         self._note(self._needs.violations(self._terms.now, self._terms.quiet))
         if left is not None:
             self._outcomes["I15"].checked, self._outcomes["I15"].unchecked = True, ""
@@ -187,6 +194,7 @@ class HistoryChecker:
         self._assignments.note(life)
         self._crowds.note(life)
         self._places.note(life)
+        self._groups.note(life)
 
     def _forget(self, before: float) -> None:
         """Finish the checks across tasks up to a time. All tasks that were created earlier have been seen."""
@@ -196,6 +204,9 @@ class HistoryChecker:
         self._requests.forget(before)
         self._ids.forget(before)
         self._deliveries.forget(before)
+        self._note(self._groups.violations(before))
+        if self._causes:
+            self._causes.forget(before - STUBS)
 
     def _whole(self, life: TaskRecords) -> TaskRecords:
         lines = self._journal.get(life.task_id, ()) if self._journal is not None else ()
@@ -214,6 +225,8 @@ class HistoryChecker:
         yield from check_waiting(life)
         yield from check_approvals(life)
         yield from self._trust.check(life) if self._trust else ()
+        yield from self._causes.note(life) if self._causes else ()
+        yield from check_step(life, terms.read_tasks, terms.now - terms.retention) if terms.read_tasks else ()
         yield from check_refusals(life, terms.agents.refusing)
         yield from check_lateness(life, now=terms.now, quiet=terms.quiet)
         yield from self._deliveries.note(life)

@@ -23,8 +23,8 @@ _Changes = tuple[list[float], list[Status]]
 class DependencyCheck:
     """What all tasks together show. Keeps only tasks that need others, and those that are needed."""
 
-    _judged: dict[tuple[str, float], tuple[tuple[str, ...], list[Entry], Status]] = field(default_factory=dict)
-    """By its id and its creation: the needs of a task, its judgements and retries, and its status."""
+    _judged: dict[tuple[str, float], tuple[tuple[str, ...], list[Entry], bool]] = field(default_factory=dict)
+    """By its id and its creation: the needs of a task, its judgements and retries, and whether it waits for them."""
     _ends: dict[str, list[_Changes]] = field(default_factory=dict)
     """The changes of the needed tasks that have had this id."""
 
@@ -38,11 +38,17 @@ class DependencyCheck:
             self._ends.setdefault(life.task_id, []).append(changes)
         for entry in life.entries:
             repeated = entry.verb is Verb.RETRY and entry.before is Status.SUCCESS
-            if repeated and entry.more.get("follows") not in stored.needs:
+            if repeated and entry.more.get("follows") not in (*stored.needs, stored.item_of):
                 yield Violation(I4, life.task_id, "it was retried after SUCCESS without a needed task", (entry.raw,))
-        if stored.needs:
+        # An item has the needs of its step, which has waited for them.
+        if stored.needs and not stored.item_of:
             entries = [entry for entry in life.entries if entry.verb in (Verb.JUDGE, Verb.RETRY)]
-            self._judged[life.task_id, life.created] = (stored.needs, entries, stored.status)
+            self._judged[life.task_id, life.created] = (
+                stored.needs,
+                entries,
+                stored.status is Status.PENDING and not stored.held,
+            )
+        if stored.needs or stored.group:
             yield from _in_order(life)
 
     def violations(self, now: float, quiet: FaultPeriods, before: float = math.inf) -> Iterator[Violation]:
@@ -51,12 +57,12 @@ class DependencyCheck:
         Checks the tasks that were created `before` a time, and forgets them.
         """
         for task_id, created in [key for key in self._judged if key[1] < before]:
-            needs, entries, status = self._judged.pop((task_id, created))
+            needs, entries, pending = self._judged.pop((task_id, created))
             known = [_meant(self._ends[need], created) for need in needs if need in self._ends]
             for entry in entries:
                 if entry.verb is Verb.JUDGE and not all(_ended_at(ends, entry.at) for ends in known):
                     yield Violation(I17, task_id, "it was judged before all that it needs had ended", (entry.raw,))
-            waits = status is Status.PENDING and not (entries and entries[-1].verb is Verb.JUDGE)
+            waits = pending and not (entries and entries[-1].verb is Verb.JUDGE)
             if waits and len(known) == len(needs) and all(statuses[-1].final for _, statuses in known):
                 since = max([times[-1] for times, _ in known] + [entry.at for entry in entries])
                 if now > quiet.later(since, WITHIN):
@@ -85,10 +91,13 @@ def _in_order(life: TaskRecords) -> Iterator[Violation]:
         if entry.verb is Verb.RETRY:
             judged = None
         elif entry.verb is Verb.JUDGE:
-            if judged:
+            # A stop skips the tasks of a group that have a place, or takes the place back from a returned attempt.
+            if judged and not (
+                life.stored and life.stored.group and (entry.after.final or entry.attempt > judged.attempt)
+            ):
                 yield Violation(I17, life.task_id, "it was judged twice", (judged.raw, entry.raw))
             judged = entry
-        elif entry.verb is Verb.ASSIGN and judged is None:
+        elif (entry.verb is Verb.ASSIGN or entry.opens) and judged is None:
             yield Violation(I17, life.task_id, "it was assigned before it was judged", (entry.raw,))
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from redis import Redis
 
 from common.domain.schedules.runs import SCHEDULED_AT
+from common.domain.stage5.parameter_values import as_text
 from common.domain.workflows.expansion import SHARD, SHARDS
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
@@ -22,12 +23,12 @@ Fields = Mapping[str, str]
 _TEXTS, _JSON = ("cwd", "user", "files", "dependencies"), ("args", "secrets", "secretFiles")
 _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
-    *(*_TEXTS, *_JSON, "approval"),
+    *(*_TEXTS, *_JSON, "approval", "step", "attempt", "unresolved"),
 )
 _CONTENT = _READ.index("content")
 """A task that has just left Redis for the archive has none."""
 _WORDS = {"files": "bundle of files", "dependencies": "kind of dependencies"}
-_TYPES = {"integer": int, "boolean": bool}
+_TYPES = {"integer": (int,), "number": (int, float), "boolean": (bool,)}
 
 
 def check_job_runs(redis: Redis, keys: Keys) -> Iterator[Violation]:
@@ -86,7 +87,10 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
         return
     if not revision["since"] <= task["createdAt"] <= (revision["until"] or task["createdAt"]):
         yield f"that was not the newest revision at {task['createdAt']}, when the run was created"
-    params = json.loads(task["jobParams"])
+    params, plan = json.loads(task["jobParams"]), json.loads(task.get("step") or "{}")
+    if plan.get("named") and (plan.get("kind") or "unresolved" in task or task["attempt"] == "0"):
+        # Some of its values are not filled in.
+        return
     yield from _wrong_params(params, job.get("params", {}))
     name = task_id.removeprefix(f"{task.get('workflow')}.").partition(".")[0]
     spec = job.get("task") or job["workflow"]["tasks"].get(name)
@@ -96,7 +100,13 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
     # I25 checks only tasks that record an approval.
     if (job.get("approval") is not None or spec.get("approval") is not None) and "approval" not in task:
         yield "the run lacks the job's approval"
-    actual, expected = _actual(task), _expected(spec, params)
+    yield from () if spec.get("job") else _other_fields(task, spec, job)
+
+
+def _other_fields(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any]) -> Iterator[str]:
+    actual, expected = _actual(task), _expected(spec, json.loads(task["jobParams"]))
+    for fields in (actual, expected):
+        _drop_step_params(fields, spec)
     expected["files"] = spec.get("files") or job.get("workflow", {}).get("files") or job.get("files")
     # Only names, because the values may be long or private.
     if names := [name for name in expected if (expected[name] or None) != (actual[name] or None)]:
@@ -107,13 +117,29 @@ def _wrong_params(params: Mapping[str, Any], declared: Mapping[str, Any]) -> Ite
     for name in sorted(params.keys() ^ declared.keys()):
         yield f"the parameter {name} is {'not declared' if name in params else 'missing'}"
     for name in sorted(params.keys() & declared.keys()):
-        value, rules = params[name], declared[name]
-        if (
-            type(value) is not _TYPES.get(rules["type"], str)
-            or value not in rules.get("choices", [value])
-            or not rules.get("min", value) <= value <= rules.get("max", value)
-        ):
+        if not _takes(declared[name], params[name]):
             yield f"the parameter {name} has a value that it does not take"
+
+
+def _takes(rules: Mapping[str, Any], value: Any) -> bool:
+    if rules["type"] == "list":
+        of_items = {**rules, "type": rules.get("of", "text"), "optional": False}
+        return isinstance(value, list) and all(_takes(of_items, item) for item in value)
+    if value is None:
+        return bool(rules.get("optional"))
+    return (
+        type(value) in _TYPES.get(rules["type"], (str,))
+        and value in rules.get("choices", [value])
+        and rules.get("min", value) <= value <= rules.get("max", value)
+    )
+
+
+def _drop_step_params(fields: dict[str, Any], spec: Mapping[str, Any]) -> None:
+    """Remove the parameters that a step has beside those of its job; see step_values.py."""
+    own = {name.upper() for name in (*spec.get("params", ()), *(["item"] if "forEach" in spec else ()))}
+    fields["kwargs"] = {name: value for name, value in (fields["kwargs"] or {}).items() if name.upper() not in own}
+    for name in own:
+        fields["env"].pop(f"PARAM_{name}", None)
 
 
 def _actual(task: Fields) -> dict[str, Any]:
@@ -127,13 +153,20 @@ def _actual(task: Fields) -> dict[str, Any]:
 
 
 def _expected(spec: Mapping[str, Any], params: Mapping[str, Any]) -> dict[str, Any]:
-    variables = {
-        f"PARAM_{name.upper()}": one if isinstance(one, str) else json.dumps(one) for name, one in params.items()
-    }
+    def filled(written: Any) -> Any:
+        return params[written["from"]] if isinstance(written, dict) else written
+
+    env = {name: as_text(filled(text)) for name, text in spec.get("env", {}).items() if filled(text) is not None}
+    variables = {f"PARAM_{name.upper()}": as_text(value) for name, value in params.items()}
+    if isinstance(content := spec.get("content"), list):
+        content = [
+            as_text(item) for word in map(filled, content) for item in (word if isinstance(word, list) else [word])
+        ]
     return {
-        **{name: spec.get(name) for name in ("content", *_TEXTS, *_JSON)},
+        **{name: spec.get(name) for name in (*_TEXTS, *_JSON)},
+        "content": content,
         "type": spec.get("type", "SHELL"),
-        "env": _without_added(spec.get("env", {}) | variables),
+        "env": _without_added(env | variables),
         "kwargs": {**spec.get("kwargs", {}), **params} if spec.get("type") == "CALL" else None,
     }
 

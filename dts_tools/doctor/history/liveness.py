@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Set
 from dataclasses import dataclass, field
 
+from common.domain.stage5.steps import OPEN
 from common.domain.status import Status
 from common.domain.timestamps import to_seconds_or_zero
 from dts_tools.doctor.history.approvals import open_until
@@ -55,4 +56,8 @@ def _stuck(stored: StoredTask, agents: AvailableAgents) -> str:
         return "" if held == stored.boot else f"boot {stored.boot} of {stored.agent} has no lease"
     if stored.status is not Status.PENDING:
         return f"{stored.agent} has not started it, and it was not taken back"
+    if stored.held or stored.unresolved == OPEN:
+        return ""
+    if stored.unresolved and not stored.waits_for:
+        return "no task-manager has resolved it"
     return f"{agents.room} slots are free" if agents.room > 0 and not (stored.waiting or stored.waits_for) else ""

@@ -11,13 +11,13 @@ from common.domain.batches import batches
 from common.domain.stage5.run_limit import TO_FILL_NEEDS, TO_START
 from common.domain.stage5.trust import REFUSE
 from common.domain.status import Status
-from common.domain.timestamps import to_seconds
+from common.domain.timestamps import to_seconds, to_seconds_or_zero
 from common.store.keys import Keys
 from common.store.reading import TaskReader
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.archived import ArchivedTask, ArchiveRecords
 from dts_tools.doctor.history.liveness import AvailableAgents
-from dts_tools.doctor.history.records import StoredApproval, StoredTask, TaskRecords, entries_of, late_marks_of
+from dts_tools.doctor.history.records import Group, StoredApproval, StoredTask, TaskRecords, entries_of, late_marks_of
 from dts_tools.doctor.scanning import scan_members
 
 BATCH = 50
@@ -41,6 +41,7 @@ _FIELDS = (
     "waitUntil",
     *("job", "jobStartedBy", "jobRequest", "approval", "lateAfter", "lateAt"),
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
+    *("createdAt", "step", "unresolved", "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -53,6 +54,9 @@ _TEXTS = {
     "started_by": "jobStartedBy",
     "job": "job",
     "input": "input",
+    "unresolved": "unresolved",
+    "item_of": "itemOf",
+    "follows": "follows",
 }
 """The fields of a StoredTask that are text, and their names in the hash."""
 
@@ -101,6 +105,22 @@ class TaskRecordsReader:
             pipe.hmget(f"{self._keys.namespace}{key}", names)
             (values,) = pipe.execute(raise_on_error=False)
         return [value or "" for value in values] if isinstance(values, list) else [""] * len(names)
+
+    def task_fields(self, task_ids: Sequence[str], names: Sequence[str]) -> list[dict[str, str]]:
+        """Return fields of tasks in Redis or in the archive, with '' for missing ones. Internal."""
+        found = []
+        for part in batches(task_ids, BATCH):
+            with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+                for task_id in part:
+                    pipe.hmget(self._keys.task(task_id), "status", "stub", *names)
+                rows = zip(part, pipe.execute(raise_on_error=False), strict=True)
+            whole = {task_id: row[2:] for task_id, row in rows if isinstance(row, list) and row[0] and not row[1]}
+            if self._archive and (gone := [task_id for task_id in part if task_id not in whole]):
+                whole |= {task.task_id: [*map(task.fields.get, names)] for task in self._archive.newest(gone).values()}
+            found += [
+                {name: text or "" for name, text in zip_longest(names, whole.get(task_id, ()))} for task_id in part
+            ]
+        return found
 
     def now(self) -> float:
         """Return the store's time, as used in histories."""
@@ -151,6 +171,9 @@ def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
         values["wait_until"] = _time(found["waitUntil"])
     if "/hook:" in found["jobStartedBy"] and found["jobRequest"]:
         values["delivery"] = (found["job"], found["jobRequest"])
+    created = to_seconds_or_zero(found["createdAt"])
+    if found["group"]:
+        values["group"] = Group(found["group"], created, _whole(found["atOnce"]), _whole(found["stopAfter"]))
     return StoredTask(
         Status(found["status"]),
         int(found["attempt"] or 0),
@@ -164,6 +187,9 @@ def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
         max_lost=_whole(found["maxLost"]),
         revision=_whole(found["jobRevision"]),
         trusted=found["trusted"] == "1",
+        created=created,
+        is_step=bool(found["step"]),
+        held=bool(found["held"]),
         **values,
     )
 

@@ -40,8 +40,13 @@ class Entry:
 
     @property
     def flags(self) -> bool:
-        """Whether it is the request to cancel a running task."""
-        return self.verb is Verb.CANCEL and self.before is self.after is Status.RUNNING
+        """Whether it is the request to cancel a running task, or an open step of the server."""
+        return self.verb is Verb.CANCEL and self.before is self.after and self.after in (Status.RUNNING, Status.PENDING)
+
+    @property
+    def opens(self) -> bool:
+        """Whether it starts an attempt of a server step: one with `forEach`, or with a child run."""
+        return self.verb is Verb.RESOLVE and bool(self.more.get("opened"))
 
     @property
     def boot(self) -> tuple[str, str]:
@@ -69,6 +74,16 @@ class StoredApproval:
     """Who wrote the jobs and the workflow of its run."""
     after: int | None = None
     """If its job added the rule or made it stricter while the task waited: the last attempt that needed no approval."""
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """The step that a task is one machine, shard or item of. A limit of 0 is none."""
+
+    step: str
+    created: float
+    at_once: int = 0
+    stop_after: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +127,17 @@ class StoredTask:
     trusted: bool = False
     input: str = ""
     """From which needed tasks it gets results (common.domain.stage5.trust)."""
+    created: float = 0.0
+    """Its `createdAt`. For an item, that is the time of its workflow, and earlier than its history."""
+    is_step: bool = False
+    """Whether a task-manager resolves it."""
+    unresolved: str = ""
+    group: Group | None = None
+    held: bool = False
+    """Whether it waits for a place in its group."""
+    item_of: str = ""
+    follows: str = ""
+    """The end of a run that has started it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -64,7 +64,7 @@ def check_all_histories(
     """
     begun, lives = time.monotonic(), TaskRecordsReader(*place, archive)
     terms = replace(terms, now=lives.now(), agents=lives.agents(), holds=read_holds(*place))
-    terms = replace(terms, revocations=read_revocations(*place), lookup=lives.fields)
+    terms = replace(terms, revocations=read_revocations(*place), lookup=lives.fields, read_tasks=lives.task_fields)
     if archive:
         terms = replace(terms, archived=True, retention=max(terms.retention, archive.retention))
     told("reading the journal and the client's log …")

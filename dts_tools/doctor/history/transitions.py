@@ -50,7 +50,7 @@ def _wrong(entry: Entry, status: Status | None, attempt: int) -> Iterator[tuple[
         yield I3, f"it jumps from {status} to {entry.before}"
     elif not (entry.flags or is_legal_transition(entry.verb, entry.before, entry.after)):
         yield I3, f"{entry.verb} took it from {entry.before} to {entry.after}"
-    if entry.attempt != attempt + (entry.verb is Verb.ASSIGN):
+    if entry.attempt != attempt + (entry.verb is Verb.ASSIGN or entry.opens):
         yield I5, f"{entry.verb} has attempt {entry.attempt} after attempt {attempt}"
 
 

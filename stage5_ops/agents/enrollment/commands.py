@@ -1,4 +1,4 @@
-"""`dts agent token`, `tokens`, `revoke-token` and `revoke`: decide which machines may run tasks."""
+"""`dts agent token`, `tokens`, `revoke-token`, `label` and `revoke`: decide which machines may run tasks."""
 
 import os
 import re
@@ -200,7 +200,48 @@ def revoke(agent: str, as_json: bool, **where: Any) -> None:
         print_note(f"To join a machine with this name and its labels again: dts agent token --reuse {agent}")
 
 
-SUBCOMMANDS = {"agent": [token, tokens, revoke_token, revoke]}
+@click.command(short_help="Change the labels of a joined agent.")
+@click.argument("agent", metavar="ID")
+@click.argument("labels", metavar="[NAME=VALUE]...", type=PairType(), nargs=-1)
+@click.option("--remove", metavar="NAME", multiple=True, help="A label to remove. Can be repeated.")
+@_place_options
+def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], as_json: bool, **where: Any) -> None:
+    """Set and remove labels of a joined agent, and print all that it has then. The agent needs no restart, and keeps
+    the tasks that it has already. Labels also decide which secrets it gets.
+
+    \b
+    Example:
+      dts agent label web1 role=web zone=b --remove canary
+
+    \b
+    Exit codes: 0 changed · 2 invalid change · 3 no agent has joined with this name · 4 not allowed · 5 no server
+    """
+    from pydantic import ValidationError
+
+    from common.domain.names import error_message
+    from stage5_ops.agents.enrollment.models import AGENT_ID, LabelChange
+
+    if not (labels or remove):
+        raise click.UsageError("give NAME=VALUE or --remove NAME. `dts agent list` shows the labels.")
+    try:
+        change = LabelChange(labels=dict(labels), remove=list(remove))
+    except ValidationError as error:
+        first = error.errors()[0]
+        given = f"{first['input'][:64]!r}: " if isinstance(first["input"], str) else ""
+        raise click.UsageError(f"{given}{error_message(first)}.") from None
+    with _open(**where) as place:
+        found = place.label_agent(agent, change.labels, remove=change.remove) if re.fullmatch(AGENT_ID, agent) else None
+    if found is None:
+        raise NotFound(
+            f"no agent has joined as {agent!r}; `dts agent list` shows the names. A direct agent has DTS_LABELS instead"
+        )
+    if as_json:
+        print_json({"agent": agent, "labels": found})
+    else:
+        click.echo(f"{agent}\t{_pairs(found)}")
+
+
+SUBCOMMANDS = {"agent": [token, tokens, revoke_token, label, revoke]}
 
 
 @contextmanager

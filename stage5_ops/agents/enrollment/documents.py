@@ -51,3 +51,10 @@ class EnrolledAgent(TypedDict):
     local: bool
     sharesUser: NotRequired[bool]
     """Whether it is local, and its tasks run as the user of that server."""
+
+
+class LabelResult(TypedDict):
+    """All labels of the agent; None if the change was refused. `answer` is that of label_agent.lua, or a message."""
+
+    answer: str
+    labels: dict[str, str] | None

@@ -14,7 +14,9 @@ from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
 from stage5_ops.access.secrets.keys import SecretKeys
 from stage5_ops.agents.enrollment.keys import EnrollmentKeys
+from stage5_ops.agents.enrollment.models import MAX_LABELS, LabelChange
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH
+from stage5_ops.agents.presence.keys import GatewayKeys
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,11 +77,18 @@ class Identities:
         """Revoke an agent's credential. Returns OK, SAME or NOT_FOUND."""
         return Answer(self._call("revoke_agent", by, agent))
 
+    def label(self, agent: str, change: LabelChange, by: str) -> tuple[str, Identity | None]:
+        """Change an agent's labels. Returns the answer of label_agent.lua, and the identity unless it was refused."""
+        arguments = json.dumps(change.labels), json.dumps(change.remove), str(MAX_LABELS)
+        answer, *record = self._call("label_agent", by, agent, *arguments)
+        return answer, _identity(record[0]) if record else None
+
     def _call(self, script: str, by: str, agent: str, *arguments: str) -> Any:
-        keys, own = self._keys, self._own
+        keys, own, gateway = self._keys, self._own, GatewayKeys(self._keys)
         shared = [keys.joined_agents, own.credentials, own.tokens, keys.known_agents]
         of_agent = [keys.agent(agent), keys.held_tasks(agent), keys.seen_agents]
-        return self._scripts.call(script, by, [*shared, *of_agent, SecretKeys(keys).secrets], [agent, *arguments])
+        others = [SecretKeys(keys).secrets, gateway.leases, gateway.boots]
+        return self._scripts.call(script, by, [*shared, *of_agent, *others], [agent, *arguments])
 
 
 def _identity(record: Any) -> Identity | None:

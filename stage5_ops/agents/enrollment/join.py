@@ -44,8 +44,8 @@ _REFUSALS: dict[str, tuple[ProblemType, str]] = {
     "RUNNING": (
         NAME_TAKEN,
         (
-            "the token has other labels than the agent {agent}, which is running. To change them, stop the agent, and "
-            "repeat this command. If it was killed, wait until its lease has ended"
+            "the token has other labels than the agent {agent}, which is running. Change them with `dts agent label`, "
+            "or stop the agent and repeat this command. If it was killed, wait until its lease has ended"
         ),
     ),
     "BUSY": (

@@ -1,5 +1,6 @@
-"""What an admin can ask of a join token. The REST API, the console and the command check it here. Internal."""
+"""What an admin can ask of join tokens and labels. The REST API, console and commands check it here. Internal."""
 
+from collections.abc import Collection
 from typing import Annotated, Self
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
@@ -11,6 +12,29 @@ AGENT_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
 MAX_SECONDS = 366 * 86_400
 MAX_USES = 10_000
 MAX_LABELS = 32
+
+
+def _not_reserved(labels: Collection[str]) -> Collection[str]:
+    if AGENT_LABEL in labels:
+        raise ValueError(f"{AGENT_LABEL} is reserved: every agent has this label, with its name")
+    return labels
+
+
+class LabelChange(BaseModel):
+    """A change of an agent's labels. Those that it does not name stay."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True)
+
+    labels: dict[LabelName, LabelValue] = Field(default_factory=dict, max_length=MAX_LABELS, description="to set")
+    remove: list[LabelName] = Field(default_factory=list, max_length=MAX_LABELS, description="names of labels")
+
+    _check_labels = field_validator("labels", "remove")(_not_reserved)
+
+    @model_validator(mode="after")
+    def _set_or_removed(self) -> Self:
+        if both := sorted(self.labels.keys() & self.remove):
+            raise ValueError(f"the label {both[0]} is both set and removed; keep one")
+        return self
 
 
 class NewJoinToken(BaseModel):
@@ -29,12 +53,7 @@ class NewJoinToken(BaseModel):
         None, description="the name of a revoked agent, or of a stopped direct one, that the new agent takes"
     )
 
-    @field_validator("labels")
-    @classmethod
-    def _not_reserved(cls, labels: dict[str, str]) -> dict[str, str]:
-        if AGENT_LABEL in labels:
-            raise ValueError(f"{AGENT_LABEL} is reserved: every agent has this label, with its name")
-        return labels
+    _check_labels = field_validator("labels")(_not_reserved)
 
     @model_validator(mode="after")
     def _one_agent_per_name(self) -> Self:

@@ -3,8 +3,10 @@
 from dataclasses import replace
 
 from common.domain.errors import Rejected
+from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.domain.tracing import caller
+from common.domain.versions import AGENT_LABELS
 from common.process.tokens import Role
 from common.service.audit import Audited
 from common.service.codecs import ANSWER
@@ -15,11 +17,12 @@ from stage5_ops.agents.enrollment.documents import (
     IssuedJoinToken,
     JoinResult,
     JoinTokenCreation,
+    LabelResult,
     ListedJoinToken,
 )
 from stage5_ops.agents.enrollment.identities import Identities
 from stage5_ops.agents.enrollment.join_tokens import MAX_TOKENS, JoinTokens
-from stage5_ops.agents.enrollment.models import NewJoinToken
+from stage5_ops.agents.enrollment.models import MAX_LABELS, LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH, JoinToken
 from stage5_ops.agents.presence.store import Presence
 
@@ -31,6 +34,12 @@ _CREATED = Audited(
 _JOINED = Audited(
     "agent.join", changed=lambda agent, result: [agent, result["tokenId"]] if result["answer"] == Answer.OK else []
 )
+_LABELLED = Audited("agent.label", changed=lambda agent, result: [agent] if result["answer"] == Answer.OK else [])
+_LABELS_REFUSED = {
+    "REVOKED": phrase("page.labels-revoked", "this agent is revoked; it gets new labels when it joins again"),
+    "LOCAL": phrase("page.labels-local", "this is the server's own agent; set DTS_LABELS, and restart the server"),
+    "FULL": phrase("page.labels-full", "an agent can have {} labels; remove some", MAX_LABELS),
+}
 
 
 class Enrollment(Operations):
@@ -84,6 +93,17 @@ class Enrollment(Operations):
             Presence(self._store.redis, self._store.keys).revoked(agent)
         return answer
 
+    @changes(_LABELLED, Role.ADMIN, "POST /api/v1/agents/{agent}/labels")
+    def label_agent(self, agent: str, change: Document, by: str) -> LabelResult:
+        """Change the labels of a joined agent. `change` has the fields of a LabelChange."""
+        try:
+            # Older schedulers read the labels of a boot only once.
+            self._store.require([AGENT_LABELS] if self._store.leases([agent])[agent].get("joined") else [], Rejected)
+        except Rejected as error:
+            return {"answer": str(error), "labels": None}
+        answer, found = self._identities().label(agent, LabelChange.model_validate(change), by)
+        return {"answer": answer, "labels": dict(sorted(found.labels.items())) if found else None}
+
     def _join_tokens(self) -> JoinTokens:
         return JoinTokens(self._store.redis, self._store.keys)
 
@@ -96,6 +116,18 @@ OPERATIONS = [Enrollment]
 
 class TooManyTokens(Rejected):
     """The store has as many valid join tokens as it may."""
+
+
+class LabelsRefused(Rejected):
+    """The labels of this agent can't be changed like that."""
+
+
+def relabel(service: TaskService, agent: str, change: LabelChange, by: str) -> dict[str, str] | None:
+    """Return all labels of the agent after the change; None if it has not joined. Raises LabelsRefused."""
+    result = retry_once(lambda: Enrollment.on(service).label_agent(agent, change.model_dump(), by))
+    if result["labels"] is None and (answer := result["answer"]) != Answer.NOT_FOUND:
+        raise LabelsRefused(_LABELS_REFUSED.get(answer, answer))
+    return result["labels"]
 
 
 def issue(service: TaskService, asked: NewJoinToken, by: str) -> IssuedJoinToken:

@@ -1,4 +1,4 @@
-"""Joined agents in the console: add a machine, and revoke join tokens and agents."""
+"""Joined agents in the console: add a machine, change its labels, and revoke join tokens and agents."""
 
 from collections.abc import Mapping
 
@@ -8,11 +8,11 @@ from pydantic import ValidationError
 from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.service.operations import retry_once, role_of
-from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.problems import LABELS_REFUSED, NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage5_ops.agents.enrollment.join_command import choose_url, join_command, url_problem
-from stage5_ops.agents.enrollment.models import MAX_USES, NewJoinToken
-from stage5_ops.agents.enrollment.operations import Enrollment, TooManyTokens, issue
+from stage5_ops.agents.enrollment.models import MAX_USES, LabelChange, NewJoinToken
+from stage5_ops.agents.enrollment.operations import Enrollment, LabelsRefused, TooManyTokens, issue, relabel
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import origin, safe_return_path
 
@@ -23,9 +23,7 @@ _EMPTY = {"labels": "", "lifetime": "hour", "uses": "1", "reuse": ""}
 def show_form(visit: PageRequest) -> Response:
     """Show the form for a new machine, and the join tokens. With `?reuse=ID` it has the labels of that agent."""
     name = request.args.get("reuse", "")
-    agents = Enrollment.on(visit.context.service).list_joined_agents() if name else []
-    labels = next((one["labels"] for one in agents if one["agent"] == name), {})
-    pairs = ", ".join(f"{label}={value}" for label, value in labels.items())
+    pairs = (_labels_of(visit, name) or "") if name else ""
     return _page(visit, 200, _EMPTY | {"reuse": name[:64], "labels": pairs}, "")
 
 
@@ -57,16 +55,61 @@ def revoke_agent(visit: PageRequest) -> Response:
     """Revoke a joined agent."""
     agent = parse_path({"agent": visit.path["agent"]})["agent"]
     if retry_once(lambda: Enrollment.on(visit.context.service).revoke_agent(agent, visit.by)) is Answer.NOT_FOUND:
-        raise Problem(NOT_FOUND, phrase("page.not-joined", "no agent has joined as {}", repr(agent)))
+        raise _not_joined(agent)
     back = safe_return_path(request.form.get("back", "/agents"))
     return visit.then(back, FlashMessage("join.agent-revoked", values={"agent": agent}))
 
 
-def _read(form: Mapping[str, str]) -> NewJoinToken | str:
-    """Return what the form asks for, or the name of its first invalid field."""
-    pairs = [part.partition("=") for part in form["labels"].split(",") if part.strip()]
+def show_labels(visit: PageRequest) -> Response:
+    """Show the form for the labels of a joined agent."""
+    agent = parse_path({"agent": visit.path["agent"]})["agent"]
+    if (labels := _labels_of(visit, agent)) is None:
+        raise _not_joined(agent)
+    return visit.page("labels.html", live=False, agent=agent, labels=labels, before=labels, wrong=False)
+
+
+def change_labels(visit: PageRequest) -> Response:
+    """Store only what was edited in the form, so that it does not undo a change by somebody else."""
+    agent = parse_path({"agent": visit.path["agent"]})["agent"]
+    before, labels = request.form.get("before", ""), request.form.get("labels", "")
+    try:
+        old, new = _parse_labels(before), _parse_labels(labels)
+        change = LabelChange(labels=dict(new.items() - old.items()), remove=sorted(old.keys() - new.keys()))
+    except ValueError:
+        return visit.page("labels.html", 422, live=False, agent=agent, labels=labels, before=before, wrong=True)
+    try:
+        if relabel(visit.context.service, agent, change, visit.by) is None:
+            raise _not_joined(agent)
+    except LabelsRefused as error:
+        raise Problem(LABELS_REFUSED, error.args[0]) from None
+    return visit.then(f"/agents/{agent}", FlashMessage("join.relabelled", values={"agent": agent}))
+
+
+def _not_joined(agent: str) -> Problem:
+    return Problem(NOT_FOUND, phrase("page.not-joined", "no agent has joined as {}", repr(agent)))
+
+
+def _labels_of(visit: PageRequest, name: str) -> str | None:
+    """Return the labels of a joined agent as a form shows them."""
+    for agent in Enrollment.on(visit.context.service).list_joined_agents():
+        if agent["agent"] == name:
+            return ", ".join(f"{label}={value}" for label, value in sorted(agent["labels"].items()))
+    return None
+
+
+def _parse_labels(text: str) -> dict[str, str]:
+    pairs = [part.partition("=") for part in text.split(",") if part.strip()]
     labels = {name.strip(): value.strip() for name, sign, value in pairs if sign}
     if len(labels) != len(pairs):
+        raise ValueError("a label has no value, or is given twice")
+    return labels
+
+
+def _read(form: Mapping[str, str]) -> NewJoinToken | str:
+    """Return what the form asks for, or the name of its first invalid field."""
+    try:
+        labels = _parse_labels(form["labels"])
+    except ValueError:
         return "labels"
     seconds = LIFETIMES.get(form["lifetime"], 0)
     uses = int(form["uses"]) if form["uses"].isdecimal() and len(form["uses"]) < 10 else 0
@@ -87,4 +130,6 @@ PAGES = [
     PageRoute("POST", "/join", role_of(Enrollment.create_join_token), create_token),
     PageRoute("POST", "/join/revoke", role_of(Enrollment.revoke_join_token), revoke_token),
     PageRoute("POST", "/agents/<agent>/revoke", role_of(Enrollment.revoke_agent), revoke_agent),
+    PageRoute("GET", "/agents/<agent>/labels", role_of(Enrollment.label_agent), show_labels),
+    PageRoute("POST", "/agents/<agent>/labels", role_of(Enrollment.label_agent), change_labels),
 ]

@@ -1,6 +1,6 @@
 """Where the commands find join tokens and agents: through the API, or in the store itself. Internal."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from math import ceil
 from typing import TYPE_CHECKING
@@ -30,6 +30,7 @@ class StorePlace:
         from stage5_ops.agents.enrollment import operations
 
         self._service, self._issue = operations.Enrollment.on(service), partial(operations.issue, service)
+        self._relabel = partial(operations.relabel, service)
 
     def create_join_token(self, labels: Mapping[str, str] | None, *, expires: float, uses: int, reuse: str) -> Document:
         from stage5_ops.agents.enrollment.models import NewJoinToken
@@ -43,6 +44,11 @@ class StorePlace:
 
     def revoke_join_token(self, token_id: str) -> bool:
         return self._service.revoke_join_token(token_id, "cli") is not Answer.NOT_FOUND
+
+    def label_agent(self, agent: str, labels: Mapping[str, str], *, remove: Sequence[str]) -> dict[str, str] | None:
+        from stage5_ops.agents.enrollment.models import LabelChange
+
+        return self._relabel(agent, LabelChange(labels=dict(labels), remove=list(remove)), "cli")
 
     def revoke_agent(self, agent: str) -> bool:
         return self._service.revoke_agent(agent, "cli") is not Answer.NOT_FOUND

@@ -3,12 +3,12 @@
 from typing import Literal
 
 from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, TOKEN_REFUSED, Problem
+from stage4_api.api.problems import INVALID_BODY, LABELS_REFUSED, NOT_FOUND, TOKEN_REFUSED, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
 from stage5_ops.agents.enrollment.join import JOIN
-from stage5_ops.agents.enrollment.models import AGENT_ID, NewJoinToken
-from stage5_ops.agents.enrollment.operations import Enrollment, TooManyTokens, issue
+from stage5_ops.agents.enrollment.models import AGENT_ID, LabelChange, NewJoinToken
+from stage5_ops.agents.enrollment.operations import Enrollment, LabelsRefused, TooManyTokens, issue, relabel
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH
 
 
@@ -67,6 +67,25 @@ class RevokedAgent(ApiModel):
     agent: str
 
 
+class AgentLabels(ApiModel):
+    """All labels of an agent."""
+
+    agent: str
+    labels: dict[str, str]
+
+
+def label_agent(context: Context, request: Request) -> Reply:
+    """Set and remove labels of a joined agent, also while it runs. Its other labels stay."""
+    agent = request.path["agent"]
+    try:
+        labels = relabel(context.service, agent, request.body, request.by)
+    except LabelsRefused as error:
+        raise Problem(LABELS_REFUSED, str(error)) from None
+    if labels is None:
+        raise Problem(NOT_FOUND, f"there is no joined agent {agent!r}")
+    return Reply({"agent": agent, "labels": labels})
+
+
 def create_join_token(context: Context, request: Request) -> Reply:
     """Create a token with which a machine joins as an agent. Only this answer contains its secret."""
     try:
@@ -110,6 +129,14 @@ ROUTES = [
         ResponseSpec("It is revoked.", RevokedAgent),
         lambda _, agent: {"agent": agent},
         problems=(NOT_FOUND,),
+        ids={"agent": (AGENT_ID, "joined agent")},
+    ),
+    route_for(
+        Enrollment.label_agent,
+        label_agent,
+        {200: ResponseSpec("Its labels now.", AgentLabels)},
+        body=json_body(LabelChange, 65_536),
+        problems=(INVALID_BODY, LABELS_REFUSED, NOT_FOUND),
         ids={"agent": (AGENT_ID, "joined agent")},
     ),
 ]

@@ -61,7 +61,9 @@ class GatewayBackend:
             answer = self._ask(protocol.NEEDS, request)
             for one in answer.needs:
                 read = partial(self._output, task, one.task_id) if one.has_output else None
-                results.append(NeededResult(one.name, one.status, one.exit_code, one.returned_json, read))
+                results.append(
+                    NeededResult(one.name, one.status, one.exit_code, one.returned_json, read, one.large_value)
+                )
             first = answer.next
         return results
 

@@ -31,6 +31,8 @@ from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
 from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
+from stage5_ops.agents.values.report import ValuesReport
+from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.base.agent_api.protocol import STOPPING
 
 
@@ -52,11 +54,13 @@ def compose(
         signals.hurry.set()
 
     renewing, polling, asking, reporting = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(4))
-    leases, report = GatewayLeases(renewing, clock, settings.weight), GatewayReport(reporting, boot)
+    leases = GatewayLeases(renewing, clock, settings.weight)
+    report = ValuesReport(GatewayReport(reporting, boot), reporting)
     backend = GatewayBackend(asking, leases, agent, boot)
     users = task_users(settings, always=True)
     process = AgentProcess(resources, signals, fence_link, backend, users=users)
     transfers, questions = (resources.opened(GatewayClient(connect, clock, revoked)) for _ in range(2))
+    support_values(process, users)
     uploader = support_artifacts(process, users, transfers, questions)
     support_secrets(process, users)
     janitor = support_dependencies(process, users)

@@ -55,36 +55,37 @@ class ResultMasker:
             pieces = (start, cut.start()), (cut.end(), len(data) - from_end)
             yield from (piece for piece in pieces if piece[1] - piece[0] >= _SHORTEST_PIECE)
 
-    def _text(self, text: str) -> str:
+    def text(self, text: str) -> str:
+        """Mask a whole text."""
         data = _bytes(text)
         return _masked(data, self._patterns.scan(data)[0])
 
     def _json(self, text: str) -> str:
         # One search spares most values a search of each part.
-        if self._text(text) == text and "\\" not in text:
+        if self.text(text) == text and "\\" not in text:
             return text
         try:
             value = json.loads(text)
         except ValueError:
-            return json.dumps(self._text(text))
+            return json.dumps(self.text(text))
         masked = self._value(value)
         return text if masked == value else compact_json(masked)
 
     def _value(self, value: Any) -> Any:
         if isinstance(value, str):
-            return self._text(value)
+            return self.text(value)
         # A number can be a secret, and so can a whole object, if the secret is JSON. Its parts come first.
         if isinstance(value, list):
             value = [self._value(item) for item in value]
         elif isinstance(value, dict):
             value = self._object(value)
         text = compact_json(value)
-        return value if self._text(text) == text else MASK
+        return value if self.text(text) == text else MASK
 
     def _object(self, value: dict[str, Any]) -> dict[str, Any]:
         masked: dict[str, Any] = {}
         for key, item in value.items():
-            name = self._text(key)
+            name = self.text(key)
             # Keys that differed only in their secrets must not replace each other.
             while name != key and (name in masked or name in value):
                 name += "*"

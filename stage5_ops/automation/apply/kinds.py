@@ -157,8 +157,8 @@ class Jobs(Kind):
         return _about_days(parsed.schedule) if parsed.schedule else []
 
     def ranks(self, definition: Document) -> tuple[int, int]:
-        # The tasks of a workflow may name other jobs.
-        return (2, 4) if "workflow" in definition else (1, 5)
+        # The plan orders jobs that name each other.
+        return 1, 5
 
     def ids(self, store: TaskStore) -> list[str]:
         return JobStore(store).ids()

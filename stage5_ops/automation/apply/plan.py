@@ -14,6 +14,7 @@ from stage5_ops.automation.apply.kinds import KINDS, Key, Step, Stored
 from stage5_ops.automation.apply.models import Action, AppliedChange, ApplyRequest, FieldChange
 from stage5_ops.automation.apply.reader import Definition, FileError
 from stage5_ops.automation.apply.sources import Source
+from stage5_ops.automation.jobs.graph import paths_from
 
 NEW = "0"
 """The revision of an object that must not exist yet."""
@@ -96,8 +97,22 @@ def make_plan(
         plan.changes += map(_deletion, gone)
     else:
         plan.leftovers = [f"{old['kind']} {old['id']}" for old in gone]
+    _rank_by_names(plan.steps, stored)
     plan.changes.sort(key=lambda change: (change.step["rank"], change.step["kind"], change.step["id"]))
     return plan
+
+
+def _rank_by_names(steps: list[Step], stored: Mapping[Key, Stored]) -> None:
+    """Refine the ranks, so that a job is stored after those that it names, and deleted before them."""
+    named = {
+        step["id"]: _related(step["id"], step["definition"] or stored["job", step["id"]]["definition"])
+        for step in steps
+        if step["kind"] == "job"
+    }
+    for step in steps:
+        # A job reaches more jobs than any that it names.
+        reach = len(paths_from(step["id"], lambda one: named.keys() & named[one])) if step["kind"] == "job" else 0
+        step["rank"] = step["rank"] * (len(named) + 1) + (reach if step["definition"] else -reach)
 
 
 def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) -> None:

@@ -12,6 +12,7 @@ from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.approvals.keys import waiting_key
+from stage5_ops.automation.flows.review import review_step
 from stage5_ops.automation.jobs.values import variable_of
 
 MOST_WAITING = 10_000
@@ -95,7 +96,8 @@ class RequestReader:
         steps: dict[str, list[Task]] = {}
         for one in members:
             steps.setdefault(_name(one), []).append(one)
-        return self._summary(task, members) | {"tasks": list(map(_what, steps.values()))}
+        tasks = [_what(alike) | {"step": review_step(self._store, alike[0].task_id)} for alike in steps.values()]
+        return self._summary(task, members) | {"tasks": tasks}
 
     def _still_waiting(self, cancelled: Task) -> Task | None:
         """Return a task that waits for the same request. Notifications link to it by the id of its first task."""

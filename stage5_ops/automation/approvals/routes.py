@@ -37,7 +37,7 @@ class ApprovalSummary(TaskApproval):
     name: str
     job_id: str
     revision: int
-    params: dict[str, str | int | bool]
+    params: dict[str, Any]
     started_by: str
     requested_by: list[str]
     refusal: ApprovalRefusal | None
@@ -50,7 +50,7 @@ class ApprovedCommand(ApiModel):
     task_id: str
     job_id: str
     revision: int
-    params: dict[str, str | int | bool]
+    params: dict[str, Any]
     count: int
     agents: list[str] = Field(default=[], description="the machines that it is for, as with `onEach`")
     type: str
@@ -70,6 +70,7 @@ class ApprovedCommand(ApiModel):
     max_lost: int | None = None
     files: str = Field("", description="the id of the bundle that it runs with")
     dependencies: str | None = None
+    step: dict[str, Any] = Field(default={}, description="job, params, onlyIf and forEach of a step that waits")
 
 
 class ApprovalRequest(ApprovalSummary):

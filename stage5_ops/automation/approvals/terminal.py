@@ -120,6 +120,8 @@ def _task_details(task: Mapping[str, Any], request: Mapping[str, Any]) -> Iterat
     for name in _SETTINGS:
         if value := task.get(name):
             yield name, value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    for name, value in task.get("step", {}).items():
+        yield name, json.dumps(value, ensure_ascii=False)
     once = task["onAgentLost"] == "fail" or task.get("maxLost") == 1
     again = "" if once else "; it also starts again if its agent is lost"
     yield "attempts", f"up to {task['attempts']}{again}" if task["attempts"] > 1 else f"1{again}"

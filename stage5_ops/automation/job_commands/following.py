@@ -1,32 +1,40 @@
 """Follows a run that is a workflow: prints the output of its tasks as it comes, each line with a name. Internal."""
 
-from collections.abc import Mapping
-from functools import partial
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache, partial
 from typing import Any
 
 from common.domain.status import Status
 from common.domain.timestamps import seconds_between
+from common.domain.workflows.steps import PAGE, Entry, counts_text, label, listed_tasks, steps_of
+from dts_tools.cli.api_task import AnyTask
 from dts_tools.cli.approval_notes import ApprovalNotes
 from dts_tools.cli.commands.workflow import noting_workflow_continues, require_workflow
 from dts_tools.cli.connection import TaskConnection
+from dts_tools.cli.steps import LARGE, read_steps, rest_if_large
 from dts_tools.cli.views.output import TaskOutput
 from dts_tools.cli.views.times import format_duration
 from dts_tools.cli.views.workflow import print_run_warnings, tree_of
 from dts_tools.cli.waiting import exit_for
 from dts_tools.cli.watcher import LogPosition, TaskWatcher
-from dts_tools.output.console import on_terminal, print_note, status_cell
+from dts_tools.output.console import on_terminal, one_line, print_note, status_cell
 from dts_tools.output.exit_codes import ExitCode
 
 LONGEST_LINE = 65_536
 """Bytes of output without a line end that are held back."""
+COUNTS_EVERY = 5.0
+"""Seconds between two lines with the counts of a large fan-out."""
+EVER = "1970-01-01T00:00:00.000Z"
 
 
 class _TaskFollower:
     """Prints whole lines of one task, so that they don't mix with those of the others."""
 
-    def __init__(self, place: TaskConnection, task_id: str, prefix: str) -> None:
+    def __init__(self, place: TaskConnection, task_id: str, read_model: Callable[[], AnyTask]) -> None:
+        """`read_model` returns any task of its step: they all have the same encoding and limit of output."""
+        self._read_model = read_model
         self._watcher = TaskWatcher(place.tasks, place.clock, task_id)
-        self._prefix = prefix.encode()
+        self._prefix, self._child = b"", ""
         self._attempt, self._offset, self._unfinished = 1, 0, b""
         self._read = LogPosition(0)
         self._output: TaskOutput | None = None
@@ -35,10 +43,15 @@ class _TaskFollower:
         self.exit_code = ExitCode.OK
         """Whether all of its output was printed."""
 
-    def advance(self, task: Mapping[str, Any]) -> bool:
+    def advance(self, task: Entry, prefix: str) -> bool:
         """Print what is new, given the task's entry in its workflow. Returns whether there was anything."""
         before, final = (self._attempt, self._offset), Status(task["status"]).final
-        while self._attempt <= task["attempt"]:
+        self._prefix = prefix.encode()
+        if task.get("child", self._child) != self._child:
+            self._child = task["child"]
+            print_note(f"{_name(task)} started a run: dts workflow show {self._child}")
+        last_with_output = 0 if self._child else task["attempt"] - (1 if task.get("silent") else 0)
+        while self._attempt <= last_with_output:
             over = final or self._attempt < task["attempt"]
             reached = self._watcher.read(self._attempt, self._offset, self._write, over=over)
             self._offset = reached.offset
@@ -47,10 +60,9 @@ class _TaskFollower:
             self._end_line()
             self._attempt, self._offset, self._read = self._attempt + 1, 0, self._read + reached
             if self._attempt <= task["attempt"]:
-                print_note(f"{task['name']} attempt {self._attempt}")
+                print_note(f"{_name(task)} attempt {self._attempt}")
         if final:
             self.ended = True
-            _print_end(task["name"], task)
             self.exit_code = exit_for(self._read, self._limit)
         return final or before != (self._attempt, self._offset)
 
@@ -60,7 +72,7 @@ class _TaskFollower:
 
     def _write(self, data: bytes) -> None:
         if self._output is None:
-            spec = self._watcher.task().spec
+            spec = self._read_model().spec
             self._output, self._limit = TaskOutput(usual=spec.output_encoding), spec.output_limit
         *lines, self._unfinished = (self._unfinished + data).split(b"\n")
         self._output.write(b"".join(self._prefix + line + b"\n" for line in lines))
@@ -75,36 +87,96 @@ class _TaskFollower:
             self._write(b"\n")
 
 
+class _StepsFollower:
+    """Prints the output of the tasks that the steps list, and the counts of fan-outs."""
+
+    def __init__(self, place: TaskConnection) -> None:
+        self._place = place
+        self.tasks: dict[str, _TaskFollower] = {}
+        self.succeeded = 0
+        """How many tasks of fan-outs were followed to their success."""
+        self._models: dict[str, Callable[[], AnyTask]] = {}
+        self._ended: set[str] = set()
+        self._counted: dict[str, tuple[float, str]] = {}
+        """When the counts of each fan-out were last printed, and their text."""
+
+    def advance(self, steps: Sequence[Entry]) -> bool:
+        """Print what is new. Returns whether there was anything."""
+        width, news = max(len(_name(task)) for task in listed_tasks(steps)), False
+        for name, _, step in tree_of(steps):
+            # On a terminal, the counts of a large fan-out replace a line for the end of each task.
+            quiet = on_terminal() and sum(step.get("counts", {}).values()) > PAGE
+            for task in sorted(listed_tasks([step]), key=lambda task: (len(task["name"]), task["name"])):
+                if task["name"] not in self.tasks:
+                    self.tasks[task["name"]] = self._follower(name, task["taskId"])
+                if not (follower := self.tasks[task["name"]]).ended:
+                    news |= follower.advance(
+                        task, f"{_name(task):<{width}} | " if on_terminal() else f"{_name(task)}\t"
+                    )
+                    self.succeeded += task is not step and task["status"] == Status.SUCCESS
+                    if Status(task["status"]).final and (not quiet or task["status"] == Status.FAILED):
+                        _print_end(_name(task), task)
+            if "counts" in step and name not in self._ended:
+                self._print_counts(step, meanwhile=quiet)
+        return news
+
+    def _follower(self, step: str, task_id: str) -> _TaskFollower:
+        if step not in self._models:
+            self._models[step] = cache(TaskWatcher(self._place.tasks, self._place.clock, task_id).task)
+        return _TaskFollower(self._place, task_id, self._models[step])
+
+    def _print_counts(self, step: Entry, *, meanwhile: bool) -> None:
+        name, now, text = step["name"], self._place.clock.monotonic(), counts_text(step)
+        printed_at, printed = self._counted.setdefault(name, (now, text))
+        if Status(step["status"]).final:
+            self._ended.add(name)
+            _print_end(name, step)
+        elif meanwhile and text != printed and now - printed_at >= COUNTS_EVERY:
+            self._counted[name] = now, text
+            print_note(f"{name}: {text}")
+
+
 def follow_workflow(place: TaskConnection, workflow_id: str) -> int:
     """Print the output of all tasks until the workflow has ended, and return the exit code."""
     watcher = TaskWatcher(place.tasks, place.clock, workflow_id)
-    followers: dict[str, _TaskFollower] = {}
-    approvals = ApprovalNotes(place)
+    follower, approvals = _StepsFollower(place), ApprovalNotes(place)
+    since = last_end = EVER
     print_note(f"workflow {workflow_id}")
     with noting_workflow_continues(workflow_id):
         while True:
-            workflow = watcher.request(partial(require_workflow, place, workflow_id))
-            width, news = max(len(task["name"]) for task in workflow["tasks"]), False
-            for name, _, task in tree_of(workflow["tasks"]):
-                if name not in followers:
-                    prefix = f"{name:<{width}} | " if on_terminal() else f"{name}\t"
-                    followers[name] = _TaskFollower(place, task["taskId"], prefix)
-                if not followers[name].ended:
-                    news |= followers[name].advance(task)
+            workflow = watcher.request(partial(read_steps, place, workflow_id, since=since))
+            steps, tasks = workflow["steps"], listed_tasks(workflow["steps"])
             if Status(workflow["status"]).final:
                 break
+            news = follower.advance(steps)
+            # One poll behind, because tasks also end while the server reads the others.
+            since, last_end = last_end, max(last_end, *(task["finishedAt"] or "" for task in tasks))
             approvals.of_workflow(workflow)
-            active = [task for task in workflow["tasks"] if not (Status(task["status"]).final or task["waitsFor"])]
+            rest_if_large(place, workflow)
+            active = [
+                task for task in tasks if not (Status(task["status"]).final or task["waitsFor"] or task.get("held"))
+            ]
             # A request can wait for only one task. So several that run side by side are polled, until one is left.
             if len(active) == 1:
-                followers[active[0]["name"]].await_output(news=news)
+                follower.tasks[active[0]["name"]].await_output(news=news)
             else:
                 watcher.rest(news=news)
+        follower.advance(steps)
+        if follower.succeeded < sum(step.get("counts", {}).get("succeeded", 0) for step in steps) or (
+            len(follower.tasks) < sum(workflow["counts"].values()) <= LARGE
+        ):
+            # Polls miss the tasks that never started, and others if the server's clock was set back.
+            follower.advance(steps_of(watcher.request(partial(require_workflow, place, workflow_id))["tasks"]))
     _print_end(workflow_id, workflow)
     print_run_warnings(workflow)
     if workflow["status"] != Status.SUCCESS:
         return ExitCode.FAILED
-    return max(follower.exit_code for follower in followers.values())
+    return max(task.exit_code for task in follower.tasks.values())
+
+
+def _name(task: Entry) -> str:
+    """People see a task by its machine or item, and programs by its name."""
+    return one_line(label(task)) if on_terminal() else str(task["name"])
 
 
 def _print_end(name: str, ended: Mapping[str, Any]) -> None:
@@ -114,6 +186,7 @@ def _print_end(name: str, ended: Mapping[str, Any]) -> None:
     parts = (
         "" if seconds is None else f"after {format_duration(seconds)}",
         f"on {ended['agent']}" if ended.get("agent") else "",
+        f"({counts_text(ended)})" if "tasks" in ended else "",
         f"– {error}" if error else "",
     )
     status = status_cell(ended["status"], ended.get("warnings"))

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from common.domain.errors import DtsError
-from common.domain.stage5.parameter_values import RELATIVE_DAYS, TYPES, Value, value_of
+from common.domain.stage5.parameter_values import RELATIVE_DAYS, TYPES, Value, texts_by_name, typed_value
 from common.domain.status import Answer
 from dts_client.status import Submitted
 from dts_tools.cli.options import api_option, json_option, only_once
@@ -25,16 +25,14 @@ if TYPE_CHECKING:
 
 
 def _pairs(ctx: click.Context, _: click.Parameter, words: Sequence[str]) -> list[tuple[str, str]]:
-    """Split each NAME=VALUE. A repeated name is refused, because no parameter takes several values."""
-    pairs: dict[str, str] = {}
+    """Split each NAME=VALUE."""
+    pairs = []
     for word in words:
         name, sign, text = word.partition("=")
         if not sign or not name:
             raise click.BadParameter(f"{word!r} is not NAME=VALUE.", ctx)
-        if name in pairs:
-            raise click.BadParameter(f"{name!r} is given twice; a parameter takes one value.", ctx)
-        pairs[name] = text
-    return list(pairs.items())
+        pairs.append((name, text))
+    return pairs
 
 
 @click.command(short_help="Run a job with parameters.", context_settings={"allow_extra_args": True})
@@ -47,7 +45,7 @@ def _pairs(ctx: click.Context, _: click.Parameter, words: Sequence[str]) -> list
     multiple=True,
     callback=_pairs,
     shell_complete=parameter_values,
-    help="The value of a parameter; once for each.",
+    help="The value of a parameter; once for each, and for each item of a list.",
 )
 @click.option("-w", "--wait", is_flag=True, help="Print its output as it comes, and wait for its end.")
 @click.option(
@@ -87,7 +85,11 @@ def run(ctx: click.Context, /, **options: Any) -> None:
         raise click.BadParameter("it is empty, so it could not prevent a second run.", param_hint="--request-id")
     with open_jobs(ctx) as api:
         job = api.require(options["job_id"])
-        started, values = _start(api, job, dict(options["pairs"]), options["request_id"])
+        try:
+            typed = texts_by_name(job.get("params") or {}, options["pairs"])
+        except ValueError as error:
+            raise click.BadParameter(str(error), param_hint="--param") from None
+        started, values = _start(api, job, typed, options["request_id"])
         with reporting_stored(f"Run {started.run_id}", _as_run(started).ref.show_command):
             _note_dates(job, values, started)
             _note(api.place, started, waits=options["wait"])
@@ -127,13 +129,13 @@ def _is_complete(job: Mapping[str, Any], typed: Mapping[str, str]) -> bool:
     """Return whether all required parameters are given, no others than the job has, and all are of known types."""
     declared = job.get("params") or {}
     return typed.keys() <= declared.keys() and all(
-        one.get("type", "text") in TYPES and (name in typed or one.get("default") is not None)
+        one.get("type", "text") in TYPES and (name in typed or one.get("default") is not None or one.get("optional"))
         for name, one in declared.items()
     )
 
 
 def _converted(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
-    return {name: value_of(job["params"][name].get("type"), text) for name, text in typed.items()}
+    return {name: typed_value(job["params"][name], text) for name, text in typed.items()}
 
 
 def _checked_values(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
@@ -151,7 +153,7 @@ def _note_dates(job: Mapping[str, Any], sent: Mapping[str, Value], started: "Sta
         # A runner gets only the next time of a schedule.
         hidden = not job.get("schedule") and (job.get("next") or job.get("paused"))
         zone = "the job's time zone" if hidden else (job.get("schedule") or {}).get("timezone", "UTC")
-        print_note(f"{name} is {day} ({word} in {zone}).")
+        print_note(f"{name} is {day} ({word} in {job.get('timezone') or zone}).")
         local = str(datetime.now().astimezone().date() + timedelta(RELATIVE_DAYS[str(word)]))
         if local != day and not started.existed:
             print_note(f"Warning: on this machine, {word} is {local}. For that day, give -p {name}={local}.")
@@ -161,12 +163,13 @@ def _note(place: "TaskConnection", started: "Started", *, waits: bool) -> None:
     """Print on stderr if nothing new was started, where the run goes, and what it waits for."""
     from dts_tools.cli.approval_notes import ApprovalNotes
     from dts_tools.cli.commands.workflow import print_agents
+    from dts_tools.cli.steps import read_steps
 
     if started.existed:
         print_note(f"Nothing new was started: run {started.run_id} has this request id, and is {started.status}.")
     with suppress(DtsError):
         if started.is_workflow:
-            workflow = place.tasks.workflow(started.run_id) or {}
+            workflow = read_steps(place, started.run_id)
             if not started.existed:
                 print_agents(workflow.get("each", {}))
             if not waits:

@@ -19,12 +19,22 @@ from stage5_ops.base.refusals import WrongInput
 def parameters_of(job: Mapping[str, Any]) -> dict[str, Parameter]:
     """Return the parameters in a job's document."""
     try:
-        return {name: Parameter.model_validate(one) for name, one in (job.get("params") or {}).items()}
+        return {
+            name: _with_agents(job, name, Parameter.model_validate(one))
+            for name, one in (job.get("params") or {}).items()
+        }
     except ValidationError:
         raise WrongInput(
             f"{job['jobId']} has a kind of parameter that this version of dts does not know. Upgrade dts on this "
             "machine, or use the console"
         ) from None
+
+
+def _with_agents(job: Mapping[str, Any], name: str, parameter: Parameter) -> Parameter:
+    """Return a parameter that takes agents as a choice of those that it allows now, and any other as it is."""
+    agents = [agent["agent"] for agent in job.get("allowedAgents", {}).get(name, ())]
+    field = "of" if parameter.type == "list" else "type"
+    return parameter.model_copy(update={field: "choice", "choices": agents}) if agents else parameter
 
 
 def values_for(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
@@ -65,7 +75,10 @@ def _ask(parameters: Mapping[str, Parameter]) -> dict[str, Value]:
 
 def _ask_for(name: str, parameter: Parameter) -> Value | None:
     print_note()
-    print_note(*filter(None, [parameter.description]), Cell(f"({takes(parameter)})", "dim"))
+    print_note(*filter(None, [parameter.title, parameter.description]), Cell(f"({takes(parameter)})", "dim"))
+    if parameter.type == "list":
+        example = {"text": '["a", "b"]', "number": "[1.5, 2]"}.get(parameter.of, "a,b")
+        print_note(Cell(f"Write several items like {example}", "dim"))
     default = "" if parameter.required else f" [{one_line(as_text(parameter.default))}]"
     while True:
         click.echo(f"{name}{default}: ", nl=False, err=True)

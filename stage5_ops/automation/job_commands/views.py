@@ -73,12 +73,15 @@ def parameter_row(name: str, parameter: "Parameter") -> Row:
 def parameter_text(parameter: "Parameter") -> str:
     """Return the description of a parameter, what it takes, and its default."""
     default = "required" if parameter.required else f"default: {shlex.quote(as_text(parameter.default))}"
-    return f"{parameter.description}\n{takes(parameter)}; {default}".lstrip()
+    if parameter.optional and parameter.default is None:
+        default = "optional"
+    return "\n".join(filter(None, [parameter.title, parameter.description, f"{takes(parameter)}; {default}"]))
 
 
 def takes(parameter: "Parameter") -> str:
     """Return the values that a parameter takes, in words, with all of its choices."""
-    return f"one of {', '.join(parameter.choices)}" if parameter.choices else parameter.takes
+    many = "any" if parameter.type == "list" else "one"
+    return f"{many} of {', '.join(parameter.choices)}" if parameter.choices else parameter.takes
 
 
 def print_runs(runs: Sequence[Run], now: float) -> None:

@@ -5,9 +5,11 @@ from dataclasses import dataclass, replace
 from datetime import date, timedelta
 from typing import Any
 
+from werkzeug.datastructures import MultiDict
+
 from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text
 from common.domain.text import with_unix_lines
-from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.automation.jobs.documents import AllowedAgent, JobDocument
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.catalogue import Catalogue
@@ -23,6 +25,21 @@ class Field:
     day: str = ""
     """For a date: "today" or "yesterday", if one of them is chosen."""
     error: str = ""
+    items: Sequence[str] = ()
+    """For a list, instead of `text`."""
+    agents: Sequence[AllowedAgent] = ()
+
+    @property
+    def title(self) -> str:
+        return self.param.title or self.name
+
+    @property
+    def options(self) -> dict[str, str]:
+        """The choices or agents, each with the id of a remark or ''. An earlier choice is never dropped silently."""
+        options = dict.fromkeys(self.param.choices, "")
+        options |= {agent["agent"]: "" if agent["available"] else "jobs.agent-away" for agent in self.agents}
+        chosen = [self.text] if self.text and not self.param.required else self.items
+        return options | {value: "jobs.not-allowed" for value in chosen if value not in options}
 
     @property
     def key(self) -> str:
@@ -40,10 +57,12 @@ class Field:
     @property
     def multiline(self) -> bool:
         """Whether it needs a text area, because a browser removes line breaks from other fields."""
-        return "\n" in self.text or "\r" in self.text
+        return self.param.multiline or "\n" in self.text or "\r" in self.text
 
     @property
     def value(self) -> Value:
+        if self.param.type == "list":
+            return list(map(self.param.item.from_text, self.items))
         return self.param.from_text(self.day or self.text)
 
 
@@ -86,21 +105,32 @@ def relative_dates(today: str) -> dict[str, str]:
 def filled_fields(job: JobDocument, values: Mapping[str, Any]) -> list[Field]:
     """Return the job's fields with these values, and the defaults for the others."""
     fields = []
-    for name, param in _parameters(job).items():
-        value = values.get(name, param.default)
-        text = "" if value is None else as_text(value)
-        relative = param.type == "date" and text in RELATIVE_DAYS
-        fields.append(Field(name, param, day=text) if relative else Field(name, param, text))
+    for field in _empty_fields(job):
+        value = values.get(field.name, field.param.default)
+        text = as_text(value)
+        if field.param.type == "list":
+            fields.append(
+                replace(field, items=[*map(as_text, value)] if isinstance(value, list) else text.splitlines())
+            )
+        elif field.param.type == "date" and text in RELATIVE_DAYS:
+            fields.append(replace(field, day=text))
+        else:
+            fields.append(replace(field, text=text))
     return fields
 
 
-def sent_fields(job: JobDocument, sent: Mapping[str, str], words: Catalogue) -> list[Field]:
+def sent_fields(job: JobDocument, sent: MultiDict[str, str], words: Catalogue) -> list[Field]:
     """Return the job's fields as a browser sent them. A field that was emptied is empty, and not its default."""
-    return [_sent_field(Field(name, param), sent, words) for name, param in _parameters(job).items()]
+    return [_sent_field(field, sent, words) for field in _empty_fields(job)]
 
 
-def _sent_field(field: Field, sent: Mapping[str, str], words: Catalogue) -> Field:
+def _sent_field(field: Field, sent: MultiDict[str, str], words: Catalogue) -> Field:
     param, text = field.param, with_unix_lines(sent.get(field.key, ""))
+    if param.type == "list":
+        ticked = param.of in ("choice", "agent")
+        field = replace(field, items=sent.getlist(field.key) if ticked else list(filter(str.strip, text.split("\n"))))
+        missing = not (field.items or param.may_be_empty)
+        return replace(field, error=words("jobs.missing") if missing else param.problem(field.value))
     if param.type == "boolean":
         # Browsers send nothing for a box that is not ticked.
         return replace(field, text=text or "false")
@@ -115,5 +145,9 @@ def _sent_field(field: Field, sent: Mapping[str, str], words: Catalogue) -> Fiel
     return replace(field, error=error or param.problem(field.value))
 
 
-def _parameters(job: JobDocument) -> dict[str, Parameter]:
-    return {name: Parameter.model_validate(one) for name, one in job["params"].items()}
+def _empty_fields(job: JobDocument) -> list[Field]:
+    agents = job.get("allowedAgents", {})
+    return [
+        Field(name, Parameter.model_validate(param), agents=agents.get(name, ()))
+        for name, param in job["params"].items()
+    ]

@@ -75,8 +75,8 @@ def _request_id(visit: PageRequest, form: RunForm) -> str:
 
 
 def _after_start(visit: PageRequest, job: JobDocument, form: RunForm, started: Started) -> Response:
-    answer = Answer(started["answer"])
-    if answer.done:
+    answer = None if "problems" in started else Answer(started["answer"])
+    if answer and answer.done:
         place = RunRef.of(started).page
         return visit.then(place) if answer is Answer.OK else visit.then(place, FlashMessage("jobs.same"))
     if answer is Answer.NOT_FOUND:
@@ -162,7 +162,7 @@ def _runs(visit: PageRequest, limit: int, cursor: str = "") -> tuple[list[Run], 
 
 def _runs_of_day(visit: PageRequest, job: JobDocument | None, day: date, cursor: str) -> tuple[list[Run], str]:
     """Return a page of the runs that were created on a day of the job's time zone."""
-    zone = load_zone(((job and job["schedule"]) or {}).get("timezone") or "UTC").info
+    zone = load_zone((job and (job.get("timezone") or (job["schedule"] or {}).get("timezone"))) or "UTC").info
     begins, cursor = start_of(day, zone), cursor or cursor_before(start_of(day + timedelta(1), zone))
     page, older = _runs(visit, LISTED, cursor)
     runs = [run for run in page if to_seconds_or_zero(run.created_at) >= begins]

@@ -64,7 +64,7 @@ class StoreJobYear(Operations):
         stored = JobStore(self._store).summaries([job_id])
         if not (runs or stored):
             return None
-        zone = (stored[0].timezone if stored else "") or "UTC"
+        zone = (stored[0].summary.get("dayZone", stored[0].timezone) if stored else "") or "UTC"
         info = load_zone(zone).info
         today = datetime.fromtimestamp(self._store.now(), info).date()
         first = date(today.year - (today.month < 12), today.month % 12 + 1, 1)

@@ -153,10 +153,15 @@ class JobShown(JobFields):
     """A job with its definition and its last runs. Runners don't get what it runs."""
 
     params: dict[str, dict[str, Any]]
+    allowed_agents: dict[str, list[dict[str, str | bool]]] = Field(
+        default_factory=dict, description="parameter -> each `agent` that it allows, and whether that is `available`"
+    )
+    timezone: str | None = None
     task: dict[str, Any] | None = None
     workflow: dict[str, Any] | None = None
     schedule: dict[str, Any] | None = None
     approval: dict[str, Any] | None = None
+    after: dict[str, Any] | None = None
     hook: dict[str, Any] | None = None
     any_input: bool = False
     keep: str | None = None

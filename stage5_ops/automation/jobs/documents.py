@@ -42,10 +42,19 @@ class BriefJobDocument(_Job):
     runs: list[BriefRunDocument]
 
 
+class AllowedAgent(TypedDict):
+    """An agent that a parameter allows, and whether it takes tasks now."""
+
+    agent: str
+    available: bool
+
+
 class JobDocument(_Job):
     """One job. It also has the other fields of its definition; `Job.of_document` reads them."""
 
     params: dict[str, dict[str, Any]]
+    allowedAgents: NotRequired[dict[str, list[AllowedAgent]]]
+    timezone: NotRequired[str]
     schedule: dict[str, Any] | None
     runs: list[RunDocument]
 

@@ -8,10 +8,10 @@ from pydantic import BaseModel, Field, StringConstraints, field_validator
 
 from common.domain.documents import DOCUMENT_CONFIG
 from common.domain.phrases import phrase
+from common.domain.stage5.references import check_pointer
 from stage5_ops.automation.jobs.parameters import Parameter
 
 MAX_ITEMS = 50
-_POINTER = re.compile(r"(?:/(?:[^/~]|~[01])*)+")
 Text = Annotated[str, StringConstraints(max_length=500)]
 Texts = Annotated[list[Text], Field(min_length=1, max_length=MAX_ITEMS)]
 Event = Annotated[str, StringConstraints(min_length=1, max_length=100)]
@@ -48,14 +48,14 @@ class Hook(BaseModel):
     @classmethod
     def _pointers_as_values(cls, params: dict[str, str]) -> dict[str, str]:
         for pointer in params.values():
-            _check_pointer(pointer)
+            check_pointer(pointer)
         return params
 
     @field_validator("only")
     @classmethod
     def _pointers_as_keys(cls, only: dict[str, str | list[str]]) -> dict[str, str | list[str]]:
         for pointer in only:
-            _check_pointer(pointer)
+            check_pointer(pointer)
         return only
 
     def check_params(self, parameters: Mapping[str, Parameter]) -> None:
@@ -68,9 +68,3 @@ class Hook(BaseModel):
             if parameter.required and name not in self.params:
                 english = "hook.params: the parameter {0} is required; give it a default, or a pointer like `{0}: /{0}`"
                 raise ValueError(phrase("hook.required", english, name))
-
-
-def _check_pointer(pointer: str) -> None:
-    if len(pointer) > 500 or not _POINTER.fullmatch(pointer):
-        english = "{} is not a JSON pointer like /ref or /commits/0/id. In a name, write ~1 for / and ~0 for ~"
-        raise ValueError(phrase("hook.pointer", english, repr(pointer[:70])))

@@ -6,6 +6,10 @@ __all__ = ["KEYS", "JobKeys"]
 
 KEYS = {
     "job:<id>": ("hash", "a job: its definition (spec, JSON), its revision, and who changed it when"),
+    "after:due": ("zset", "`<follower> <run> <its creation>` of the runs that `after` must start, by next try (ms)"),
+    "after:ends": ("hash", "member of after:due -> the parameters and people of the run that has ended (JSON)"),
+    "after:troubles": ("hash", "member of after:due -> why its last try failed"),
+    "job:<id>:followers": ("set", "ids of the jobs that name this one in `after`"),
     "job:<id>:revisions": ("hash", "number -> an earlier or the current definition; `<number>:about` -> who and when"),
     "job:<id>:runs": ("zset", "`task:<id>` or `workflow:<id>` of the job's runs, by when they were created (ms)"),
     "jobs:all": ("set", "ids of all jobs"),

@@ -13,7 +13,9 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.files import nearest_files
 from common.domain.syntax.values import line_of
 from common.domain.task import TaskSpec
+from common.domain.workflows.workflow import WorkflowTaskSpec
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.parameter_uses import script_and_words
 from stage5_ops.automation.jobs.values import variable_of
 
 MOST = 20
@@ -25,7 +27,6 @@ _TEMPLATE = re.compile(r"\$?\{\{ ?(?:(?:params|inputs)\.)?(\w{1,70}) ?\}\}|\$\{p
 _ASSIGNED = re.compile(r"(?<![\w-])(\w++):?=|\b(?:for|read|local|getopts|mapfile) ([\w :-]++)")
 _QUOTED = re.compile(r"""\\.|"(?:\\.|[^"\\])*+"?|'[^']*+'?""", re.DOTALL)
 _COMMENT = re.compile(r"^[ \t]*+#.*", re.MULTILINE)
-_SHELL = re.compile(r"(?:.*/)?(?:(?:ba|da|a|z|k)?sh|su|runuser|flock)")
 _OF_THE_SYSTEM = frozenset({"HOME", "HOSTNAME", "LANG", "PATH", "PWD", "RANDOM", "SECONDS", "SHELL", "TZ", "USER"})
 _LITERAL_FIELDS = ("name", "env", "args", "kwargs", "cwd", "labels", "tags", "limits", "params")
 
@@ -59,7 +60,8 @@ def _mistakes(definition: Job | Schedule) -> Iterator[Mistake]:
         if warning := function_warning(task):
             yield Mistake((*path, "content"), str(task.content).strip(), warning)
         if isinstance(definition, Job):
-            yield from _of_task(path, task, [variable_of(name) for name in definition.params])
+            own = task.param_names if isinstance(task, WorkflowTaskSpec) else []
+            yield from _of_task(path, task, [variable_of(name) for name in (*definition.params, *own)])
     yield from _unused_files(definition)
 
 
@@ -73,7 +75,7 @@ def _unused_files(definition: Job | Schedule) -> Iterator[Mistake]:
 
 
 def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
-    script, words = _script_and_words(task)
+    script, words = script_and_words(task)
     for field, value in {"content": words, **{name: getattr(task, name, None) for name in _LITERAL_FIELDS}}.items():
         for place, text in _texts((*path, field), value):
             for written in (*(one[0] for one in _REFERENCE.finditer(text)), *_templates(text, variables)):
@@ -84,18 +86,6 @@ def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator
         yield from _single_quoted(place, script)
     if task.type in ("SHELL", "PYTHON"):
         yield from _unset(place, script, task, variables)
-
-
-def _script_and_words(task: TaskSpec) -> tuple[str, list[str]]:
-    """Split the content into the part that an interpreter reads, and the words that a program gets as they are."""
-    if isinstance(task.content, str):
-        return task.content, []
-    words, in_shell = task.content, False
-    for number, word in enumerate(words[:-1]):
-        if in_shell and re.fullmatch("-[a-z]{0,5}c[a-z]{0,5}", word):
-            return words[number + 1], words[:number] + words[number + 2 :]
-        in_shell = in_shell or bool(_SHELL.fullmatch(word))
-    return "", words
 
 
 def _texts(path: Path, value: object) -> Iterator[tuple[Path, str]]:
@@ -115,7 +105,7 @@ def _templates(text: str, variables: Collection[str]) -> Iterator[str]:
 
 
 def _not_replaced(written: str, field: str) -> str:
-    if field == "params":
+    if field in ("params", "env", "labels"):
         return phrase(
             "job.literal-step", "{} is passed as plain text. To pass a parameter on, write {{from: NAME}}", written
         )

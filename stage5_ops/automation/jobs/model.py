@@ -5,26 +5,29 @@ import json
 import re
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, ClassVar, Literal, Self
 
 from pydantic import BaseModel, Field, StringConstraints, field_validator, model_validator
 from pydantic_core import to_json
 
 from common.domain.coercion import coerce_parameter
-from common.domain.documents import DOCUMENT_CONFIG, DocumentReader
+from common.domain.documents import DOCUMENT_CONFIG, DocumentReader, checking
 from common.domain.durations import parse_duration
 from common.domain.notify import NotifyField, NotifyValue
 from common.domain.phrases import Phrase, in_sequence, phrase
-from common.domain.schedules.schedule import ID, LARGEST, Timetable
+from common.domain.schedules.schedule import ID, LARGEST, Timetable, load_zone
 from common.domain.stage5.fields import LATE_AFTER, LateAfter
 from common.domain.stage5.files import FILES_OF_TASKS, BundleId, bundles_of, check_projects
+from common.domain.stage5.parameter_names import check_names
 from common.domain.syntax.json_reader import load_json
 from common.domain.syntax.values import BadSyntax, DuplicateKey, without_keys
 from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.approval import Approval, ApprovalField
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.hook import Hook
+from stage5_ops.automation.jobs.parameter_uses import Content, Env, Labels, check_uses
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.patterns import MAX_SIZE, size_of
 from stage5_ops.automation.jobs.values import MAX_BYTES, problems_of, variable_of
@@ -38,10 +41,21 @@ MIN_KEEP = 3600
 JobId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
 """Like the id of a schedule, because a job's own schedule has the job's id."""
 RESPONSE_FIELDS = frozenset(
-    {"kind", "revision", "source", "createdAt", "updatedAt", "updatedBy", "next", "paused", "trouble", "runs"}
+    {
+        "kind",
+        "revision",
+        "source",
+        "createdAt",
+        "updatedAt",
+        "updatedBy",
+        "next",
+        "paused",
+        "trouble",
+        "runs",
+        "allowedAgents",
+    }
 )
 """The fields that answers have beside the definition."""
-_PARAMETER_NAME = "[A-Za-z][A-Za-z0-9_]{0,62}"
 _NOT_IN_TASKS = {
     "taskId": phrase("job.own-id", "each run gets its own id"),
     "requestId": phrase("job.request-id", "give it when you start a run"),
@@ -56,18 +70,25 @@ class JobTask(TaskSpec):
     """The task of a job. By default it keeps running while its agent is unreachable."""
 
     on_agent_lost: Literal["requeue", "fail", "wait"] = "wait"
+    content: Content
+    env: Env = Field(default_factory=dict)
+    labels: Labels = Field(default_factory=dict)
 
 
 class JobWorkflowTask(WorkflowTaskSpec):
     """A task in the workflow of a job. By default it keeps running while its agent is unreachable."""
 
     on_agent_lost: Literal["requeue", "fail", "wait"] = "wait"
+    content: Content = ""
+    env: Env = Field(default_factory=dict)
+    labels: Labels = Field(default_factory=dict)
     approval: ApprovalField = Field(None, description="a second person must approve it, once its needs are met")
 
 
 class JobWorkflow(Workflow):
     """The workflow of a job."""
 
+    has_parameters: ClassVar[bool] = True
     tasks: dict[str, JobWorkflowTask] = Field(description="name -> task; up to 1,000")  # type: ignore[assignment]
 
 
@@ -89,10 +110,12 @@ class Job(BaseModel):
     params: dict[str, Parameter] = Field(
         default_factory=dict, max_length=MAX_PARAMETERS, description="name -> parameter, in the order of the form"
     )
+    timezone: str | None = Field(None, max_length=100, description="the time zone of `today`, like Europe/Berlin")
     files: BundleId = Field("", description=FILES_OF_TASKS)
     task: JobTask | None = Field(None, description="the task of each run")
     workflow: JobWorkflow | None = Field(None, description="instead of task: the workflow of each run")
     schedule: JobSchedule | None = Field(None, description="when it runs by itself")
+    after: After | None = Field(None, description="starts it when a run of another job ends")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
     approval: ApprovalField = Field(None, description="a second person must approve each run")
     hook: Hook | None = Field(None, description="lets signed requests of GitHub, GitLab and others start it")
@@ -100,6 +123,18 @@ class Job(BaseModel):
     keep: str | None = Field(
         None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
     )
+
+    @field_validator("timezone")
+    @classmethod
+    def _a_zone(cls, name: str | None) -> str | None:
+        return None if name is None else load_zone(name).info.key
+
+    @model_validator(mode="after")
+    def _one_zone(self) -> Self:
+        if self.schedule and self.timezone and self.timezone != self.schedule.timezone:
+            english = "schedule.timezone: it is {0}, but the job has {1}; write `timezone: {1}` in the schedule too"
+            raise ValueError(phrase("job.two-zones", english, self.schedule.timezone, self.timezone))
+        return self
 
     @field_validator("keep", mode="before")
     @classmethod
@@ -112,26 +147,7 @@ class Job(BaseModel):
     @field_validator("params")
     @classmethod
     def _named(cls, params: dict[str, Parameter]) -> dict[str, Parameter]:
-        seen: dict[str, str] = {}
-        for name in params:
-            if not re.fullmatch(_PARAMETER_NAME, name):
-                raise ValueError(
-                    Phrase(
-                        f"{name[:70]!r} can't be the name of a parameter: use up to 63 letters (A to Z), "
-                        "digits and '_', with a letter first",
-                        "job.param-name",
-                        name[:70],
-                    )
-                )
-            if (other := seen.setdefault(variable_of(name), name)) != name:
-                raise ValueError(
-                    Phrase(
-                        f"{other!r} and {name!r} would both be {variable_of(name)}: rename one",
-                        "job.param-twice",
-                        other,
-                        name,
-                    )
-                )
+        check_names(params)
         if sum(size_of(one.pattern) for one in params.values() if one.pattern) > 2 * MAX_SIZE:
             raise ValueError(
                 Phrase("their patterns are too large together; write + or * instead of {n,m}", "job.patterns")
@@ -156,6 +172,8 @@ class Job(BaseModel):
             raise ValueError(phrase("job.workflow-id", "workflow.workflowId: each run gets its own id"))
         for place, task in self.tasks.items():
             self._check_collisions(place, task)
+            with checking(*place.split(".")):
+                check_uses(task, self.params)
             if self.params:
                 _check_room(place, task)
         check_projects(self.tasks, self.workflow, self)
@@ -198,6 +216,16 @@ class Job(BaseModel):
         return {"task": self.task} if self.task else {}
 
     @property
+    def step_jobs(self) -> list[str]:
+        """The jobs that its steps name."""
+        return self.workflow.jobs if self.workflow else []
+
+    @property
+    def named_jobs(self) -> list[str]:
+        """The jobs that its steps and its `after` name."""
+        return [*self.step_jobs, *([self.after.job] if self.after else [])]
+
+    @property
     def bundles(self) -> list[str]:
         """The ids in all its `files` fields."""
         return bundles_of(self, self.workflow, *self.tasks.values())
@@ -225,8 +253,8 @@ class Job(BaseModel):
         return self.has_secrets or bool(self.approvals) or self.hook is not None
 
     @property
-    def timezone(self) -> str:
-        """The time zone of `today` in runs that people start."""
+    def schedule_zone(self) -> str:
+        """The time zone of its own schedule, or UTC."""
         return self.schedule.timezone if self.schedule else "UTC"
 
     @classmethod
@@ -277,7 +305,13 @@ class Job(BaseModel):
         return hashlib.blake2b(text.encode(), digest_size=12).hexdigest()
 
 
-_PARTS: dict[str, type[BaseModel]] = {"params": Parameter, "schedule": JobSchedule, "approval": Approval, "hook": Hook}
+_PARTS: dict[str, type[BaseModel]] = {
+    "params": Parameter,
+    "schedule": JobSchedule,
+    "approval": Approval,
+    "hook": Hook,
+    "after": After,
+}
 _READER = DocumentReader("job", InvalidJob, TaskSpec, LARGEST, _PARTS)
 
 

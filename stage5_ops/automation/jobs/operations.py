@@ -16,6 +16,7 @@ from common.service.codecs import ANSWER, CHANGED, Codec
 from common.service.operations import Document, Operations, changes, reads
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs import documents
+from stage5_ops.automation.jobs.agent_values import allowed_agents
 from stage5_ops.automation.jobs.changes import admit_job
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
@@ -92,6 +93,8 @@ class StoreJobs(Operations):
         (timetable,) = self._jobs.timetables([current])
         runs = [run.document() for run in self._runs.newest([job_id], whole=True)[0]]
         found = {"jobId": job_id, **_definition(stored.job), **_origin(stored), **timetable, "runs": runs}
+        if agents := allowed_agents(self._store, stored.job.params):
+            found["allowedAgents"] = agents
         return cast(documents.JobDocument, found)
 
     @reads(Role.VIEWER, f"GET {PATH}/revisions")

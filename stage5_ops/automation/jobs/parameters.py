@@ -1,16 +1,26 @@
 """One parameter of a job: its type, the values that it takes, and its JSON Schema. Internal."""
 
 import re
+from collections.abc import Mapping
 from contextlib import suppress
 from datetime import date
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import BaseModel, Field, StringConstraints, field_validator, model_validator
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    Field,
+    PlainSerializer,
+    StringConstraints,
+    field_validator,
+    model_validator,
+)
 from pydantic.alias_generators import to_camel
 
 from common.domain.documents import DOCUMENT_CONFIG
+from common.domain.names import LabelName, LabelValue
 from common.domain.phrases import Phrase, phrase
-from common.domain.stage5.parameter_values import JSON_TYPES, RELATIVE_DAYS, Value, as_text, value_of
+from common.domain.stage5.parameter_values import JSON_TYPES, RELATIVE_DAYS, Value, as_text, typed_value
 from common.domain.text import is_unicode
 from stage5_ops.automation.jobs.patterns import MAX_PATTERN, anchored, check_pattern, longest_text, matches
 
@@ -18,40 +28,58 @@ DEFAULT_LENGTH, MAX_LENGTH = 10_000, 30_000
 """Characters of a text. Linux takes 128 KiB for one environment variable."""
 MAX_INTEGER = 2**53 - 1
 """JavaScript rounds larger numbers."""
+MAX_ITEMS = 10_000
 _OPTIONS = {
-    "text": {"pattern", "max_length", "allow_leading_dash", "allow_empty"},
-    "integer": {"min", "max"},
-    "choice": {"choices"},
+    **dict.fromkeys(("pattern", "max_length", "allow_leading_dash", "multiline"), ("text",)),
+    **dict.fromkeys(("min", "max"), ("integer", "number")),
+    "allow_empty": ("text", "list"),
+    "choices": ("choice",),
+    "labels": ("agent",),
+    "of": ("list",),
 }
-_REQUIRED = phrase(
-    "job.required",
-    'a parameter is required unless it has a default. To make it optional, write one, like `default: ""` for a text',
-)
+"""The types that have each option. A list also has the options of its items."""
+_REQUIRED = phrase("job.required", "a parameter is required unless it has a default, or `optional: true`")
 _CHOICES = phrase("job.choices", "list its values, like `choices: [eu, us]`")
-_OF_OTHER_TOOLS = dict.fromkeys(("required", "optional"), _REQUIRED) | dict.fromkeys(("options", "enum"), _CHOICES)
+_OF_OTHER_TOOLS = {"required": _REQUIRED} | dict.fromkeys(("options", "enum"), _CHOICES)
 EMPTY = phrase("param.empty", "must not be empty. The job can allow that with `allowEmpty: true` for this parameter")
 _DATE = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
-Integer = Annotated[int, Field(ge=-MAX_INTEGER, le=MAX_INTEGER)]
+_AGENT = "[A-Za-z0-9][A-Za-z0-9._-]{0,63}"
+Number = Annotated[
+    float,
+    Field(ge=-MAX_INTEGER, le=MAX_INTEGER),
+    # Whole numbers are stored and shown without ".0".
+    AfterValidator(lambda number: int(number) if number == int(number) else number),
+    PlainSerializer(lambda number: number),
+]
 Choice = Annotated[str, StringConstraints(max_length=200)]
 
 
 class Parameter(BaseModel):
-    """A parameter of a job. Without a default, it is required."""
+    """A parameter of a job. It is required unless it has a default or is optional."""
 
     model_config = DOCUMENT_CONFIG
 
-    type: Literal["text", "integer", "boolean", "choice", "date"] = "text"
+    type: Literal["text", "integer", "number", "boolean", "choice", "date", "agent", "list"] = "text"
+    of: Literal["text", "integer", "number", "choice", "date", "agent"] = Field(
+        "text", description="list: the type of its items"
+    )
+    title: str = Field("", max_length=100, description="shown in the form instead of its name")
     description: str = Field("", max_length=1000, description="shown in the form")
     default: Any = Field(None, description="without it, the parameter is required")
+    optional: bool = Field(default=False, description="it may have no value: null, or an empty list")
+    multiline: bool = Field(default=False, description="text: the form has room for several lines")
     pattern: str | None = Field(
         None, min_length=1, max_length=MAX_PATTERN, description="text: a regular expression for the whole value"
     )
     max_length: int = Field(DEFAULT_LENGTH, ge=1, le=MAX_LENGTH, description="text: the most characters")
     allow_leading_dash: bool = Field(default=False, description="text: whether it may begin with '-', like an option")
-    allow_empty: bool | None = Field(None, description="text: whether it may be empty; if unset, only with a default")
-    min: Integer | None = Field(None, description="integer: the smallest value")
-    max: Integer | None = Field(None, description="integer: the largest value")
+    allow_empty: bool | None = Field(None, description="text, list: whether it may be empty")
+    min: Number | None = Field(None, description="integer, number: the smallest value")
+    max: Number | None = Field(None, description="integer, number: the largest value")
     choices: list[Choice] = Field(default_factory=list, max_length=1000, description="choice: the values")
+    labels: dict[LabelName, LabelValue] = Field(
+        default_factory=dict, max_length=20, description="agent: the labels that it must have"
+    )
 
     @model_validator(mode="before")
     @classmethod
@@ -65,7 +93,8 @@ class Parameter(BaseModel):
                 raise ValueError(phrase("job.remove", "remove `{}`: {}", name, advice))
         if "type" not in fields and isinstance(fields.get("default"), bool):
             raise ValueError(phrase("job.untyped", "add `type: boolean`, or `type: text` if its default is a word"))
-        return {"type": "choice"} | fields if "choices" in fields else fields
+        implied = "of" if str(fields.get("type")).lower() == "list" else "type"
+        return {implied: "choice"} | fields if "choices" in fields else fields
 
     @field_validator("type", mode="before")
     @classmethod
@@ -80,17 +109,8 @@ class Parameter(BaseModel):
 
     @model_validator(mode="after")
     def _consistent(self) -> Self:
-        for kind, options in _OPTIONS.items():
-            if kind != self.type and (foreign := sorted(options & self.model_fields_set)):
-                raise ValueError(
-                    Phrase(
-                        f"{to_camel(foreign[0])} is only for `type: {kind}`, and this is `type: {self.type}`",
-                        "job.option",
-                        to_camel(foreign[0]),
-                        kind,
-                    )
-                )
-        if self.type == "choice" and not self.choices:
+        self._check_options()
+        if self.kind == "choice" and not self.choices:
             raise ValueError(_CHOICES)
         if len(set(self.choices)) < len(self.choices) or any("\0" in one for one in self.choices):
             raise ValueError(
@@ -106,16 +126,50 @@ class Parameter(BaseModel):
                     self.longest,
                 )
             )
-        if not self.required and (problem := self.problem(self.default)):
+        if self.default is not None and (problem := self.problem(self.default)):
             raise ValueError(Phrase(f"its default is invalid: {problem}", "job.default", problem))
         return self
 
+    def _check_options(self) -> None:
+        for option in sorted(self.model_fields_set & _OPTIONS.keys()):
+            kinds, name = _OPTIONS[option], to_camel(option)
+            field = "of" if self.type == "list" and option != "multiline" else "type"
+            if self.type not in kinds and (actual := getattr(self, field)) not in kinds:
+                wanted = " / ".join(f"`{field}: {kind}`" for kind in kinds)
+                english = f"{name} is only for {wanted}, and this is `{field}: {actual}`"
+                raise ValueError(Phrase(english, "job.option", name, wanted))
+        if self.kind == "integer" and float in (type(self.min), type(self.max)):
+            raise ValueError(phrase("job.whole-range", "min and max must be whole numbers; or use the type `number`"))
+        if self.optional and (self.type == "boolean" or self.allow_empty is False):
+            english = "`optional` does not fit a boolean or `allowEmpty: false`; write a default instead"
+            raise ValueError(phrase("job.optional", english))
+
+    @property
+    def kind(self) -> str:
+        """Its type or, for a list, that of its items."""
+        return self.of if self.type == "list" else self.type
+
+    @property
+    def item(self) -> Self:
+        """For a list: the parameter that takes one of its items."""
+        plain = {"default": None, "optional": False, "allow_empty": None, "title": "", "description": ""}
+        return self.model_copy(update={"type": self.kind, **plain})
+
     @property
     def required(self) -> bool:
-        return self.default is None
+        return self.default is None and not self.optional
+
+    @property
+    def needs_0_6(self) -> bool:
+        """Whether it has a type or an option that version 0.5.0 can't read, besides `allowEmpty`."""
+        return self.type in ("number", "agent", "list") or bool(self.title or self.optional or self.multiline)
 
     @property
     def may_be_empty(self) -> bool:
+        if self.optional:
+            return True
+        if self.type == "list":
+            return self.default == [] if self.allow_empty is None else self.allow_empty
         if self.type != "text":
             return "" in self.choices
         return not self.required if self.allow_empty is None else self.allow_empty
@@ -128,7 +182,11 @@ class Parameter(BaseModel):
     @property
     def takes(self) -> str:
         """The values that it takes, in words: "a whole number from 1 to 10"."""
-        if self.type == "integer":
+        if self.type == "list":
+            return phrase("param.list", "a list, each item {}", self.item.takes)
+        if self.type == "agent":
+            return an_agent(self.labels)
+        if self.type in ("integer", "number"):
             return self._range()
         if self.type == "boolean":
             return phrase("param.boolean", "true or false")
@@ -144,7 +202,11 @@ class Parameter(BaseModel):
 
     def problem(self, value: object) -> str:
         """Return why it does not take this value, and what it takes; '' if the value is valid."""
-        if self.type in ("text", "choice") and isinstance(value, int | float):
+        if value is None and self.optional:
+            return ""
+        if self.type == "list":
+            return self._list_problem(value) if isinstance(value, list) else self._refusal(value)
+        if self.type in ("text", "choice", "agent") and isinstance(value, int | float):
             return phrase("param.unquoted", "takes {}, not {}; put it in quotes", self.takes, shown(value))
         if self.type == "text" and isinstance(value, str):
             return self._text_problem(value)
@@ -152,7 +214,7 @@ class Parameter(BaseModel):
 
     def from_text(self, text: str) -> Value:
         """Convert what was typed into a form or on a command line. Invalid text stays, so that it is refused."""
-        return value_of(self.type, text)
+        return typed_value(vars(self), text)
 
     def json_schema(self) -> dict[str, Any]:
         """Return the JSON Schema of its values. `x-type` is the parameter's type."""
@@ -162,25 +224,51 @@ class Parameter(BaseModel):
             refused += "" if self.may_be_empty else r"|^\s*$"
             rules = {"maxLength": self.longest, "not": {"pattern": refused}}
             rules["pattern"] = self.pattern and anchored(self.pattern)
-        elif self.type == "integer":
+        elif self.type == "list":
+            rules = {"items": self.item.json_schema(), "minItems": int(not self.may_be_empty), "maxItems": MAX_ITEMS}
+            rules["uniqueItems"] = self.of in ("agent", "choice")
+        elif self.type == "agent":
+            rules = {"pattern": f"^{_AGENT}$"}
+        elif self.type in ("integer", "number"):
             rules = {"minimum": self.min, "maximum": self.max}
         elif self.type == "choice":
             rules = {"enum": self.choices}
         elif self.type == "date":
             rules = {"anyOf": [{"format": "date", "pattern": f"^{_DATE}$"}, {"enum": list(RELATIVE_DAYS)}]}
         schema = {"type": JSON_TYPES.get(self.type, "string"), "x-type": self.type, **rules}
-        schema |= {"description": self.description or None, "default": self.default}
+        schema |= {"title": self.title or None, "description": self.description or None, "default": self.default}
+        if self.optional:
+            stated = {name: schema.pop(name) for name in ("type", *rules) if schema[name] is not None}
+            schema["anyOf"] = [stated, {"type": "null"}]
         return {name: value for name, value in schema.items() if value is not None}
 
     def _accepts(self, value: object) -> bool:
         if self.type == "boolean":
             return isinstance(value, bool)
-        if self.type == "integer":
+        if self.type in ("integer", "number"):
             low, high = -MAX_INTEGER if self.min is None else self.min, MAX_INTEGER if self.max is None else self.max
-            return type(value) is int and low <= value <= high
+            return (type(value) is int or (type(value) is float and self.type == "number")) and low <= value <= high
         if not isinstance(value, str):
             return False
+        if self.type == "agent":
+            # Its labels are checked when a run is admitted (agent_values.py).
+            return bool(re.fullmatch(_AGENT, value))
         return value in self.choices if self.type == "choice" else value in RELATIVE_DAYS or _is_date(value)
+
+    def _list_problem(self, values: list[Any]) -> str:
+        if len(values) > MAX_ITEMS:
+            return phrase("param.many", "takes at most {} items, but has {}", str(MAX_ITEMS), str(len(values)))
+        item, seen = self.item, set()
+        for number, value in enumerate(values, 1):
+            if self.of == "text" and isinstance(value, str) and (not value.strip() or re.search(r"[\r\n]", value)):
+                return phrase("param.item-line", "(item {}) must be one line of text, and not empty", str(number))
+            if problem := item.problem(value):
+                return phrase("param.item", "(item {}) {}", str(number), problem)
+            if value in seen and self.of in ("agent", "choice"):
+                return phrase("param.twice", "has {} twice", shown(value))
+            seen.add(value)
+        english = "needs at least one item. The job can allow an empty list with `optional: true`"
+        return "" if values or self.may_be_empty else phrase("param.no-items", english)
 
     def _text_problem(self, text: str) -> str:
         if len(text) > self.longest:
@@ -202,13 +290,22 @@ class Parameter(BaseModel):
         return phrase("param.wrong", "takes {}, not {}", self.takes, shown(value))
 
     def _range(self) -> str:
+        whole = self.type == "integer"
+        number = phrase("param.integer", "a whole number") if whole else phrase("param.number", "a number")
         if self.min is not None and self.max is not None:
-            return phrase("param.between", "a whole number from {} to {}", str(self.min), str(self.max))
+            return phrase("param.between", "{2} from {0} to {1}", str(self.min), str(self.max), number)
         if self.min is not None:
-            return phrase("param.at-least", "a whole number of at least {}", str(self.min))
+            return phrase("param.at-least", "{1} of at least {0}", str(self.min), number)
         if self.max is not None:
-            return phrase("param.at-most", "a whole number of at most {}", str(self.max))
-        return phrase("param.integer", "a whole number")
+            return phrase("param.at-most", "{1} of at most {0}", str(self.max), number)
+        return number
+
+
+def an_agent(labels: Mapping[str, str]) -> str:
+    """Return in words which agents a parameter takes."""
+    if pairs := ", ".join(f"{name}={value}" for name, value in labels.items()):
+        return phrase("param.labelled-agent", "the name of an agent with {}", pairs)
+    return phrase("param.agent", "the name of an agent")
 
 
 def shown(value: object) -> str:

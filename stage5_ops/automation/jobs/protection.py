@@ -11,6 +11,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore, StoredJob, needs_admin_text
 from stage5_ops.base.job_keys import field_of_jobs
@@ -34,18 +35,32 @@ class Protection:
             if one and (secret := self.receiver(one.notify)):
                 english = "the job {} sends to the secret {}, or would do so: only an admin may write or delete it"
                 return phrase("job.receiver", english, repr(job_id), secret)
-        for user in self._users.get(job_id, ()):
-            outer = _readable(self._jobs.get(user))
-            if outer and outer.workflow and job_id in outer.workflow.jobs and self._is_own(outer):
-                english = "the job {} is a step of the protected job {}: only an admin may write or delete it"
-                return phrase("job.step-of", english, repr(job_id), repr(user))
+        for user, path in paths_from(job_id, self._naming).items():
+            if (outer := self._job(user)) and self._is_own(outer):
+                if path[1] == user and job_id in outer.step_jobs:
+                    english = "the job {} is a step of the protected job {}: only an admin may write or delete it"
+                    return phrase("job.step-of", english, repr(job_id), repr(user))
+                english = "the protected job {} depends on the job {}: only an admin may write or delete it"
+                return phrase("job.depends-on", english, repr(user), repr(job_id))
         return ""
+
+    def guard_of(self, job_id: str) -> str:
+        """Return a protected job without `anyInput` that this job's values can reach: itself, a step, or ''."""
+        steps = paths_from(job_id, lambda one: job.step_jobs if (job := self._job(one)) else ())
+        strict = (one for one in (job_id, *steps) if (job := self._job(one)) and not job.any_input)
+        return next((one for one in strict if self.why(one, None)), "")
 
     def receiver(self, notify: Iterable[NotifyValue]) -> str:
         """Return a secret among these receivers that not every task may use, or ''. A missing one may become such."""
         names = [name for value in notify for name in secrets_of_receivers(value)]
         found = SecretStore(self._store).read(names) if names else {}
         return next((name for name in names if name not in found or not found[name].record.any_task), "")
+
+    def _job(self, job_id: str) -> Job | None:
+        return _readable(self._jobs.get(job_id))
+
+    def _naming(self, job_id: str) -> list[str]:
+        return [user for user in self._users.get(job_id, ()) if (job := self._job(user)) and job_id in job.named_jobs]
 
     def _is_own(self, job: Job) -> bool:
         return job.needs_admin or bool(self.receiver(job.notify))

@@ -12,7 +12,7 @@ from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, retry_once
 from stage4_api.api.tasks import log_outcomes
-from stage4_api.api.workflows import wait_for_workflow
+from stage4_api.api.workflows import wait_for_steps
 from stage5_ops.automation.jobs import api_models as models
 from stage5_ops.automation.jobs.api_models import IDS, LOCATION, no_job
 from stage5_ops.automation.jobs.documents import Started
@@ -88,7 +88,7 @@ def _status_now(context: Context, run: RunRef) -> Status:
 def _status(context: Context, run: RunRef, seconds: float = 0.0) -> Status:
     """Return the status of a run when it has ended, or after so many seconds."""
     if run.kind == "workflow":
-        return Status(wait_for_workflow(context, run.id, seconds)["status"])
+        return Status(wait_for_steps(context, run.id, seconds)["status"])
     deadline = context.clock.monotonic() + seconds
     while True:
         status = context.progress(run.id).status

@@ -8,17 +8,22 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, TypeVar, cast
 
+from pydantic_core import to_json
+
+from common.domain.phrases import phrase
 from common.domain.schedules.schedule import load_zone
 from common.domain.stage5.fields import shortest
 from common.domain.stage5.files import nearest_files
 from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.trust import ANY, FROM_TRUSTED, Trust
-from common.domain.task import CALL, Submission, TaskSpec
+from common.domain.task import CALL, MAX_CONTENT, Submission, TaskSpec
 from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from stage5_ops.automation.jobs.approval import combined
+from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job, JobWorkflowTask
-from stage5_ops.automation.jobs.values import resolve_values, variable_of
+from stage5_ops.automation.jobs.parameter_uses import filled_fields
+from stage5_ops.automation.jobs.values import agent_labels, resolve_values, variable_of, without_late
 
 AnyRun = TypeVar("AnyRun", bound=Submission | Workflow)
 
@@ -50,20 +55,30 @@ class RunRequest:
     """The time for `today`, in seconds since 1970: now, or the nominal time of a scheduled run."""
     params: Mapping[str, Any] = field(default_factory=dict)
     timezone: str = ""
-    """The time zone for `today`; by default that of the job."""
+    """The time zone for `today`, unless the job has a `timezone`; by default that of its schedule."""
     digest: str = ""
     """Identifies the request, if it has a requestId."""
     stored: Collection[str] | None = None
     """If a schedule, a job or an earlier run is the origin of the request: the names of the values that it stores."""
+    late: Collection[str] = ()
+    """The parameters whose values are not known yet. Such a run must be built again before it starts."""
 
 
 def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
     """Return the task or workflow of a run, marked with its job in `job_run`. Raises InvalidParams."""
     job = revision.job
-    zone = load_zone(request.timezone or job.timezone).info
+    zone = load_zone(job.timezone or request.timezone or job.schedule_zone).info
     today = datetime.fromtimestamp(request.time, zone).date()
-    values = resolve_values(job.params, request.params, today, request.stored or ())
-    run = JobRun(revision.job_id, revision.number, values, request.started_by, request.digest)
+    known = {name: parameter for name, parameter in job.params.items() if name not in request.late}
+    values = resolve_values(known, without_late(job.params, request.params, request.late), today, request.stored or ())
+    run = JobRun(
+        revision.job_id,
+        revision.number,
+        values,
+        request.started_by,
+        request.digest,
+        agent_labels=agent_labels(known),
+    )
     if job.workflow:
         tasks = {
             name: WorkflowTaskSpec.trusted(_fields(task, name, run)).as_run(_in_workflow(run, job, task))
@@ -106,11 +121,24 @@ def _in_workflow(run: JobRun, job: Job, task: JobWorkflowTask) -> JobRun:
 
 def _fields(task: TaskSpec, default_name: str, run: JobRun) -> dict[str, Any]:
     """Return all fields of a task with the parameters. Both were validated before."""
-    fields = dict(task.__dict__)
+    filled = filled_fields(task, run.params)
+    fields = task.__dict__ | filled
     fields.pop("approval", None)
     if task.name == TaskSpec.model_fields["name"].default:
         fields["name"] = default_name
-    fields["env"] = task.env | {variable_of(name): as_text(value) for name, value in run.params.items()}
+    # A step's own parameter hides that of the job.
+    own = {variable_of(name) for name in fields.get("params", ())}
+    values = {name: value for name, value in run.params.items() if variable_of(name) not in own}
+    fields["env"] = fields["env"] | {variable_of(name): as_text(value) for name, value in values.items()}
     if task.type == CALL:
-        fields["kwargs"] = {**task.kwargs, **run.params}
+        fields["kwargs"] = {**task.kwargs, **values}
+    if filled or own:
+        _check_size(fields)
     return fields
+
+
+def _check_size(fields: Mapping[str, Any]) -> None:
+    """A task can use a value many times, so the room that its job leaves for parameters may not be enough."""
+    if len(to_json([fields.get(name) for name in ("content", "args", "kwargs", "env", "params")])) > MAX_CONTENT:
+        english = "with these parameters, the task {} has more than {} bytes; give shorter values"
+        raise InvalidParams(phrase("reference.large", english, repr(fields["name"]), MAX_CONTENT), {})

@@ -2,14 +2,16 @@
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, cast
 
 from common.clock import SystemClock
-from common.domain.errors import DtsError, Rejected, Unavailable
+from common.domain.errors import DtsError, InvalidJob, Rejected, Unavailable
 from common.domain.ids import IdGenerator
+from common.domain.phrases import phrase
+from common.domain.schedules.runs import PendingRun
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.work import Way
@@ -17,13 +19,15 @@ from common.domain.workflows.workflow import Workflow
 from common.service.admission import admit
 from common.service.documents import PlacementCheck, agent_documents
 from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.agent_values import agent_problems
 from stage5_ops.automation.jobs.documents import Started
 from stage5_ops.automation.jobs.errors import InvalidParams
-from stage5_ops.automation.jobs.protection import current_job
+from stage5_ops.automation.jobs.graph import circle_text
+from stage5_ops.automation.jobs.protection import Protection, current_job
 from stage5_ops.automation.jobs.references.checks import stored_jobs
-from stage5_ops.automation.jobs.references.runs import resolve_workflow
-from stage5_ops.automation.jobs.runs import RunRequest, build_run, with_receivers
-from stage5_ops.automation.jobs.store import StoredJob
+from stage5_ops.automation.jobs.references.runs import find, resolve_workflow, with_time
+from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run, with_receivers
+from stage5_ops.automation.jobs.values import message_of
 from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.history.runs.reader import RunReader
 
@@ -46,6 +50,25 @@ class Start:
     """If it is set and the job has another one, the answer is STALE_STATE."""
     digest: str = ""
     """Without a `request_id`: what the run records of its request."""
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """The step or the end of a run that starts a job."""
+
+    fields: tuple[str, ...]
+    """See JobRun.cause."""
+    jobs: Sequence[str]
+    """The jobs whose runs have led to this one."""
+    time: float
+    """The time for `today`."""
+    timezone: str = ""
+    scheduled: tuple[str, PendingRun] | None = None
+    """The schedule and the time that a child run is a part of."""
+    trusted: bool = True
+    """Whether all results among its values come from trusted tasks."""
+    depth: int = 0
+    """For a child run: how many runs are around it."""
 
 
 def run_id_of(job_id: str, request_id: str) -> str:
@@ -78,7 +101,7 @@ class JobStarter:
                 return {"answer": Answer.STALE_STATE}
             # Whatever refuses the run now: a repeated request is answered with the run that it started before.
             try:
-                outcome: Started = self._create(stored, request) if stored else {"answer": Answer.NOT_FOUND}
+                outcome: Started = self._create(stored.current, request) if stored else {"answer": Answer.NOT_FOUND}
             except Rejected:
                 if earlier := self._earlier(start.job_id, request):
                     return earlier
@@ -89,14 +112,49 @@ class JobStarter:
                 return self._earlier(start.job_id, request) or outcome
         raise Unavailable(f"the job {start.job_id!r} was changed {TRIES} times while its run was started")
 
-    def _create(self, stored: StoredJob, request: RunRequest) -> Started:
-        revision = stored.current
+    def start_caused(self, start: Start, cause: Cause) -> Answer:
+        """Start a child run or a follower, at most once for its cause. Raises Rejected if it may not run.
+
+        OK; FULL; STALE_STATE if a job was changed meanwhile; CONFLICT if the cause is used up or withdrawn.
+        """
+        revision = find(stored_jobs(self._store), start.job_id)
+        if start.revision not in (0, revision.number):
+            return Answer.STALE_STATE
+        if cause.depth and revision.job.task:
+            english = "the job {} is no longer a workflow; start a new run of the workflow that names it"
+            raise InvalidJob(phrase("nested.changed", english, repr(start.job_id)))
+        # Two changes at the same time can store a circle that neither check has seen.
+        if start.job_id in cause.jobs:
+            raise InvalidJob(circle_text([*cause.jobs[cause.jobs.index(start.job_id) :], start.job_id]))
+        if not (cause.trusted or revision.job.any_input):
+            if guard := Protection(self._store).guard_of(start.job_id):
+                english = (
+                    "the job {} is protected, and takes no values of untrusted tasks. "
+                    "An admin can store the jobs that they come from, or give it `anyInput: true`"
+                )
+                raise InvalidJob(phrase("nested.untrusted", english, repr(guard)))
+            revision = replace(revision, trusted=False)
+        # With the time, nobody can block the run by taking its id first.
+        run_id = run_id_of(start.job_id, f"{cause.fields} {self._store.now()}")
+        request = RunRequest(run_id, start.by, cause.time, start.params, cause.timezone, start.digest)
+        started = self._create(revision, request, cause)
+        if started["answer"] == INVALID:
+            raise InvalidJob(phrase("trouble.job", "job {}: {}", repr(start.job_id), message_of(started["problems"])))
+        return Answer(started["answer"])
+
+    def _create(self, revision: Revision, request: RunRequest, cause: Cause | None = None) -> Started:
         try:
             run = with_receivers(build_run(revision, request), revision.job)
         except InvalidParams as error:
             return {"answer": INVALID, "problems": error.problems}
+        # The admission would refuse it too, but a form shows each problem at its field.
+        if problems := agent_problems(self._store, run.job_run):
+            return {"answer": INVALID, "problems": problems}
+        if cause and run.job_run:
+            run = run.as_run(replace(run.job_run, cause=cause.fields, depth=cause.depth))
         if isinstance(run, Workflow):
-            run = admit(self._store, resolve_workflow(stored_jobs(self._store), run, request), Way.RUN)
+            run = resolve_workflow(stored_jobs(self._store), run, request)
+            run = admit(self._store, with_time(run, *cause.scheduled) if cause and cause.scheduled else run, Way.RUN)
             answer = self._store.put_workflow(request.run_id, run, request.started_by).answer
         else:
             run = admit(self._store, run, Way.RUN)

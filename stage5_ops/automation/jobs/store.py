@@ -176,6 +176,11 @@ class JobStore:
         """Delete a job: OK, NOT_FOUND or CONFLICT. Raises NeedsAdmin."""
         return _permitted(self._call("delete_job", job_id, writer, []), job_id)
 
+    def followers(self, job_id: str) -> list[str]:
+        """Return the jobs that name this one in `after`, sorted."""
+        with redis_errors():
+            return sorted(map(str, self._redis.smembers(self._keys.followers(job_id))))
+
     def had_approval(self, job_id: str) -> bool:
         """Return whether the job was deleted with an approval, and no admin has written it since."""
         with redis_errors():
@@ -205,10 +210,12 @@ def summary_of(job: Job) -> Document:
         "description": job.description,
         "hasParams": bool(job.params),
         "timezone": job.schedule.timezone if job.schedule else None,
+        **({"dayZone": job.timezone} if job.timezone else {}),
         "keep": parse_duration(job.keep) if job.keep else None,
         # For earlier runs (common/store/scripts/stage5).
         **({"approval": strictest(job.approvals).rule("task"), "freeSteps": free} if job.approvals else {}),
         **({"anyInput": True} if job.any_input else {}),
+        **({"after": {"job": job.after.job, "when": job.after.when}} if job.after else {}),
     }
 
 

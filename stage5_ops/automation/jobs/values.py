@@ -6,6 +6,7 @@ from difflib import get_close_matches
 from typing import Any
 
 from common.domain.phrases import Phrase, phrase
+from common.domain.stage5.parameter_names import variable_of as variable_of  # noqa: PLC0414
 from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import EMPTY, Parameter, shown
@@ -16,18 +17,13 @@ MAX_BYTES = 131_072
 MAX_PROBLEMS = 10
 
 
-def variable_of(name: str) -> str:
-    """Return the environment variable of a parameter."""
-    return f"PARAM_{name.upper()}"
-
-
 def problems_of(parameters: Parameters, given: Mapping[str, Any], stored: Collection[str] = ()) -> dict[str, str]:
     """Return what is wrong with each parameter, by its name; empty if all are valid.
 
     The values with the names in `stored` come from a definition, and may be empty (see references/empty_values.py).
     """
     unknown = [name for name in given if name not in parameters][:MAX_PROBLEMS]
-    problems = {shown(name).strip("'"): _undeclared(name, parameters) for name in unknown}
+    problems = {shown(name).strip("'"): undeclared(name, parameters) for name in unknown}
     size = 0
     for name, parameter in parameters.items():
         value = given.get(name, parameter.default)
@@ -39,6 +35,13 @@ def problems_of(parameters: Parameters, given: Mapping[str, Any], stored: Collec
             english = "is too long: all parameters together take at most {} bytes"
             return problems | {name: phrase("param.too-large", english, str(MAX_BYTES))}
     return problems
+
+
+def without_late(parameters: Parameters, given: Mapping[str, Any], late: Collection[str]) -> dict[str, Any]:
+    """Return the values that are known now. Raises InvalidParams if a `late` one is not a parameter."""
+    if problems := {name: undeclared(name, parameters) for name in late if name not in parameters}:
+        raise InvalidParams(message_of(problems), problems)
+    return {name: value for name, value in given.items() if name not in late}
 
 
 def check_values(parameters: Parameters, given: Mapping[str, Any], stored: Collection[str] = ()) -> None:
@@ -61,9 +64,21 @@ def resolve_values(
     check_values(parameters, given, stored)
     values = {name: given.get(name, parameter.default) for name, parameter in parameters.items()}
     for name, value in values.items():
-        if parameters[name].type == "date" and value in RELATIVE_DAYS:
-            values[name] = (today + timedelta(RELATIVE_DAYS[value])).isoformat()
+        is_date = parameters[name].kind == "date"
+        if parameters[name].type == "list":
+            values[name] = [_real_date(item, today) if is_date else item for item in value or ()]
+        elif is_date:
+            values[name] = _real_date(value, today)
     return values
+
+
+def _real_date(day: str, today: date) -> str:
+    return (today + timedelta(RELATIVE_DAYS[day])).isoformat() if day in RELATIVE_DAYS else day
+
+
+def agent_labels(parameters: Parameters) -> dict[str, dict[str, str]]:
+    """Return the labels of each parameter that takes agents."""
+    return {name: parameter.labels for name, parameter in parameters.items() if parameter.kind == "agent"}
 
 
 def params_schema(parameters: Parameters) -> dict[str, Any]:
@@ -77,7 +92,8 @@ def params_schema(parameters: Parameters) -> dict[str, Any]:
     }
 
 
-def _undeclared(name: str, parameters: Parameters) -> str:
+def undeclared(name: str, parameters: Parameters) -> str:
+    """Return the problem of a name that is not a parameter."""
     if not parameters:
         return phrase("param.none", "does not exist: this job has no parameters")
     if near := get_close_matches(str(name)[:100].lower(), parameters, n=1):

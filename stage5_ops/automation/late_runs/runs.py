@@ -10,6 +10,7 @@ from typing import Any
 
 from common.domain.status import FINAL, Status
 from common.domain.timestamps import to_seconds
+from common.domain.workflows.steps import step_name
 from common.service.documents import NO_DECISION
 from common.store.tasks import TaskStore
 from stage5_ops.automation.late_runs.model import LateRun, stamp
@@ -18,7 +19,7 @@ from stage5_ops.base.runs import Run
 FIELDS = ("lateAt", "lateAfter", "late", "job", "status", "finishedAt", "warnings")
 """The fields of a run's hash that checks need."""
 NAMED = 10
-"""How many tasks of a workflow a notification names."""
+"""How many steps of a workflow a notification names."""
 
 
 def ended_by(store: TaskStore, run: Run, time: str) -> bool:
@@ -34,7 +35,7 @@ def details(store: TaskStore, run: Run) -> dict[str, Any]:
     found: dict[str, Any] = {"status": run.status, "finishedAt": run.finished_at or None}
     unfinished = {task_id: task for task_id, task in run.tasks.items() if not task.status.final}
     if run.ref.kind == "workflow":
-        names = [task.name for task in unfinished.values()]
+        names = list(dict.fromkeys(step_name(task.name) for task in unfinished.values()))
         found["unfinished"] = ", ".join(names[:NAMED] + (["…"] if names[NAMED:] else []))
     first = next((task_id for task_id, task in unfinished.items() if not task.waits_for), None)
     if first and (task := store.get(first)):

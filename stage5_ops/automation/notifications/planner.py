@@ -16,7 +16,9 @@ from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds
 from common.domain.workflows.dependencies import workflow_status
 from common.domain.workflows.expansion import name_of
+from common.domain.workflows.steps import failed_steps
 from common.process.service import Service
+from common.service.workflows import task_documents
 from common.store.clock import SMALL_STEP
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
@@ -61,7 +63,7 @@ class EndEvent:
     receivers: Sequence[Notify]
     data: Mapping[str, Any]
     marks: Sequence[FailureCounter] = ()
-    """Keeps an end from counting twice: each task of a workflow leaves a note."""
+    """Keeps an end from counting twice: several tasks of a workflow can leave a note."""
     warnings: Warnings = ()
     job: str = ""
 
@@ -236,7 +238,7 @@ class NotificationPlanner(Service):
         ended = max((task.finished_at for task in tasks), default="")
         if not receivers or not status.final or stored.fields.get(NOTICED) == ended:
             return
-        failed = [task.name for task in tasks if task.status is Status.FAILED]
+        failed = failed_steps(task_documents(stored, tasks))
         data = {"workflowId": workflow_id, "status": status, "error": f"failed: {', '.join(failed[:10])}"}
         marks = [FailureCounter(self._store.keys.workflow(workflow_id), NOTICED, ended)]
         warnings, job = stored.warnings(tasks) if status is Status.SUCCESS else (), stored.fields.get("job", "")

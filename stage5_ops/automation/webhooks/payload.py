@@ -8,6 +8,7 @@ from typing import Any
 from urllib.parse import unquote_to_bytes
 
 from common.domain.phrases import phrase
+from common.domain.stage5.references import children_at
 from dts_client.webhooks import GITEE, GITHUB
 from stage5_ops.automation.jobs.hook import Hook
 from stage5_ops.automation.jobs.parameters import Parameter, shown
@@ -80,6 +81,9 @@ class Payload:
     def params(self, hook: Hook, parameters: Mapping[str, Parameter]) -> dict[str, Any]:
         """Return the values for the job's parameters. Missing ones are left out, so that defaults apply."""
         values = {name: self.at(pointer) for name, pointer in hook.params.items()}
+        for name, pointer in hook.params.items():
+            if parameters[name].type == "list" and "*" in pointer.split("/") and (found := self.all_at(pointer)):
+                values[name] = [item for value in found for item in (value if isinstance(value, list) else [value])]
         return {name: _converted(value, parameters[name]) for name, value in values.items() if value is not None}
 
     def why_other_event(self, hook: Hook) -> str:
@@ -115,19 +119,19 @@ def printable(text: str) -> str:
 
 
 def _items(value: object, part: str) -> list[Any]:
-    if isinstance(value, dict):
-        name = part.replace("~1", "/").replace("~0", "~")
-        return list(value.values()) if name == "*" and name not in value else [value.get(name)]
-    if not isinstance(value, list):
-        return []
-    if part == "*":
+    if part == "*" and isinstance(value, list):
         return value
-    return value[int(part) : int(part) + 1] if re.fullmatch("0|[1-9][0-9]{0,8}", part) else []
+    if part == "*" and isinstance(value, dict) and part not in value:
+        return list(value.values())
+    return children_at(value, part)
 
 
 def _converted(value: Any, parameter: Parameter) -> Any:
     """Read a value as if it were typed, because nobody can change the types that a sender uses."""
-    if isinstance(value, dict | list):
+    if isinstance(value, list) and parameter.type == "list":
+        item = parameter.item
+        return [_converted(each, item) for each in value]
+    if value is None or isinstance(value, dict | list):
         return value
     return parameter.from_text(value.written if isinstance(value, _Decimal) else _as_text(value))
 

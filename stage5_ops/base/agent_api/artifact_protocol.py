@@ -1,4 +1,4 @@
-"""Internal. The requests with which agents transfer artifacts and fetch bundles; see docs/agent-protocol.md.
+"""Internal. The requests with which agents transfer artifacts, bundles and values; see docs/agent-protocol.md.
 
 The files of an attempt are joined in the order of their list, and that stream is cut into pieces. So a thousand small
 files take a few requests. Joined agents send these requests to a task-api, direct agents to a task-manager.
@@ -188,6 +188,23 @@ class FilesPieceAnswer(Model):
     """0 if the server has lost the bundle, so that waiting won't help."""
 
 
+class ValuePieceRequest(Own):
+    """A part of the JSON that a running attempt has returned. `size` and `sha256` are those of the whole."""
+
+    size: Count
+    sha256: str = Field(pattern=r"^[0-9a-f]{64}$")
+    offset: Count
+    data_base64: str = Field(repr=False)
+
+
+class ValuePieceAnswer(Model):
+    """The offset of the next piece."""
+
+    stored: Count
+
+
+UPLOADED = "uploaded"
+"""The `returnedJson` of a result whose value was sent in pieces. It is not valid JSON, so no value looks like it."""
 LIMITS = Call("artifacts/limits", LimitsRequest, Limits)
 LIST = Call("artifacts/list", ListRequest, Progress, LARGEST_BODY)
 PUT_PIECE = Call("artifacts/piece", PieceRequest, Progress, LARGEST_BODY)
@@ -195,7 +212,17 @@ NEEDS = Call("needs/artifacts", Own, NeedsAnswer)
 NEEDED_LIST = Call("needs/artifacts/list", NeededListRequest, NeededListAnswer)
 NEEDED_PIECE = Call("needs/artifacts/piece", NeededPieceRequest, NeededPieceAnswer)
 FILES_PIECE = Call("files/piece", FilesPieceRequest, FilesPieceAnswer)
-ARTIFACT_CALLS: tuple[Call[Any, Any], ...] = (LIMITS, LIST, PUT_PIECE, NEEDS, NEEDED_LIST, NEEDED_PIECE, FILES_PIECE)
+VALUE_PIECE = Call("value/piece", ValuePieceRequest, ValuePieceAnswer, LARGEST_BODY)
+ARTIFACT_CALLS: tuple[Call[Any, Any], ...] = (
+    LIMITS,
+    LIST,
+    PUT_PIECE,
+    NEEDS,
+    NEEDED_LIST,
+    NEEDED_PIECE,
+    FILES_PIECE,
+    VALUE_PIECE,
+)
 
 
 def not_kept(found: FileList) -> str:

@@ -389,6 +389,7 @@ class Needed(Model):
     exit_code: int | None
     returned_json: str
     has_output: bool
+    large_value: bool = False
 
 
 class NeedsAnswer(Model):

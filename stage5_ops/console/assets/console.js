@@ -335,6 +335,14 @@ document.addEventListener("input", chooseDay);
 document.addEventListener("keydown", moveInMarks);
 document.querySelectorAll("textarea[data-line]").forEach(selectLine);
 document.querySelectorAll("input[data-days]").forEach(useLocalDate);
+for (const button of document.querySelectorAll("[data-tick]")) {
+  button.hidden = false;
+  button.addEventListener("click", () => {
+    const boxes = [...button.parentElement.querySelectorAll("input")];
+    const ticked = boxes.every((box) => box.checked);
+    for (const box of boxes) box.checked = !ticked;
+  });
+}
 
 for (const button of document.querySelectorAll("[data-copy]")) {
   button.hidden = false;

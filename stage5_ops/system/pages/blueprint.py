@@ -13,6 +13,7 @@ from jinja2 import ChainableUndefined, ChoiceLoader, Environment, FileSystemLoad
 from werkzeug.exceptions import HTTPException
 
 from common.domain.errors import DtsError
+from common.domain.formatting import shorten_value
 from common.domain.phrases import phrase
 from common.domain.timestamps import seconds_between
 from common.process.plugins import plugin_modules
@@ -190,7 +191,12 @@ def _templates() -> Environment:
         "span": format_duration,
         "with_code": format_code,
     }
-    pages.filters |= {"text_of": format_json, "elapsed": format_elapsed, "translated": translated}
+    pages.filters |= {
+        "text_of": format_json,
+        "shorten_value": shorten_value,
+        "elapsed": format_elapsed,
+        "translated": translated,
+    }
     pages.globals |= {
         "languages": LANGUAGES,
         "main_menu": Menu(PAGES),

@@ -11,6 +11,7 @@ from typing import Any
 
 from common.domain.durations import EXAMPLES, parse_duration
 from common.domain.errors import InvalidTask
+from common.domain.formatting import shorten_value
 from common.domain.notify_urls import hide_urls
 from common.domain.phrases import Phrase, id_of, phrase, values_of
 from common.domain.syntax.json_reader import load_json
@@ -199,6 +200,7 @@ _LISTED = (
     Field("secretFiles", "environment", _lines, _as_lines, hint="KEY_FILE=deploy-key", kind="text"),
     Field("scriptEncoding", "environment", hint="utf-8"),
     Field("outputEncoding", "output", hint="utf-8"),
+    Field("returns", "output", choices=("nothing", "json", "text", "lines")),
     Field("outputLimit", "output", _bytes, hint="8388608"),
     Field("notify", "output", _receivers, _as_json, hint='{"url": "https://example.com/hook"}'),
 )
@@ -282,4 +284,6 @@ def _display_value(field: Field, value: Any, words: Catalogue) -> str:
         return format_duration(value, words)
     if value is True and field.choices:
         return words.get(f"choice.{field.choices[1]}", field.choices[1])
+    if field.name == "kwargs":
+        return shorten_value(field.write(value))
     return format_bytes(value) if field.name in ("memory", "outputLimit") else field.write(value)

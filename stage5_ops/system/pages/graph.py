@@ -24,7 +24,9 @@ class Node:
     @property
     def label(self) -> str:
         name = str(self.task["name"])
-        return name if len(name) <= LONGEST else f"{name[: LONGEST - 1]}…"
+        count = f" ({sum(self.task['counts'].values()):,})" if "counts" in self.task else ""
+        room = LONGEST - len(count)
+        return (name if len(name) <= room else f"{name[: room - 1]}…") + count
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,18 +1,22 @@
-"""Workflows: a list, and each as a picture of its tasks and bars over time."""
+"""Workflows: a list, and each as a picture of its steps and bars over time."""
 
 from collections.abc import Mapping
 from typing import Any
 
 from flask import Response, request
+from werkzeug.datastructures import MultiDict
 
 from common.domain.phrases import phrase
 from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds_or_none
+from common.domain.workflows.steps import label, listed_tasks, visible_tasks
 from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import parse_path
+from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.routes import retry_once
+from stage4_api.api.workflow_models import StepListing
+from stage4_api.api.workflows import read_steps
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.system.pages.charts import Bar
 from stage5_ops.system.pages.graph import HEIGHT, WIDTH, layout_graph
@@ -27,23 +31,29 @@ def list_workflows(visit: PageRequest) -> Response:
 
 
 def show(visit: PageRequest) -> Response:
-    """Show a workflow with its tasks."""
-    found = _found(visit)
+    """Show a workflow with its steps. `?step=NAME&page=N` opens a fan-out."""
+    wanted = parse_query(
+        StepListing, MultiDict({name: request.args[name] for name in ("step", "page") if name in request.args})
+    )
+    found = read_steps(visit.context, _id(visit), wanted.model_copy(update={"values": "true"}))
     now = visit.context.clock.time()
     return visit.page(
         "workflow.html",
         live=True,
         workflow=found,
         final=Status(found["status"]).final,
-        picture=layout_graph(found["tasks"]),
+        picture=layout_graph(found["steps"]),
         box=(WIDTH, HEIGHT),
-        rows=[(task, _bar(task, found, now)) for task in found["tasks"]],
+        opened=wanted.step,
+        rows=[(step, visible_tasks(step, wanted.step)) for step in found["steps"]],
+        bar_of=lambda task: _bar(task, found, now),
+        tasks=[{**task, "name": label(task)} for task in listed_tasks(found["steps"])],
     )
 
 
 def cancel(visit: PageRequest) -> Response:
     """Cancel a workflow; the second time also the tasks that always run."""
-    found = _found(visit)
+    found = read_steps(visit.context, _id(visit), StepListing())
     workflow_id, spared = found["workflowId"], "" if found["cancelled"] else "always"
     retry_once(lambda: visit.context.service.cancel_workflow(workflow_id, visit.by, spared))
     return visit.then(f"/workflows/{workflow_id}", FlashMessage("workflow.cancelled"))
@@ -78,14 +88,6 @@ def _bar(task: Mapping[str, Any], workflow: Mapping[str, Any], now: float) -> Ba
     x = min(99.0, max(0.0, (started - begin) * scale))
     kind = str(task["status"]).lower() if Status(task["status"]).final else "running"
     return Bar(kind, round(x, 2), round(max(0.6, min(100 - x, (ended - started) * scale)), 2))
-
-
-def _found(visit: PageRequest) -> Mapping[str, Any]:
-    workflow_id = _id(visit)
-    found = visit.context.service.workflow(workflow_id)
-    if found is None:
-        raise _unknown(workflow_id)
-    return found
 
 
 def _id(visit: PageRequest) -> str:

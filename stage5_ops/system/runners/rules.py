@@ -27,6 +27,7 @@ ROUTES = frozenset(
         "GET /api/v1/tasks/{taskId}/attempts",
         "GET /api/v1/tasks/{taskId}/explain",
         "GET /api/v1/workflows/{workflowId}",
+        "GET /api/v1/workflows/{workflowId}/steps",
         "DELETE /api/v1/workflows/{workflowId}",
         "GET /api/v1/me",
         "DELETE /api/v1/me/session",

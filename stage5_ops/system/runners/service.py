@@ -8,6 +8,7 @@ import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import cache
 from typing import Any
 
 from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow
@@ -49,6 +50,8 @@ class RunnerService(ServiceProxy):
         self._files = StoreArtifacts.on(service)
         self._own: dict[tuple[Kind, str], bool] = {}
         """The runs that were checked, so that a stream does not ask again for each part."""
+        self._job_of = cache(lambda workflow_id: (service.workflow(workflow_id) or {}).get("job"))
+        """Cached, because a page of tasks can have many items of one large workflow."""
 
     def _method(self, _operation: Operation) -> Callable[..., Any]:
         def refuse(*_: Any, **__: Any) -> Any:
@@ -157,6 +160,14 @@ class RunnerService(ServiceProxy):
         workflow = self._service.workflow(workflow_id) if self._owns("workflow", workflow_id) else None
         return workflow and views.workflow_view(workflow)
 
+    def workflow_steps(
+        self, workflow_id: str, step: str = "", page: int = 1, since: str = "", values: bool = False
+    ) -> Document | None:
+        if not self._owns("workflow", workflow_id):
+            return None
+        workflow = self._service.workflow_steps(workflow_id, step, page, since, values)
+        return workflow and views.workflow_view(workflow, lambda child: self._owns("workflow", child))
+
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
         if not self._owns("workflow", workflow_id):
             return Answer.NOT_FOUND
@@ -176,7 +187,7 @@ class RunnerService(ServiceProxy):
         own_job = bool(task.job and matches(self._patterns, task.job.job_id))
         if not own_job:
             # A step of the runner's workflow that names a foreign job is shown as part of that workflow's run.
-            outer = (self._service.workflow(task.workflow) or {}).get("job")
+            outer = self._job_of(task.workflow)
             shown = {"name": name_of(task.task_id, task.workflow), "tags": {"workflow": task.workflow}}
             named = task.spec.model_copy(update=shown)
             task = replace(task, job=outer and JobRun.of(outer), spec=named)

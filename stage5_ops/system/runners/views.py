@@ -3,7 +3,7 @@
 Everything here lists what is shown, so a field that is added later stays hidden until it is added here.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields, replace
 from typing import Any, TypeVar, cast
 
@@ -21,7 +21,7 @@ AnyRun = TypeVar("AnyRun", bound=Mapping[str, Any])
 _SPEC = (
     "name", "type", "tags", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "output_limit",
     "output_encoding", "on_agent_lost", "priority", "start_at", "delay", "start_by", "start_within",
-    "late_after", "max_lost",
+    "late_after", "max_lost", "returns",
 )  # fmt: skip
 _FOREIGN_SPEC = ("name", "tags", "output_encoding")
 """For a step that runs the job of somebody else. Its output can't be read without the encoding."""
@@ -38,11 +38,11 @@ _WORKFLOW = (
 )  # fmt: skip
 _WORKFLOW_TASK = (
     "name", "taskId", "status", "needs", "when", "attempt", "agent", "startedAt", "finishedAt", "skipped", "waitsFor",
-    "approval", "warnings",
+    "approval", "warnings", "title", "held", "silent", "value", "counts", "page", "pages",
 )  # fmt: skip
 _JOB = frozenset({
     "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",
-    "runs",
+    "runs", "timezone", "allowedAgents",
 })  # fmt: skip
 _OWN_WAITS = (
     "next-attempt",
@@ -107,14 +107,21 @@ def decision_view(decision: Document, task: Task) -> Document:
     return _only(decision, _DECISION) | {"because": because}
 
 
-def workflow_view(workflow: Document) -> Document:
-    """Return a run's workflow. The page of each task has more about its error."""
-    tasks = [
-        run_view(_only(task, _WORKFLOW_TASK))
-        | {"error": _without_notes(task["error"] or "") if _is_plain(task) else None}
-        for task in workflow["tasks"]
-    ]
-    return run_view(_only(workflow, _WORKFLOW)) | {"tasks": tasks}
+def workflow_view(workflow: Document, owns: Callable[[str], bool] = lambda _: False) -> Document:
+    """Return a run's workflow, with tasks or steps. It names only the child runs that the runner `owns`."""
+    part = "steps" if "steps" in workflow else "tasks"
+    return run_view(_only(workflow, _WORKFLOW)) | {part: [_step_view(step, owns) for step in workflow[part]]}
+
+
+def _step_view(step: Document, owns: Callable[[str], bool]) -> Document:
+    # The page of each task has more about its error.
+    shown = run_view(_only(step, _WORKFLOW_TASK))
+    shown["error"] = _without_notes(step["error"] or "") if _is_plain(step) else None
+    if "child" in step and owns(step["child"]):
+        shown["child"] = step["child"]
+    if "tasks" in step:
+        shown["tasks"] = [_step_view(task, owns) for task in step["tasks"]]
+    return shown
 
 
 def job_view(job: AnyJob) -> AnyJob:

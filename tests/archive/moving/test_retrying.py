@@ -163,3 +163,17 @@ def test_an_archived_workflow_is_repeated_under_a_new_id(world: World) -> None:
     world.run("w.a")
     world.settle(STUB_LEAVES)
     assert StoreService(world.store, world.driver.ids).repeat_workflow("w", "ann") == "w-2"
+
+
+@STATES
+def test_a_stopped_rollout_goes_on_with_its_failed_task(world: World, timing: Timing) -> None:
+    world.workflow("w", s={"shards": 3, "atOnce": 1, "stopAfter": 1})
+    for number in range(3):
+        world.redis.hdel(world.keys.task(f"w.s.{number}"), "stage5")  # The agent of this world is that of stage 1.
+    world.run("w.s.0", LONG, fails=True)
+    world.settle(timing)
+    assert world.store.retry(["w.s.0"], "tester") == [Answer.OK]
+    for task_id in ("w.s.0", "w.s.1", "w.s.2"):
+        world.plain.promote("leader")
+        assert world.redis.zrange(world.keys.pending, 0, -1) == [task_id]
+        world.run(task_id)

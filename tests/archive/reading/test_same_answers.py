@@ -79,7 +79,7 @@ class Reader:
         for task in WITH_OUTPUT if self._thorough else WITH_OUTPUT[:2]:
             yield from (f"tasks/{task}/log?{part}" for part in LOG_PARTS)
             yield from (f"tasks/{task}?logs=50", f"tasks/{task}/log/raw", f"tasks/{task}/log/stream")
-        yield from (f"workflows/{one}" for one in self._workflows)
+        yield from (f"workflows/{one}{part}" for one in self._workflows for part in ("", "/steps?values=true"))
         yield from ("counts", "workflows?limit=4", "schedules", "schedules/nightly", "schedules/flow", "jobs")
         for job in ("report", "report-all", "report-nested", "report-removed", "zebra-job"):
             yield from (f"jobs/{job}", f"jobs/{job}/runs?limit=5")

@@ -1,11 +1,14 @@
-"""The load for the features for teams, in stage 5: approvals, late runs, a webhook, a calendar and trust."""
+"""The load for the features for teams, in stage 5: approvals, late runs, a webhook, a calendar, trust and flows."""
 
 import itertools
 from collections.abc import Callable
 from contextlib import ExitStack
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from common.store.tasks import TaskStore
 from dts_client import Client
+from tests.chaos.flows.runs import FlowLoad
 from tests.chaos.load import Load, answered
 from tests.chaos.teams.approvals import ApprovalLoad
 from tests.chaos.teams.calendars import CalendarLoad
@@ -29,12 +32,14 @@ class TeamLoad:
         self._cleanup = cleanup = ExitStack()
         admin = cleanup.enter_context(connect(""))
         ann, bob = (cleanup.enter_context(connect(_operator_token(admin, name))) for name in ("ann", "bob"))
+        folder = Path(cleanup.enter_context(TemporaryDirectory(prefix="dts-flows-")))
         self._parts = (
             ApprovalLoad(admin, ann, bob, journal),
             LateLoad(admin, store, load, journal, cleanup.enter_context(receiving())),
             HookLoad(admin, journal, secret),
             CalendarLoad(admin, journal),
             TrustLoad(admin, ann, store, journal, secret),
+            FlowLoad(admin, store, journal, folder, cleanup.enter_context(receiving()).url),
         )
 
     def start(self) -> None:

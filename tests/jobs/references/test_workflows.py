@@ -39,10 +39,10 @@ def test_the_task_is_a_run_of_the_job(system: System) -> None:
         (STEP | {"content": "id"}, "content: a task that names a job"),
         (STEP | {"onEach": True}, "onEach: a task that names a job"),
         ({"job": "report"}, "tasks.a: job 'report': the parameter 'day' is required"),
-        ({"job": "report", "params": {"day": {"from": "x"}}}, "'day' takes a date"),
+        ({"job": "report", "params": {"day": {"from": "x"}}}, "only a job has parameters"),
         ({"job": "nope"}, "tasks.a: there is no job 'nope'"),
-        ({"job": "release"}, "is a workflow"),
-        ({"params": DAY, "content": "id"}, "only a job has parameters"),
+        ({"job": "release", "params": {"nope": 1}}, "'nope' does not exist"),
+        ({"params": {"day": {"from": "day"}}, "content": "id"}, "only a job has parameters"),
         ({}, "content: is missing"),
     ],
 )
@@ -104,14 +104,14 @@ def test_a_parameter_that_cannot_be_passed_on_is_refused(system: System, params:
 
 def test_a_job_that_a_workflow_job_names_cannot_be_broken(system: System) -> None:
     system.put_job("closing", **CLOSING)
-    with pytest.raises(InvalidJob, match=r"job 'closing': .*is a workflow"):
-        system.put_job(task=None, workflow=RELEASE["workflow"])
+    with pytest.raises(InvalidJob, match=r"job 'closing': .*does not exist"):
+        system.put_job(task=None, workflow=RELEASE["workflow"], params={})
     with pytest.raises(InvalidJob, match=r"job 'closing': .*it names the job 'report'"):
         system.jobs.delete_job("report", "ann")
 
 
 def test_a_job_cannot_name_itself(system: System) -> None:
-    with pytest.raises(InvalidJob, match="is a workflow"):
+    with pytest.raises(InvalidJob, match="form a circle: report → report"):
         system.put_job(task=None, workflow={"tasks": {"a": STEP}})
 
 

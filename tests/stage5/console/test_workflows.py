@@ -52,3 +52,13 @@ def test_each_task_is_to_the_right_of_what_it_needs() -> None:
     assert len(drawn.edges) == 2
     assert layout_graph([]) is None
     assert layout_graph(tasks * MOST) is None
+
+
+def test_a_fan_out_is_one_row_that_opens_in_pages(browser: Browser, backend: ConsoleBackend) -> None:
+    backend.service.submit_workflow("w", Workflow.of({"tasks": {"sums": {"content": "x", "shards": 52}}}), "tester")
+    closed, first, last = (browser.get(f"/workflows/w{part}").text for part in ("", "?step=sums", "?step=sums&page=2"))
+    assert [page.count('href="/tasks/w.sums.') for page in (closed, first, last)] == [0, 50, 2]
+    assert "52 waiting" in closed
+    assert 'href="/workflows/w?step=sums&amp;page=2#step-sums"' in first
+    assert browser.get("/workflows/w?step=none").status == 404
+    assert browser.get("/workflows/w?step=sums&page=x").status == 400

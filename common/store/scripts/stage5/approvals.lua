@@ -41,7 +41,11 @@ end
 
 -- Ends a PENDING task whose request was rejected or has expired.
 local function end_unapproved(id, task, approval)
-  local attempt, watches = unpack(fields(task, 'attempt', 'watches'), 1, 2)
+  local status, attempt, watches = unpack(fields(task, 'status', 'attempt', 'watches'), 1, 3)
+  if status ~= 'PENDING' then
+    -- The end of an earlier task of its request has stopped its group.
+    return
+  end
   redis.call('ZREM', space .. 'queue:pending', id)
   redis.call('ZREM', space .. 'queue:delayed', id)
   if approval.state == 'expired' then
@@ -138,26 +142,16 @@ local function await_approval(id, task)
   end
 end
 
--- Returns who wrote the revision that a task or workflow is a run of, if that is still kept.
-local function author_of(run)
-  local job, revision = unpack(fields(run, 'job', 'jobRevision'), 1, 2)
-  return job and decoded(fields(space .. 'job:' .. job .. ':revisions', revision .. ':about')[1]).updatedBy or nil
-end
-
 -- Records in a task's approval who has scheduled its run, and who wrote its jobs and workflow. They can't approve it.
 local function note_people(task)
   local text, workflow, scheduled_by = unpack(fields(task, 'approval', 'workflow', 'scheduledBy'), 1, 3)
   local approval, whole = decoded(text), workflow and space .. 'workflow:' .. workflow
-  local authors, seen = {}, {}
-  for _, list in ipairs({ approval.writtenBy or {}, decoded(whole and fields(whole, 'writtenBy')[1]), { author_of(task) },
-    { whole and author_of(whole) or nil } }) do
-    for _, author in ipairs(list) do
-      authors[#authors + 1], seen[author] = not seen[author] and author or nil, true
-    end
-  end
+  local lineage = decoded(fields(whole or task, 'lineage')[1])
+  approval.writtenBy = union(approval.writtenBy or {}, decoded(whole and fields(whole, 'writtenBy')[1]),
+    { author_of(task) }, { whole and author_of(whole) or nil }, lineage.authors or {})
   -- Runs of 0.5.0 have no field `scheduledBy`.
-  approval.scheduledBy = approval.scheduledBy or scheduled_by and decoded(scheduled_by) or schedulers_of(task)
-  approval.writtenBy = authors[1] and authors
+  approval.scheduledBy = union(approval.scheduledBy or scheduled_by and decoded(scheduled_by) or schedulers_of(task) or {},
+    lineage.askers or {})
   redis.call('HSET', task, 'approval', cjson.encode(approval))
 end
 
@@ -188,8 +182,9 @@ local function require_approval(task, workflow, text, retried_by, step)
   if not rule or not retried_by and text and (rule.role == 'admin' or not admin) then
     return false
   end
+  local is_item = fields(task, 'itemOf')[1]
   redis.call('HSET', task, 'unapproved', 1, 'linked', 1, 'stage5', 1, 'approval', cjson.encode({ within = rule.within,
-    role = admin and 'admin' or rule.role, scope = not text and whole and 'workflow' or rule.scope,
+    role = admin and 'admin' or rule.role, scope = not text and (whole and 'workflow' or is_item and 'shards') or rule.scope,
     scheduledBy = rule.scheduledBy, writtenBy = rule.writtenBy,
     retriedBy = retried_by or rule.retriedBy or fields(task, 'retriedBy')[1] or nil }))
   note_people(task)
@@ -208,6 +203,8 @@ local function follow_present_rule(id)
       -- For the history checker: the last attempt that needed no approval.
       redis.call('HSETNX', task, 'approvalAfter', text and 0 or attempt or 0)
       guard_input(task, workflow, job)
+      -- It may already have values that it must not get any more.
+      resolve_again(task)
     end
     return changed
   end
@@ -222,6 +219,7 @@ end
 -- approval, and `named` is '1' if an admin has named it, its workflow, or the task that it `follows`. Returns whether it
 -- needs an approval, and members for its history entry if that is new.
 local function on_retry(task, workflow, text, job, named, follows)
+  note_retry(task, workflow)
   if not job then
     return
   end

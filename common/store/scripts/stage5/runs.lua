@@ -12,14 +12,14 @@ local function refuse_task(id, from)
   if ARGV[from] == 'job' then
     -- The first of two equal requests may have created a workflow, if the job was one then.
     return redis.call('EXISTS', space .. 'workflow:' .. id) == 1 and { 'CONFLICT', id }
-      or is_outdated(from) and { 'STALE_STATE', id }
+      or cause_is_gone(from) and { 'CONFLICT', id } or is_outdated(from) and { 'STALE_STATE', id }
   end
 end
 
 -- The same for a workflow. Its own fields begin at ARGV[from], and its `count` tasks at ARGV[at].
 local function refuse_workflow(id, from, at, count)
   local is_run = from < at and ARGV[from] == 'job'
-  if is_run and redis.call('EXISTS', space .. 'task:' .. id) == 1 then
+  if is_run and (redis.call('EXISTS', space .. 'task:' .. id) == 1 or cause_is_gone(from)) then
     return { 'CONFLICT', id }
   end
   local outdated = is_run and is_outdated(from)
@@ -50,8 +50,12 @@ end
 -- Called with a new task, whose fields begin at ARGV[from]. Returns whether it needs an approval.
 local function on_create(task, id, from, asked)
   local job, workflow = ARGV[from] == 'job' and ARGV[from + 1], asked.workflow
+  local whole = job and workflow and fields(space .. 'workflow:' .. workflow, 'job', 'followers', 'parent') or {}
+  if whole[2] or whole[3] or job and not workflow and link_run(task, id, from) then
+    redis.call('HSET', task, 'linked', 1, 'followed', 1)
+  end
   -- It is one of the job's runs, unless its whole workflow is that run.
-  if job and not (workflow and fields(space .. 'workflow:' .. workflow, 'job')[1] == job) then
+  if job and whole[1] ~= job then
     add_run(job, 'task:' .. id)
   end
   if asked.lateAfter then
@@ -73,13 +77,20 @@ end
 
 -- Called with a new workflow. Its own fields are ARGV[from] to ARGV[at - 1], and `lateAfter` is the last of them.
 local function on_create_workflow(id, from, at)
+  local run, schedule = space .. 'workflow:' .. id, is_fired and string.match(id, '^(.+)%.%d+T%d+Z')
+  if schedule and (ARGV[from] == 'job' or string.find(ARGV[from - 5], '"job"', 1, true)) then
+    -- For the runs that it causes. ARGV[from - 5] is its definition.
+    redis.call('HSETNX', run, 'jobStartedBy', 'schedule:' .. schedule)
+    redis.call('HSET', run, 'scheduledBy', cjson.encode(schedulers_of(run) or {}))
+  end
   if from < at and ARGV[at - 2] == 'lateAfter' then
     watch_lateness('workflow:' .. id, ARGV[at - 1])
   end
   if from < at and ARGV[from] == 'job' then
     add_run(ARGV[from + 1], 'workflow:' .. id)
-    if fields(space .. 'workflow:' .. id, 'warnings')[1] then
-      mark_job_of(space .. 'workflow:' .. id)
+    link_run(run, id, from)
+    if fields(run, 'warnings')[1] then
+      mark_job_of(run)
     end
   end
 end

@@ -26,11 +26,20 @@ local function add_notification(prefix, due, all, kept, id, ...)
 end
 
 -- Called when a task with the field `linked` ends. The last arguments are its fields of these names.
-local function on_end(task, id, after, notify, notifies, approval)
+local function on_end(task, id, after, notify, notifies, approval, followed)
   if approval then
     -- An approval is used up by the task's end, so that no way back needs to remember it.
     redis.call('HSET', task, 'unapproved', 1)
     redis.call('ZREM', space .. 'approvals:waiting', id)
+  end
+  if followed or notifies == 'workflow' then
+    local workflow = fields(task, 'workflow')[1]
+    local status = not workflow and after or workflow_end(workflow)
+    if status and followed then
+      on_run_end(workflow and 'workflow:' .. workflow or 'task:' .. id, status)
+    end
+    -- Only the last task of a workflow leaves a note for the whole.
+    notifies = status and notifies
   end
   if not (notify or notifies) then
     return
@@ -58,6 +67,18 @@ local function leave_to_its_agents(task, id)
   redis.call('ZADD', space .. 'queue:delayed', now + LOOK_AGAIN, id)
 end
 
+-- Returns whether two tables have the same labels.
+local function same_labels(first, second)
+  for _, labels in ipairs({ first, second }) do
+    for name in pairs(labels) do
+      if first[name] ~= second[name] then
+        return false
+      end
+    end
+  end
+  return true
+end
+
 -- Returns whether the caller has the name of a joined agent, but the fields of its lease from ARGV[from] on have no
 -- `joined`. `key` is agents:joined, or nil.
 local function name_is_reserved(key, from)
@@ -77,4 +98,15 @@ local function keeps_waiting(id, unapproved, job)
     unapproved = uses_approvals == 1 and follow_present_rule(id)
   end
   return unapproved and redis.call('ZADD', space .. 'queue:delayed', now, id)
+end
+
+-- Returns the large value that an agent has uploaded before its report, and the status, reason and error to store.
+local function uploaded_value(id, attempt, status, reason, error_text)
+  local key = space .. 'value:' .. id .. ':' .. attempt
+  local value = redis.call('HGET', key, 'checked')
+  redis.call('DEL', key)
+  if value or status ~= 'SUCCESS' then
+    return value or '', status, reason, error_text
+  end
+  return '', 'FAILED', 'EXECUTOR_ERROR', "its value did not reach dts. See the agent's log, then retry the task"
 end

@@ -11,22 +11,14 @@
 local agent, credential = ARGV[3], ARGV[4]
 local token = cjson.decode(redis.call('HGET', KEYS[10], ARGV[5]) or '{}')
 
-local function contains(labels, others)
-  for name, value in pairs(others) do
-    if labels[name] ~= value then
-      return false
-    end
-  end
-  return true
-end
-
 local function changes_labels(identity)
-  -- A server's own agent has no token; its labels are a setting.
-  if token.digest ~= ARGV[6] or identity.token == '' then
+  -- A server's own agent has no token; its labels are a setting. The token with which an agent has joined does not undo
+  -- `dts agent label`: a container repeats its join at each start.
+  if token.digest ~= ARGV[6] or identity.token == '' or identity.token == ARGV[5] then
     return false
   end
   local old, new = cjson.decode(identity.labels), cjson.decode(token.labels)
-  return next(new) ~= nil and not (contains(old, new) and contains(new, old))
+  return next(new) ~= nil and not same_labels(old, new)
 end
 
 local function enroll()

@@ -24,6 +24,7 @@ from stage1_mvp.agent.reporter import stored
 from stage5_ops.agents.enrollment.identities import Identity
 from stage5_ops.agents.gateway.manager.leases import SCRIPTS
 from stage5_ops.base.agent_api import protocol
+from stage5_ops.base.agent_api.artifact_protocol import UPLOADED
 from stage5_ops.base.agent_api.conversion import end_from_wire, gap_note, log_bytes, task_to_wire
 from stage5_ops.base.agent_api.protocol import Refused
 
@@ -124,7 +125,7 @@ def _told(answer: Answer) -> str:
 
 def _checked(end: protocol.End, number: int, agent: str) -> FinishedAttempt:
     """Convert an end. Its value is written again, because every reader of the task parses it."""
-    if end.returned_json:
+    if end.returned_json not in ("", UPLOADED):
         try:
             value = returned_json(from_json(end.returned_json, allow_inf_nan=False), LARGEST_VALUE)
         except ValueError:

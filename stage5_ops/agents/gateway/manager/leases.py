@@ -38,12 +38,15 @@ class JoinedLeases:
         # Endpoints turns this refusal into a 503, so the agent tries again until the upgrade is done.
         self._store.require([JOINED_AGENTS], Rejected)
         ended = json.dumps({one.boot: one.how for one in request.ended if not one.proof or one.proof.certain})
+        identities = [keys.joined_agents, keys.agent_credentials]
         answer, length = self._scripts.call(
             "take_lease",
             agent,
-            [keys.agent(agent), keys.known_agents, keys.evicted, keys.agent("")],
+            [keys.agent(agent), keys.known_agents, keys.evicted, keys.agent(""), *identities],
             [boot, milliseconds(seconds), ended, "ended", ended, *_lease_fields(who, request)],
         )
+        if answer == Answer.STALE_STATE:
+            raise Unavailable("the agent's labels changed while it took its lease")
         if answer == Answer.TERMINAL:
             raise Refused("BOOT_ENDED", "end all tasks of this boot, then take the lease with a new random boot id")
         if answer == Answer.FENCED:

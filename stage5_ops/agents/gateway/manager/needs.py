@@ -46,4 +46,5 @@ def _needed(task_id: str, result: NeededResult) -> protocol.Needed:
         exit_code=result.exit_code,
         returned_json=result.returned_json,
         has_output=result.read is not None,
+        large_value=result.large_value,
     )

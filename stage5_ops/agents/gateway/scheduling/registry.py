@@ -30,7 +30,7 @@ class RegistryWithJoined:
         self._registry, self._roster, self._leases = registry, roster, leases
         self._lock = threading.Lock()
         self._watches: list[_Watch] = []
-        self._announced: Mapping[str, tuple[str, str]] = {}
+        self._announced: Mapping[str, tuple[Info, str]] = {}
 
     def members(self, group: str) -> Mapping[str, Info]:
         direct = self._registry.members(group)
@@ -45,8 +45,8 @@ class RegistryWithJoined:
         return watch
 
     def announce(self, view: RosterView) -> None:
-        """Call the watchers if an agent has come or gone, or its readiness has changed. Used by one thread."""
-        states = {name: (one.boot, why_unready(view, one)) for name, one in view.boots.items() if not view.is_lost(one)}
+        """Call the watchers if an agent has come or gone, or its readiness or labels have changed. For one thread."""
+        states = {name: (one.info, why_unready(view, one)) for name, one in view.boots.items() if not view.is_lost(one)}
         if states != self._announced:
             self._announced = states
             for watch in self._watches:

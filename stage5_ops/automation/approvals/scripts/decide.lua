@@ -32,12 +32,11 @@ local function approve(member)
   note_approval(member.id, task, approval, 'approve', (admin ~= '1' and ',"byOperator":true' or '')
     .. (comment ~= '' and ',"comment":' .. cjson.encode(comment) or ''))
   if not member.needs then
-    if fields(task, 'startWithin')[1] then
-      set_deadline(KEYS[12], task, member.id)
-    end
+    restart_deadline(KEYS[12], task, member.id)
     redis.call('ZREM', KEYS[9], member.id)
     redis.call('ZREM', KEYS[10], member.id)
     wait_in_turn(KEYS[9], KEYS[10], KEYS[11], member.id, turn(task))
+    wake_step(member.id)
   end
 end
 

@@ -11,24 +11,32 @@ from functools import cache, partial
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
 from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
+from common.domain.workflows.value_types import check_use, returned_type
 from common.domain.workflows.workflow import WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.graph import circle_text, paths_from
+from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import own_schedule, why_id_is_taken
+from stage5_ops.automation.jobs.parameter_uses import type_of
+from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.protection import NAMED, current_job
 from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
-from stage5_ops.automation.jobs.references.runs import Lookup, find_task_job, passed_on, scheduled_run
+from stage5_ops.automation.jobs.references.runs import Lookup, find, passed_on, scheduled_run
+from stage5_ops.automation.jobs.references.step_types import why_values_misfit
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.store import JobStore
-from stage5_ops.automation.jobs.values import problems_of
+from stage5_ops.automation.jobs.values import problems_of, undeclared
 from stage5_ops.base.job_keys import JobKeys
 
 SHOWN = 5
 """How many problems an error lists."""
 ANY_TIME = PendingRun(1_800_000_000)
-_TEXTS = {"text", "choice"}
+_TEXTS = {"text", "choice", "agent"}
+_WIDER = ("integer", "number")
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +85,7 @@ def problems_after(
     empty = partial(why_newly_empty, store, before, after)
     written: list[tuple[str, Job | Schedule | None]] = [*jobs.items(), *schedules.items()]
     problems = [found for name, one in written if one and (found := _check(after, name, one, empty))]
+    problems += _circles(store, after, jobs)
     problems += _shared_ids(store, jobs, schedules)
     changed = {name for name, job in jobs.items() if _affects_others(before, name, job)}
     if not changed:
@@ -90,6 +99,34 @@ def problems_after(
         if (found := _check(after, name, one, empty, unchanged=True)) and not _check(before, name, one):
             problems.append(replace(found, jobs=[job_id for job_id in found.jobs if job_id in affected]))
     return problems
+
+
+def _circles(store: TaskStore, lookup: Lookup, jobs: Mapping[str, Job | None]) -> Iterator[BrokenReference]:
+    """Yield the changed jobs that would name themselves, or start themselves, through steps and `after`."""
+
+    def job_of(job_id: str) -> Job | None:
+        with suppress(InvalidJob):
+            return found.job if (found := lookup(job_id)) else None
+        return None
+
+    def named(job_id: str) -> list[str]:
+        return job.named_jobs if (job := job_of(job_id)) else []
+
+    @cache
+    def started(job_id: str) -> list[str]:
+        followers = [name for name in JobStore(store).followers(job_id) if name not in jobs]
+        followers += [name for name, new in jobs.items() if new and new.after and new.after.job == job_id]
+        return [*followers, *(job.step_jobs if (job := job_of(job_id)) else ())]
+
+    for name, new in jobs.items():
+        if (
+            new
+            and new.named_jobs
+            and (path := paths_from(name, named).get(name) or paths_from(name, started).get(name))
+        ):
+            steps = new.workflow.tasks.items() if new.workflow else ()
+            place = next((f"workflow.tasks.{step}.job" for step, task in steps if task.job == path[1]), "after")
+            yield BrokenReference(f"job {name!r}: {place}: {circle_text(path)}", "job", name, path)
 
 
 def _shared_ids(
@@ -141,8 +178,7 @@ def _affects_others(before: Lookup, job_id: str, job: Job | None) -> bool:
 
 
 def _interface(job: Job) -> object:
-    named = [(task.job, task.params) for task in job.workflow.tasks.values() if task.job] if job.workflow else None
-    return job.params, named, job.task and job.task.start_within
+    return job.params, job.workflow, job.task and (job.task.start_within, job.task.type, job.task.returns)
 
 
 def _of_schedule(lookup: Lookup, schedule_id: str, schedule: Schedule | None) -> str:
@@ -158,26 +194,69 @@ def _of_job(lookup: Lookup, job_id: str, job: Job) -> str:
     for name, task in job.workflow.tasks.items() if job.workflow else ():
         if task.job and (why := _of_task(lookup, job, task)):
             return f"workflow.tasks.{name}: {why}"
+    if job.workflow and (why := why_values_misfit(lookup, job.workflow, job.params)):
+        return f"workflow.{why}"
+    if job.after and (why := _of_after(lookup, job, job.after)):
+        return f"after.{why}"
     why = _of_schedule(lookup, job_id, own_schedule(job_id, job))
     return why and f"schedule: {why}"
+
+
+def _of_after(lookup: Lookup, job: Job, after: After) -> str:
+    try:
+        first = find(lookup, after.job).job
+    except (InvalidWorkflow, InvalidJob) as error:
+        return f"job: {error}"
+    late = {name: reference for name, reference in after.references.items() if name in job.params}
+    known = {name: parameter for name, parameter in job.params.items() if name not in late}
+    problems = problems_of(known, {name: value for name, value in after.params.items() if name not in late})
+    tasks = first.workflow.tasks if first.workflow else {after.job: WorkflowTaskSpec.model_construct(job=after.job)}
+    for name, reference in late.items():
+        source = reference.task or reference.param
+        word, sources = ("task", [*tasks]) if reference.task else ("parameter", [*first.params])
+        try:
+            if source not in sources:
+                problems[name] = f"the job {after.job!r} has no {word} {source!r}; it has {listed(sources) or 'none'}"
+            elif reference.task:
+                named = lookup(job_id) if (job_id := tasks[source].job) else None
+                returned = returned_type(source, tasks[source], named.job.task if named else None)
+                check_use("params", reference, returned, type_of(job.params[name]))
+            elif reference.at:
+                check_use("params", reference, type_of(first.params[source]), type_of(job.params[name]))
+            elif why := _why_not_passed_on(source, first.params[source], job.params[name]):
+                problems[name] = why
+        except ValueError as error:
+            problems[name] = str(error)
+    return next((f"params.{name}: {why}" for name, why in problems.items()), "")
 
 
 def _of_task(lookup: Lookup, outer: Job, task: WorkflowTaskSpec) -> str:
     """A value that is passed on must have the same type. The value itself is checked for each run."""
     try:
-        inner = find_task_job(lookup, task.job or "").job.params
+        named = find(lookup, task.job or "").job
     except (InvalidWorkflow, InvalidJob) as error:
         return str(error)
-    problems = problems_of(inner, task.params, stored=task.params)
+    inner = named.params
+    unknown = {*task.param_references, *task.late_names}
+    known = {name: parameter for name, parameter in inner.items() if name not in unknown}
+    problems = problems_of(known, task.constants, stored=task.params if named.task else ())
+    problems |= {name: undeclared(name, inner) for name in task.param_names if name not in inner}
     for name, value in task.params.items():
-        if (source := passed_on(value)) is None or name not in inner:
+        if (source := passed_on(value)) is None or name not in inner or name in task.late_names:
             continue
-        del problems[name]
         if source not in outer.params:
             problems[name] = f"comes from {source[:70]!r}, which is not a parameter of the workflow's job"
-        elif len(types := {inner[name].type, outer.params[source].type}) > 1 and types != _TEXTS:
-            problems[name] = f"has the type {inner[name].type}, but {source!r} has {outer.params[source].type}"
+        elif why := _why_not_passed_on(source, outer.params[source], inner[name]):
+            problems[name] = why
     return "; ".join(f"the parameter {name!r} of the job {task.job!r} {why}" for name, why in problems.items())
+
+
+def _why_not_passed_on(source: str, given: Parameter, taken: Parameter) -> str:
+    fits = given.kind == taken.kind or {given.kind, taken.kind} <= _TEXTS or (given.kind, taken.kind) == _WIDER
+    if not fits or (given.type == "list") != (taken.type == "list"):
+        takes, has = (f"list of {side.kind}" if side.type == "list" else side.type for side in (taken, given))
+        return f"has the type {takes}, but {source!r} has {has}"
+    return f"is required, but {source!r} is optional" if given.optional and taken.required else ""
 
 
 def _jobs_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[str, Job]]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any, TypeVar
 
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
+from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
 from common.domain.schedules import runs as schedules
 from common.domain.schedules.runs import PendingRun
@@ -12,12 +13,15 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.schedules.timing import format_time
 from common.domain.stage5.fields import shortest
 from common.domain.stage5.job_run import JobRun
-from common.domain.stage5.trust import UNTRUSTED, Trust
+from common.domain.stage5.trust import UNTRUSTED, Trust, callers_trust
 from common.domain.task import Submission, TaskSpec
-from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.domain.workflows.workflow import BESIDE_JOB, Workflow, WorkflowTaskSpec
 from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.errors import InvalidParams
+from stage5_ops.automation.jobs.graph import paths_from
+from stage5_ops.automation.jobs.references.step_types import why_values_misfit
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
+from stage5_ops.automation.jobs.values import check_values, without_late
 
 Lookup = Callable[[str], Revision | None]
 """Returns the newest revision of a job, or None if there is no such job."""
@@ -46,20 +50,6 @@ def find(lookup: Lookup, job_id: str) -> Revision:
     )
 
 
-def find_task_job(lookup: Lookup, job_id: str) -> Revision:
-    """Like `find`, for a job that can be a task of a workflow."""
-    revision = find(lookup, job_id)
-    if revision.job.workflow:
-        raise InvalidWorkflow(
-            phrase(
-                "trouble.workflow",
-                "the job {} is a workflow; only a job with `task` can be a task of a workflow",
-                repr(job_id),
-            )
-        )
-    return revision
-
-
 def passed_on(value: object) -> str | None:
     """Return NAME if the value is {from: NAME}, which stands for a parameter of the workflow's own job."""
     return str(value["from"]) if isinstance(value, dict) and list(value) == ["from"] else None
@@ -78,19 +68,23 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
         if task.job:
             params = filled_in(task.params, outer.params) if outer else task.params
             written[name] = WorkflowTaskSpec.model_validate(
-                {"job": task.job, "params": params, "needs": task.needs, "when": task.when}
+                {field: getattr(task, field) for field in BESIDE_JOB} | {"params": params}
             )
             stored = params if request.stored is not None else _stored_in_job(lookup, outer, task)
             try:
-                tasks[name] = _task_of(
-                    find_task_job(lookup, task.job), task, replace(request, params=params, digest="", stored=stored)
-                )
+                revision, own = find(lookup, task.job), replace(request, params=params, digest="", stored=stored)
+                if revision.job.workflow:
+                    tasks[name] = _child_step(revision, task, own).with_trust(_child_trust(lookup, task, workflow))
+                else:
+                    tasks[name] = _task_of(revision, task, own)
             except InvalidParams as error:
                 raise InvalidWorkflow(
                     phrase("trouble.task-job", "tasks.{}: job {}: {}", name, repr(task.job), str(error))
                 ) from None
             except InvalidWorkflow as error:
                 raise InvalidWorkflow(phrase("trouble.task", "tasks.{}: {}", name, str(error))) from None
+    if why := why_values_misfit(lookup, workflow, {}):
+        raise InvalidWorkflow(why)
     # Without `files`: its own tasks have them by now, and the runs of jobs must not inherit them.
     resolved = ResolvedWorkflow.model_construct(
         workflow_id=workflow.workflow_id,
@@ -149,20 +143,41 @@ def _stored_in_job(lookup: Lookup, outer: JobRun | None, task: WorkflowTaskSpec)
 
 def filled_in(params: Mapping[str, Any], outer: Mapping[str, Any]) -> dict[str, Any]:
     """Return a step's values, with that of the workflow's job in place of each {from: NAME}."""
-    return {name: outer.get(passed_on(value) or "", value) for name, value in params.items()}
+    filled = {name: outer.get(passed_on(value) or "", value) for name, value in params.items()}
+    # Where an optional parameter was left out, the default of the step's job applies.
+    return {name: value for name, value in filled.items() if value is not None or params[name] is None}
 
 
 def _task_of(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -> WorkflowTaskSpec:
-    task = build_run(revision, request)
+    task = build_run(revision, replace(request, late=named.late_names))
     run, outer = task.job_run, named.job_run
     if run and outer and outer.approval:
         run = replace(run, approval=combined(run.approval, outer.approval))
     fields = {name: value for name, value in task if name not in ("task_id", "request_id")}
-    return (
-        WorkflowTaskSpec.model_construct(**fields | {"needs": named.needs, "when": named.when})
-        .as_run(run)
-        .with_trust(task.trust)
-    )
+    fields |= {name: getattr(named, name) for name in BESIDE_JOB - {"job", "params"}}
+    if run and named.late_names:
+        # The server builds the run again from these.
+        fields["params"] = dict(request.params)
+        run = replace(run, definition=compact_json(revision.job.document()))
+    return WorkflowTaskSpec.model_construct(**fields).as_run(run).with_trust(task.trust)
+
+
+def _child_step(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -> WorkflowTaskSpec:
+    """Return the step that starts a child run (flows/children.py). It keeps `job`, and its content is only shown."""
+    declared, late = revision.job.params, named.late_names
+    known = {name: parameter for name, parameter in declared.items() if name not in late}
+    check_values(known, without_late(declared, request.params, late))
+    return named.model_copy(update={"content": f"# job {named.job}", "params": dict(request.params), "env": {}})
+
+
+def _child_trust(lookup: Lookup, named: WorkflowTaskSpec, workflow: Workflow) -> Trust:
+    """Return the trust that a child run would have now. Its start and its end check that again."""
+    revision = find(lookup, named.job or "")
+    inner = [find(lookup, job_id) for job_id in paths_from(revision.job_id, lambda at: find(lookup, at).job.step_jobs)]
+    takes_results = any(reference.task for place, reference in named.references.items() if place[0] != "onlyIf")
+    tainted = takes_results and not (revision.job.any_input or (workflow.trust or callers_trust()).trusted)
+    trust = replace(revision.trust, trusted=not tainted and all(part.trusted for part in (revision, *inner)))
+    return trust.also_by(part.written_by for part in inner)
 
 
 def _with_time(task: Spec, schedule_id: str, turn: PendingRun) -> Spec:

@@ -25,6 +25,7 @@ if last.approval then
   redis.call('HSET', KEYS[17], id,
     cjson.encode({ revision = tonumber(revision), approval = last.approval, freeSteps = last.freeSteps }))
 end
+index_follower(id, summary)
 redis.call('UNLINK', KEYS[8], KEYS[9])
 redis.call('SREM', KEYS[10], id)
 drop_own_schedule(12, id)

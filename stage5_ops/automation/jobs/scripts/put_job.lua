@@ -49,6 +49,7 @@ end
 if admin == '1' then
   redis.call('HDEL', KEYS[17], id)
 end
+index_follower(id, fields(job, 'summary')[1], ARGV[12])
 local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(ARGV[11]))
 redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', ARGV[12],
   'updatedAt', stamp, 'updatedBy', by)

@@ -12,7 +12,7 @@ from stage5_ops.history.archive.keys import NEEDED_BY, RESULT_LEFT, STUB
 from stage5_ops.history.archive.moving.link import Link
 from stage5_ops.history.archive.sql.records import TaskKey
 
-_FIELDS = ("status", "createdAt", "workflow", "needs", "when", "reason", "waitsFor", STUB, RESULT_LEFT)
+_FIELDS = ("status", "createdAt", "workflow", "needs", "when", "reason", "waitsFor", "itemOf", STUB, RESULT_LEFT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,11 +68,14 @@ class TaskGraph:
             for task in filter(None, map(self._known.get, new)):
                 for need in task.needs if task.follows else ():
                     self._dependents.setdefault(need, []).append(task)
+                if "itemOf" in task.fields and (task.follows or task.fields.get("status") != Status.SUCCESS):
+                    self._dependents.setdefault(task.fields["itemOf"], []).append(task)
         return [found for task_id in ids if (found := self._known[task_id])]
 
     def for_retry(self, task_ids: Sequence[str]) -> list[Found]:
         """Return the tasks that can be retried, their followers, and the tasks they need that have no stub."""
         level = [task for task in self.find(task_ids) if task.fields.get("status") in (Status.FAILED, Status.CANCELLED)]
+        level += self.find(task.fields["itemOf"] for task in level if "itemOf" in task.fields)
         again: dict[str, Found] = {}
         while level:
             again |= {task.task_id: task for task in level}

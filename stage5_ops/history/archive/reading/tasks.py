@@ -44,6 +44,10 @@ class TaskReads(TaskStore):
                 found.append(error)
         return found
 
+    def returned_texts(self, task_ids: Sequence[str]) -> list[str]:
+        hashes = self._without_stubs(task_ids, self._listed(task_ids))
+        return [fields.get("returned", "") if isinstance(fields, dict) else "" for fields in hashes]
+
     def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
         # A stub has these fields, so waiting for a task does not depend on the archive.
         found = self.known_fields(task_ids, *_PROGRESS)

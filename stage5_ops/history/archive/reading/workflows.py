@@ -25,7 +25,7 @@ MEMBERS_AT_ONCE = 1000
 
 
 class WorkflowReads(TaskReads):
-    """A workflow leaves Redis together with all its tasks."""
+    """A workflow leaves Redis together with all its steps. The items of `forEach` follow."""
 
     def workflows(self, workflow_ids: Sequence[str]) -> list[StoredWorkflow | None]:
         found = super().workflows(workflow_ids)

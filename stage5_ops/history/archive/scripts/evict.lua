@@ -1,5 +1,5 @@
 -- evict: replaces archived tasks by stubs after their retention, and counts them. It keeps tasks that others wait for or
--- whose files are being uploaded. A workflow leaves with all its tasks at once.
+-- whose files are being uploaded. A workflow leaves with all its steps at once; the items of `forEach` follow.
 -- ARGV    4 the retention in ms  5 about how many tasks
 --         then per task that the caller has looked up in the database: id, its revision there or 0
 -- Returns {how many tasks it is done with, {{id, created} to look up first}, {{id, hash} of workflows to store first}}
@@ -15,7 +15,7 @@ local full = #due == tonumber(ARGV[5])
 local IN_STUB = {}
 for name in string.gmatch([[taskId workflowId tasks status digest requestId createdAt updatedAt startedAt finishedAt
   attempt agent boot reason exitCode cause workflow job jobRequest needs when linked revision archived outputLeft
-  trusted warnings]], '%S+') do
+  trusted warnings steps itemOf itemsMade]], '%S+') do
   IN_STUB[name] = true
 end
 
@@ -68,7 +68,7 @@ local function leaving(ids)
 end
 
 -- `workflow` is that of the tasks, if they have one. Returns whether they count as done.
-local function evict(ids, workflow)
+local function evict(ids, workflow, is_item)
   local tasks, sure = leaving(ids), true
   if not tasks then
     for _, id in ipairs(ids) do
@@ -79,7 +79,7 @@ local function evict(ids, workflow)
   for _, one in ipairs(tasks) do
     sure = confirmed(one[1], space .. 'task:' .. one[1], one[2], one[3]) and sure
   end
-  local name = workflow and 'workflow:' .. workflow
+  local name = workflow and not is_item and 'workflow:' .. workflow
   local job, created = unpack(name and fields(space .. name, 'job', 'createdAt') or {}, 1, 2)
   if not sure then
     -- Its hash can change after its last task has ended.
@@ -99,23 +99,34 @@ local function evict(ids, workflow)
   return true
 end
 
-local seen, looked = {}, 0
+local seen, looked, leaves = {}, 0, {}
 for _, id in ipairs(due) do
-  local status, workflow, stub = unpack(fields(space .. 'task:' .. id, 'status', 'workflow', 'stub'), 1, 3)
+  local status, workflow, stub, step = unpack(fields(space .. 'task:' .. id, 'status', 'workflow', 'stub', 'itemOf'), 1, 4)
+  -- A step leaves before its items, so that any retry of them brings the whole workflow back.
+  local after_step = step and fields(space .. 'task:' .. step, 'itemsDigest')[1]
+  if after_step and leaves[workflow] == nil then
+    leaves[workflow] = leaving(members_of(workflow)) or false
+  end
   if stub or not final[status] then
     -- If it runs again, `mark` adds it again. If somebody has spoilt or deleted it, `read_queue` deals with that.
     done = done + redis.call('ZREM', archive .. 'kept', id)
     if not index[status] then
       redis.call('ZADD', archive .. 'queue', 'NX', now_text, id)
     end
-  elseif not seen[id] and looked < tonumber(ARGV[5]) then
+  elseif step and not after_step then
+    done = done + (evict({ id }, workflow, true) and 1 or 0)
+  elseif step and not leaves[workflow] then
+    redis.call('ZADD', archive .. 'kept', postponed(before, full), id)
+    done = done + (full and 1 or 0)
+  elseif not seen[step or id] and looked < tonumber(ARGV[5]) then
+    local first = step or id
     local ids = workflow and members_of(workflow) or {}
     for _, member in ipairs(ids) do
       seen[member] = true
     end
-    ids = seen[id] and ids or { id }
+    ids = seen[first] and ids or { first }
     looked = looked + #ids
-    done = done + (evict(ids, seen[id] and workflow) and #ids or 0)
+    done = done + (evict(ids, seen[first] and workflow) and #ids or 0)
   end
 end
 if left_until > (tonumber(redis.call('HGET', archive .. 'state', 'leftUntil') or math.huge) or 0) then

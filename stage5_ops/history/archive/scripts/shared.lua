@@ -82,10 +82,10 @@ local function confirmed(id, task, revision, created)
   return in_database[id] and in_database[id] >= revision
 end
 
--- Returns the ids of a workflow's tasks.
+-- Returns the ids of a workflow's tasks, without its items.
 local function members_of(workflow)
   local ids = {}
-  for name in string.gmatch(fields(space .. 'workflow:' .. workflow, 'tasks')[1] or '', '%S+') do
+  for name in string.gmatch(step_names(space .. 'workflow:' .. workflow), '%S+') do
     ids[#ids + 1] = workflow .. '.' .. name
   end
   return ids

@@ -50,6 +50,12 @@ def member_rows(connection: sa.Connection, keys: Iterable[TaskKey]) -> dict[Task
     return found
 
 
+def count_members(connection: sa.Connection, key: TaskKey) -> int:
+    """Return how many tasks of a workflow are archived."""
+    select = sa.select(sa.func.count()).where(tasks.c.workflow == key.task_id, tasks.c.created_ms == key.created_ms)
+    return connection.scalar(select) or 0
+
+
 def load_tasks(connection: sa.Connection, rows: Sequence[Any], *, with_outputs: bool = True) -> list[ArchivedTask]:
     """Return the whole tasks for rows of `tasks`. Raises CorruptTask."""
     ids = [row.id for row in rows]

@@ -57,7 +57,7 @@ class ArchivedTask:
 
 @dataclass(frozen=True, slots=True)
 class ArchivedWorkflow:
-    """A workflow's hash. Its tasks have the same `created_ms`, because one script creates them all."""
+    """A workflow's hash. Its tasks have the same `created_ms`, also the items that are created later."""
 
     workflow_id: str
     created_ms: int

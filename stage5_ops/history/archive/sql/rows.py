@@ -107,11 +107,11 @@ def task_run(task: ArchivedTask, workflow_job: str | None) -> Row | None:
     return run | owners | _times([task])
 
 
-def workflow_run(workflow: ArchivedWorkflow, members: Sequence[ArchivedTask]) -> Row:
-    """Return a workflow's row in `runs`, given its archived tasks."""
+def workflow_run(workflow: ArchivedWorkflow, members: Sequence[ArchivedTask], count: int) -> Row:
+    """Return a workflow's row in `runs`, given its archived steps, and the `count` of all its archived tasks."""
     run = {"run": RunRef("workflow", workflow.workflow_id).member, "created_ms": workflow.created_ms, "status": ""}
     run |= {"job": workflow.fields.get("job", "")[:MAX_INDEXED] or None, "schedule": _schedule_of(workflow.workflow_id)}
-    if len(members) < len(workflow.fields.get("tasks", "").split()) or not members:
+    if count < len(workflow.fields.get("tasks", "").split()) or not members:
         return run | _times(members) | {"finished_ms": None}
     states = [
         WorkflowTaskState("", Status(task.status), 1, task.fields.get("cause", ""))

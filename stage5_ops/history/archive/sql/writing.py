@@ -94,13 +94,27 @@ def _store_runs(connection: sa.Connection, tasks: Sequence[ArchivedTask], workfl
     stored = lookups.workflow_rows(connection, (key.task_id for key in touched))
     jobs = {key: row.job for key, row in stored.items()}
     runs = [run for task in tasks if (run := rows.task_run(task, jobs.get(parents[task.key])))]
-    members = lookups.member_rows(
-        connection, (key for key in touched & stored.keys() if rows.is_run(key.task_id, jobs[key]))
-    )
+    whole = {
+        key: lookups.load_workflow(stored[key])
+        for key in touched & stored.keys()
+        if rows.is_run(key.task_id, jobs[key])
+    }
+    upsert(connection, schema.runs, [*runs, *_workflow_runs(connection, whole)])
+
+
+def _workflow_runs(connection: sa.Connection, workflows: Mapping[TaskKey, ArchivedWorkflow]) -> list[rows.Row]:
+    """Return their rows in `runs`. The items of `forEach` are only counted, or each batch of them would read all."""
+    members = lookups.member_rows(connection, (key for key, one in workflows.items() if "steps" not in one.fields))
+    sizes = {key: len(group) for key, group in members.items()}
+    for key in workflows.keys() - members.keys():
+        steps = [TaskKey(f"{key.task_id}.{name}", key.created_ms) for name in workflows[key].fields["steps"].split()]
+        members[key] = list(lookups.task_rows(connection, steps).values())
+        sizes[key] = lookups.count_members(connection, key)
     every = [row for group in members.values() for row in group]
     loaded = dict(
         zip((row.id for row in every), lookups.load_tasks(connection, every, with_outputs=False), strict=True)
     )
-    for key, group in members.items():
-        runs.append(rows.workflow_run(lookups.load_workflow(stored[key]), [loaded[row.id] for row in group]))
-    upsert(connection, schema.runs, runs)
+    return [
+        rows.workflow_run(workflows[key], [loaded[row.id] for row in group], sizes[key])
+        for key, group in members.items()
+    ]

@@ -1,4 +1,4 @@
-"""Internal. Which method answers each request of an agent about artifacts and bundles."""
+"""Internal. Which method answers each request of an agent about artifacts, bundles and values."""
 
 from collections.abc import Callable
 from typing import Any
@@ -9,6 +9,7 @@ from stage5_ops.base.agent_api.protocol import Call, Model
 from stage5_ops.history.artifacts.manager.needs import NeededDownloads
 from stage5_ops.history.artifacts.manager.store import ArtifactStore
 from stage5_ops.history.artifacts.manager.uploads import Uploads
+from stage5_ops.history.artifacts.manager.values import ValueUploads
 from stage5_ops.history.bundles.downloads import BundleDownloads
 
 
@@ -24,4 +25,5 @@ def artifact_handlers(store: TaskStore) -> dict[Call[Any, Any], Callable[[str, A
         protocol.NEEDED_LIST: downloads.file_list,
         protocol.NEEDED_PIECE: downloads.piece,
         protocol.FILES_PIECE: BundleDownloads(store).for_agent,
+        protocol.VALUE_PIECE: ValueUploads(store).append,
     }

@@ -20,7 +20,7 @@ local function add_task(run, key, seen, member)
     run.warnedTasks = run.warnedTasks or {}
     table.insert(run.warnedTasks, { member, warnings })
   end
-  local how, begun = string.match(cause or '', '^%a*'), attempt ~= '0'
+  local how, begun = string.match(cause or '', '^%a*'), attempt ~= '0' or (started or '') ~= ''
   local state = status .. how .. tostring(begun)
   if not seen[state] then
     seen[state] = true
@@ -41,10 +41,11 @@ end
 
 local function read(name)
   local key, run = space .. name, { run = name, tasks = {} }
-  local created, members, late, warnings = unpack(fields(key, 'createdAt', 'tasks', 'late', 'warnings'), 1, 4)
+  local created, warned, late, warnings = unpack(fields(key, 'createdAt', 'hadWarnings', 'late', 'warnings'), 1, 4)
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
-    for member in string.gmatch(members or '', '%S+') do
+    -- A step stands for its items, except for their warnings.
+    for member in string.gmatch(warned and fields(key, 'tasks')[1] or step_names(key), '%S+') do
       add_task(run, space .. 'task:' .. workflow .. '.' .. member, seen, member)
     end
   else

@@ -11,7 +11,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
-from stage5_ops.system.problems.finding import bundles, clock, cluster, expiry, hooks, late, space
+from stage5_ops.system.problems.finding import bundles, clock, cluster, expiry, followers, hooks, late, space, steps
 from stage5_ops.system.problems.finding.agents import AgentCheck
 from stage5_ops.system.problems.finding.notifications import NotificationCheck
 from stage5_ops.system.problems.finding.schedules import ScheduleCheck
@@ -43,7 +43,9 @@ class ProblemFinder:
             Check("cluster", cluster.servers, [Kind.SERVER_DOWN, Kind.NO_LEADER]),
             Check("clock", clock.jump, [Kind.CLOCK_JUMPED]),
             Check("agents", agents.find, [Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.NO_AGENT_FITS]),
+            Check("steps", steps.stuck_steps, [Kind.STEPS_STUCK]),
             Check("schedules", ScheduleCheck(store, agents).find, [Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK]),
+            Check("followers", followers.stuck, [Kind.FOLLOWER_STUCK]),
             Check("late-runs", late.late_runs, [Kind.RUN_LATE]),
             Check("disks", lambda survey: space.disks(survey, agents.fleet), [Kind.DISK_FULL]),
             Check("memory", space.memory, [Kind.MEMORY_FULL]),

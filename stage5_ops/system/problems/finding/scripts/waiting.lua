@@ -11,8 +11,8 @@ end
 local function add(ids, status, field)
   for _, id in ipairs(ids) do
     if not found[id] then
-      local task = fields(KEYS[12] .. id, 'status', 'updatedAt', field)
-      if task[1] == status and (task[3] or '') ~= '' or task[1] and not index[task[1]] then
+      local task = fields(KEYS[12] .. id, 'status', 'updatedAt', field, 'unresolved')
+      if task[1] == status and not task[4] and (task[3] or '') ~= '' or task[1] and not index[task[1]] then
         found[id] = task[1] .. (task[2] or '')
       end
     end

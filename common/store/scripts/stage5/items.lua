@@ -1,0 +1,92 @@
+-- The items of steps with `forEach` (stage5_ops/automation/flows/items.py). An item has the id of its step in `itemOf`.
+-- A step ends after its items, and runs again with each of them.
+
+-- Returns the names of a workflow's tasks without its items, separated by blanks. `key` is its hash.
+local function step_names(key)
+  return fields(key, 'steps')[1] or fields(key, 'tasks')[1] or ''
+end
+
+-- Returns the ids of the items to cancel with their step: those that have a place. `judge` skips the others in batches.
+local function items_to_cancel(step)
+  local held, placed = group_keys(step)
+  wake_held(held, 0, -1)
+  return redis.call('SMEMBERS', placed)
+end
+
+-- Returns the ids of the items that run again with their step: those that did not succeed, or with `all` every one.
+local function items_to_retry(step, all)
+  local ids = {}
+  for number = 0, (fields(space .. 'task:' .. step, 'itemsMade')[1] or 0) - 1 do
+    local status = fields(space .. 'task:' .. step .. '.' .. number, 'status')[1]
+    ids[#ids + 1] = final[status] and (all or status ~= 'SUCCESS') and step .. '.' .. number or nil
+  end
+  return ids
+end
+
+-- Returns these retried tasks with the items of the steps among them, and with the ended steps of the items. Returns
+-- nothing if the step of an item is being cancelled, or was deleted.
+local function with_items_and_steps(ids)
+  local found, seen = {}, {}
+  local function add(id)
+    found[#found + 1], seen[id] = not seen[id] and id or nil, true
+  end
+  for _, id in ipairs(ids) do
+    local step, made = unpack(fields(space .. 'task:' .. id, 'itemOf', 'itemsMade'), 1, 2)
+    local status, cancelled = unpack(step and fields(space .. 'task:' .. step, 'status', 'cancelRequested') or {}, 1, 2)
+    if final[status] then
+      add(step)
+    elseif step and (cancelled or not status) then
+      return
+    end
+    add(id)
+    for _, item in ipairs(made and items_to_retry(id) or {}) do
+      add(item)
+    end
+  end
+  return found
+end
+
+-- Adds the items of the steps among the followers of a retry. A clean-up runs again with all of its items.
+local function add_following_items(followers)
+  for i = 1, #followers do
+    local step = followers[i][1]
+    local made, when = unpack(fields(space .. 'task:' .. step, 'itemsMade', 'when'), 1, 2)
+    for _, item in ipairs(made and items_to_retry(step, when == 'always' or when == 'failure') or {}) do
+      followers[#followers + 1] = { item, step }
+    end
+  end
+end
+
+-- Called when an item is retried. Unless its step is open, the item is `parked`: the step has to check first that its
+-- list is still the same, and may need an approval.
+local function on_item_retry(task, step)
+  local status, phase = unpack(fields(space .. 'task:' .. step, 'status', 'unresolved'), 1, 2)
+  if status == 'PENDING' and phase == 'open' then
+    redis.call('HDEL', task, 'parked')
+    wake_step(step)
+  else
+    redis.call('HSET', task, 'parked', 1)
+  end
+end
+
+-- Called when a step with items has ended. Skips the items that still waited for it. `on_ended` is `settle`.
+local function skip_held_items(step, after, on_ended)
+  local cause = fields(space .. 'task:' .. step, 'cause')[1] or (after == 'FAILED' and 'failure ' or 'cancel ') .. step
+  local why = step .. (after == 'FAILED' and ' failed' or ' was cancelled')
+  for _, id in ipairs(redis.call('ZREVRANGE', (group_keys(step)), 0, -1)) do
+    local task = space .. 'task:' .. id
+    local status, attempt, watches = unpack(fields(task, 'status', 'attempt', 'watches'), 1, 3)
+    if status == 'PENDING' then
+      redis.call('ZREM', space .. 'queue:delayed', id)
+      redis.call('HDEL', task, 'waitsFor', 'parked')
+      move(id, task, status, 'CANCELLED', 'reason', 'SKIPPED', 'error', 'skipped: ' .. why, 'cause', cause,
+        'finishedAt', stamp)
+      redis.call('RPUSH', task .. ':history', entry('judge', status, 'CANCELLED', attempt,
+        ',"reason":"SKIPPED","because":' .. cjson.encode(why)))
+      on_ended(task, id, 'CANCELLED')
+      if watches then
+        wake(id, task, watches, true)
+      end
+    end
+  end
+end

@@ -1,0 +1,120 @@
+"""Checks the items and the values that task-managers have given to steps: I33 and I34. Internal.
+
+It does not use the code that resolves steps. A value that is no longer stored, or was replaced since, proves nothing.
+"""
+
+import json
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from common.domain.stage5.parameter_values import RELATIVE_DAYS, as_text
+from common.domain.stage5.references import ITEM, BadValue, Condition, Reference, reference_in
+from common.domain.stage5.steps import StepPlan
+from common.domain.status import Status, Verb
+from common.domain.timestamps import to_seconds, to_seconds_or_zero
+from dts_tools.doctor.history.invariants import I33, I34, Violation
+from dts_tools.doctor.history.records import TaskRecords
+
+Fields = Mapping[str, str]
+ReadTasks = Callable[[Sequence[str], Sequence[str]], Sequence[Fields]]
+"""Gets ids of tasks and names, and returns those fields of each task; '' for missing ones. Raises Unavailable."""
+_RESULT = ("status", "createdAt", "finishedAt", "returned")
+_ITEM = (*_RESULT, "itemOf", "env", "kwargs", "stepValues")
+_STEP = (*_ITEM, "step", "workflow", "itemsMade")
+
+
+def check_step(life: TaskRecords, read: ReadTasks, kept_since: float) -> list[Violation]:
+    """Check a step that has succeeded. Tasks that were created before `kept_since` may have been deleted."""
+    if not (life.stored and life.stored.is_step and life.stored.status is Status.SUCCESS):
+        return []
+    resolved = [
+        entry.at for entry in life.entries if entry.verb is Verb.RESOLVE and not (entry.opens or entry.after.final)
+    ]
+    if not resolved:
+        return [Violation(I34, life.task_id, "it ran before its values were filled in")]
+    (fields,) = read([life.task_id], _STEP)
+    try:
+        step = _Step(life.task_id, fields, StepPlan.parse(fields["step"]), resolved[-1], read)
+        found = [Violation(I34, life.task_id, seen) for seen in step.wrong_values()]
+        if step.plan.for_each is not None and life.created > kept_since:
+            found += [Violation(I33, life.task_id, seen) for seen in step.wrong_items()]
+    except (BadValue, ValueError, TypeError) as error:
+        found = [Violation(I34, life.task_id, f"its values can't be read: {type(error).__name__}")]
+    # It may have been retried or deleted during the check.
+    (now,) = read([life.task_id], ("createdAt", "attempt", "status")) if found else ({},)
+    state = to_seconds_or_zero(now.get("createdAt")), now.get("attempt"), now.get("status")
+    return found if state == (life.stored.created, str(life.stored.attempt), Status.SUCCESS) else []
+
+
+@dataclass(frozen=True, slots=True)
+class _Step:
+    """Messages have only names, because values may be long or private."""
+
+    task_id: str
+    fields: Fields
+    plan: StepPlan
+    resolved_at: float
+    read: ReadTasks
+
+    def wrong_values(self) -> Iterator[str]:
+        condition = self.plan.only_if
+        if condition is False or (
+            isinstance(condition, Condition) and not all(map(condition.holds, self._source(condition)))
+        ):
+            yield "it ran although its onlyIf does not hold"
+        for name, reference in self._references().items():
+            for whole in self._source(reference) if reference.task else ():
+                if not self._has(self.fields, name, reference.select(whole)):
+                    yield f"its parameter {name} is not what {reference.task} has returned"
+
+    def wrong_items(self) -> Iterator[str]:
+        made = int(self.fields["itemsMade"] or 0)
+        *items, beyond = self.read([f"{self.task_id}.{number}" for number in range(made + 1)], _ITEM)
+        own = self.task_id, self.fields["createdAt"]
+        if (beyond["itemOf"], beyond["createdAt"]) == own:
+            yield f"it has more than its {made} items"
+        for number, item in enumerate(items):
+            if (item["itemOf"], item["createdAt"], item["status"]) != (*own, Status.SUCCESS):
+                yield f"it has succeeded, but its item {number} is {item['status'] or 'missing'}"
+                return
+        if self.fields["returned"] and _returned(self.fields) != list(map(_returned, items)):
+            yield "its value is not the list of its items' values"
+        source = self.plan.for_each
+        for values in map(source.select, self._source(source)) if isinstance(source, Reference) else [source or ()]:
+            yield from self._other_than(values, items)
+
+    def _other_than(self, values: Sequence[Any], items: Sequence[Fields]) -> Iterator[str]:
+        if len(values) != len(items):
+            yield f"it has {len(items)} items for a list of {len(values)}"
+        renamed = {name: reference for name, reference in self._references().items() if reference.param == ITEM}
+        for number, (value, item) in enumerate(zip(values, items, strict=False)):
+            expected = {name: reference.select(value) for name, reference in renamed.items()} or {ITEM: value}
+            if not all(self._has(item, name, part) for name, part in expected.items()):
+                yield f"its item {number} is not from its list"
+
+    def _references(self) -> dict[str, Reference]:
+        return {name: reference for name, value in self.plan.params.items() if (reference := reference_in(value))}
+
+    def _source(self, reference: Reference) -> Iterator[Any]:
+        """Yield the whole value that a reference had when the step was resolved, if it is still stored."""
+        source, size = f"{self.fields['workflow']}.{reference.task}", self.plan.groups.get(reference.task)
+        tasks = self.read([source] if size is None else [f"{source}.{number}" for number in range(size)], _RESULT)
+        if all(
+            task["status"] == Status.SUCCESS and to_seconds(task["finishedAt"]) <= self.resolved_at for task in tasks
+        ):
+            yield _returned(tasks[0]) if size is None else list(map(_returned, tasks))
+
+    def _has(self, task: Fields, name: str, value: Any) -> bool:
+        parts = value if isinstance(value, list) else [value]
+        if self.plan.named and any(part in (None, *RELATIVE_DAYS) for part in parts):
+            # A job converts these values.
+            return True
+        for field in ("stepValues", "kwargs"):
+            if name in (values := json.loads(task[field] or "{}")):
+                return bool(values[name] == value)
+        return bool(json.loads(task["env"] or "{}").get(f"PARAM_{name.upper()}") == as_text(value))
+
+
+def _returned(task: Fields) -> Any:
+    return json.loads(task["returned"] or "null")

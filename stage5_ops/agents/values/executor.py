@@ -1,0 +1,75 @@
+"""Internal. ValuesExecutor: gives a command $TASK_PARAMS and $TASK_RETURN, and reads the value that it returns."""
+
+import os
+import tempfile
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from common.contracts import Cancellation, Executor, Output
+from common.domain.result import Reason, Result
+from common.domain.stage5.parameter_values import as_text
+from common.domain.status import Status
+from common.domain.task import CALL, Task
+from common.executors.directory import FREE, remove_directory
+from common.executors.failures import machine_failure
+from stage5_ops.agents.secrets.files import Owner
+from stage5_ops.agents.values.return_file import read_return
+
+RETURN, PARAMS = "TASK_RETURN", "TASK_PARAMS"
+_FILE = "return"
+
+
+@dataclass(frozen=True, slots=True)
+class ValuesExecutor:
+    """Wraps the executor of one type, which finds the variables in the `env` of a copy of the task. Thread-safe."""
+
+    executor: Executor
+    owner_of: Callable[[Task], Owner | None]
+    work_dir: Path
+
+    def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
+        spec = task.spec
+        if not (spec.returns or spec.kwargs) or spec.type == CALL:
+            return self.executor.run(task, cancelled, output)
+        owner = self.owner_of(task)
+        with ExitStack() as cleanup:
+            try:
+                self.work_dir.mkdir(0o700, parents=True, exist_ok=True)
+                directory = Path(tempfile.mkdtemp(prefix=f"{FREE}values.", dir=self.work_dir))
+                cleanup.callback(remove_directory, directory)
+                given = _prepared(task, directory, owner)
+            except OSError as error:
+                return machine_failure(error)
+            result = self.executor.run(given, cancelled, output)
+            # An executor of another package may return anything.
+            if not spec.returns or getattr(result, "status", None) is not Status.SUCCESS:
+                return result
+            uid = owner[0] if owner else os.geteuid()
+            try:
+                value = read_return(directory / _FILE, spec.returns, uid, task.secret_values.values())
+            except ValueError as error:
+                why = f"${RETURN} {error}. The task is not retried, because that would repeat the command's work"
+                return replace(result, status=Status.FAILED, reason=Reason.EXECUTOR_ERROR, error=why, retryable=False)
+            return replace(result, returned_json=value)
+
+
+def _prepared(task: Task, directory: Path, owner: Owner | None) -> Task:
+    """Fill the directory, give it to the task's user, and return the task with the variables that name it."""
+    spec, params = task.spec, directory / "params"
+    env = {**spec.env, RETURN: str(directory / _FILE)} if spec.returns else dict(spec.env)
+    if spec.kwargs:
+        params.mkdir()
+        env[PARAMS] = str(params)
+    for name, value in spec.kwargs.items():
+        file = params / Path(name).name
+        file.write_bytes(as_text(value).encode())
+        # Without the variable, a script would take a large value for an empty one.
+        env.setdefault(f"PARAM_{name.upper()}", f"@{file}")
+    if owner:
+        # The directory comes last: until then, no process of that user can replace anything in it.
+        for path in (*directory.rglob("*"), directory):
+            os.lchown(path, *owner)
+    spec = spec.model_copy(update={"env": env, "kwargs": {}})
+    return replace(task, spec=spec, paths=task.paths.writing(str(directory)) if spec.sandbox else task.paths)

@@ -1,0 +1,78 @@
+"""Internal. Reads the values that tasks have returned, and passes values to a task as its parameters."""
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from common.domain.batches import batches
+from common.domain.formatting import compact_json
+from common.domain.result import LARGEST_RETURN
+from common.domain.stage5.parameter_values import as_text
+from common.domain.stage5.references import BadValue
+from common.domain.task_limits import CALL
+from common.domain.versions import PARAM_FILES
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+
+LARGEST_VARIABLE, ALL_VARIABLES = 65_536, 524_288
+"""In bytes. Linux starts no program with a variable of 128 KiB, or usually with 2 MiB in all of them."""
+ALL_PARAMS = 2 * LARGEST_RETURN
+AT_ONCE = 1000
+_ADVICE = "Return less, and pass large data as files in $TASK_ARTIFACTS"
+
+
+def read_values(store: TaskStore, task_ids: Sequence[str]) -> list[Any]:
+    """Return the value of each task in Redis; None for one without a value. The caller checks the rule of trust.
+
+    Raises Unavailable, and BadValue if they are too large together.
+    """
+    size = sum(_ask_each(store, "hstrlen", task_ids))
+    if size > LARGEST_RETURN:
+        raise BadValue(f"the values are {size:,} bytes together; at most {LARGEST_RETURN:,} are taken. {_ADVICE}")
+    return [json.loads(text) if text else None for text in _ask_each(store, "hget", task_ids)]
+
+
+def _ask_each(store: TaskStore, command: str, task_ids: Sequence[str]) -> list[Any]:
+    answers = []
+    for batch in batches(task_ids, AT_ONCE):
+        with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
+            for task_id in batch:
+                getattr(pipe, command)(store.keys.task(task_id), "returned")
+            answers += pipe.execute()
+    return answers
+
+
+def delivery_fields(fields: Mapping[str, str], values: Mapping[str, Any]) -> dict[str, str]:
+    """Return the fields to set in a task's hash, so that the task gets these parameters. Raises BadValue.
+
+    `fields` has the task's `type`, `env` and `kwargs`. Earlier values with the same names are replaced.
+    """
+    if not values:
+        return {}
+    if (size := len(compact_json(values).encode())) > ALL_PARAMS:
+        raise BadValue(f"its parameters are {size:,} bytes together; at most {ALL_PARAMS:,} are taken. {_ADVICE}")
+    kwargs = json.loads(fields.get("kwargs") or "{}") | dict(values)
+    if fields["type"] == CALL:
+        return {"kwargs": compact_json(kwargs)}
+    return _for_command(fields, values, kwargs)
+
+
+def _for_command(fields: Mapping[str, str], values: Mapping[str, Any], kwargs: dict[str, Any]) -> dict[str, str]:
+    """Put the values into `env` if they fit. The agent writes a file for each one that stays in `kwargs`."""
+    env, room = json.loads(fields.get("env") or "{}"), ALL_VARIABLES
+    for name, value in values.items():
+        variable, text = f"PARAM_{name.upper()}", as_text(value)
+        size = len(text.encode())
+        if size > min(room, LARGEST_VARIABLE) or "\0" in text:
+            env.pop(variable, None)
+            continue
+        env[variable], room = text, room - size
+        # Lists and objects are files at any size, so that a script still works when they grow.
+        if not isinstance(value, list | dict):
+            del kwargs[name]
+    changes = {"env": compact_json(env)}
+    if kwargs:
+        changes |= {"kwargs": compact_json(kwargs), PARAM_FILES: compact_json(dict.fromkeys(kwargs)), "stage5": "1"}
+    elif fields.get("kwargs"):
+        changes |= {"kwargs": "{}", PARAM_FILES: ""}
+    return changes

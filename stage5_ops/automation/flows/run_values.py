@@ -1,0 +1,58 @@
+"""Reads what the steps of an ended run have returned, also from the archive. Internal."""
+
+import json
+from dataclasses import dataclass
+from typing import Any
+
+from common.domain.batches import batches
+from common.domain.errors import InvalidWorkflow
+from common.domain.phrases import phrase
+from common.domain.result import LARGEST_RETURN
+from common.domain.workflows.expansion import task_id_of
+from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
+
+AT_ONCE = 20
+Sources = dict[str, str | list[str]]
+"""By the name of a step: the id of its task, or those of its shards or machines."""
+
+
+@dataclass(frozen=True, slots=True)
+class RunValues:
+    """The values of steps by their names, without those that returned none."""
+
+    values: dict[str, Any]
+    trusted: bool
+    """Whether they all come from trusted tasks."""
+
+
+def sources_of(stored: StoredWorkflow) -> Sources:
+    """Return all steps of a workflow. A forEach step has the values of its items itself."""
+    found: Sources = {name: task_id_of(stored.workflow_id, name) for name in stored.names if "." not in name}
+    for name in stored.names:
+        if isinstance(members := found.setdefault(name.partition(".")[0], []), list):
+            members.append(task_id_of(stored.workflow_id, name))
+    return found
+
+
+def read_run_values(store: TaskStore, sources: Sources, created_at: str) -> RunValues:
+    """`created_at` is that of the run, because its id can be used again. Raises InvalidWorkflow and Unavailable."""
+    ids = [task_id for source in sources.values() for task_id in (source if isinstance(source, list) else [source])]
+    found, size, trusted = dict[str, Any](), 0, True
+    for batch in batches(ids, AT_ONCE):
+        for task_id, task in zip(batch, store.get_many(batch), strict=True):
+            if task is None or task.created_at != created_at:
+                raise InvalidWorkflow(phrase("nested.gone", "{} does not exist any more", task_id))
+            if task.result and task.result.returned_json:
+                found[task_id] = json.loads(task.result.returned_json)
+                size += len(task.result.returned_json.encode()) + len(task_id)
+                trusted &= task.trust.trusted
+        if size > LARGEST_RETURN:
+            english = "the values of the run's steps have more than 4 MiB together; pass large data as artifacts"
+            raise InvalidWorkflow(phrase("nested.too-large", english))
+    values = {
+        name: [found.get(task_id) for task_id in source] if isinstance(source, list) else found[source]
+        for name, source in sources.items()
+        if isinstance(source, list) or source in found
+    }
+    return RunValues(values, trusted)

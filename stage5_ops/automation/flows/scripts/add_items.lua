@@ -1,0 +1,86 @@
+-- add_items: creates the next items of an open step with `forEach`, and releases those that a retry has parked.
+-- The step's field `itemsMade` moves with the items, so a repeated or late call creates none.
+-- KEYS    8-12 as in create_task.lua  13 the step's hash
+--         The script numbers the items, so it builds their keys.
+-- ARGV    3 the step's id  4-6 its createdAt, stepRound and itemsMade, as the caller read them  7 the most tasks that may wait
+--         then per item: number of fields, field, value, ...
+-- Returns {answer, how many items exist, 1 if some have not ended, else 0}
+--         OK; FULL: there was no room for all; STALE_STATE: the step has changed; CONFLICT: another task has the next id
+local step, step_id, made = KEYS[13], ARGV[3], tonumber(ARGV[6])
+local created_at, cursor, cancelled, workflow, needs, approval_text, released, digest = unpack(fields(step, 'createdAt',
+  'itemsMade', 'cancelRequested', 'workflow', 'needs', 'approval', 'itemsRound', 'itemsDigest'), 1, 8)
+if created_at ~= ARGV[4] or not step_is(step, 'open', ARGV[5]) or tonumber(cursor or 0) ~= made
+  or ARGV[8] and (cancelled or on_hold()) then
+  return { 'STALE_STATE', made, 1 }
+end
+local approval, created_ms = decoded(approval_text), instant(created_at)
+approval.scope = approval.scope == 'workflow' and 'workflow' or 'shards'
+
+-- The approval of the step was given for its whole list.
+local function pass_approval(id, task)
+  redis.call('HDEL', task, 'unapproved')
+  note_approval(id, task, approval, 'approve', ',"withStep":' .. cjson.encode(step_id))
+end
+
+local function release(id)
+  local task = space .. 'task:' .. id
+  if redis.call('HDEL', task, 'parked') == 1 then
+    local own = decoded(fields(task, 'approval')[1])
+    -- If somebody else has retried the item, that person may have approved the step.
+    if approval.state == 'approved' and not own.state and own.retriedBy == approval.retriedBy and own.role == approval.role then
+      pass_approval(id, task)
+    end
+    wait_for_needs(KEYS[11], task, id)
+  end
+end
+
+local function create_item(id, from, to)
+  local task = space .. 'task:' .. id
+  create(task, task .. ':history', id, digest, '', from, to)
+  -- The archive finds the tasks of a workflow by its time of creation.
+  redis.call('HSET', task, 'createdAt', created_at)
+  redis.call('ZADD', KEYS[8], created_ms, id)
+  if ARGV[from] == 'job' then
+    redis.call('ZADD', space .. 'job:' .. ARGV[from + 1] .. ':runs', 'XX', created_ms, 'task:' .. id)
+  end
+  -- Only for their results: the step has waited for these tasks.
+  if needs then
+    redis.call('HSET', task, 'needs', needs)
+  end
+  if approval.state == 'approved' then
+    pass_approval(id, task)
+  end
+end
+
+if released ~= ARGV[5] then
+  redis.call('HSET', step, 'itemsRound', ARGV[5])
+  for _, id in ipairs(redis.call('ZRANGE', (group_keys(step_id)), 0, -1)) do
+    release(id)
+  end
+elseif not ARGV[8] then
+  repair_group(step_id, 0)
+end
+
+-- There is always room for one item. Otherwise, steps that fill the queue would wait for each other for ever.
+local room = math.max(ARGV[7] - redis.call('ZCARD', index.PENDING), group_is_open(step_id) and 0 or 1)
+local answer, names, at = 'OK', {}, 8
+while ARGV[at] and answer == 'OK' do
+  local id, last = step_id .. '.' .. made, at + tonumber(ARGV[at])
+  if #names >= room then
+    answer = 'FULL'
+  elseif redis.call('EXISTS', space .. 'task:' .. id) == 1 then
+    answer = 'CONFLICT'
+  else
+    create_item(id, at + 1, last)
+    names[#names + 1], made, at = string.sub(id, #workflow + 2), made + 1, last + 1
+  end
+end
+if names[1] then
+  local key = space .. 'workflow:' .. workflow
+  redis.call('HSET', key, 'steps', step_names(key), 'tasks', fields(key, 'tasks')[1] .. ' ' .. table.concat(names, ' '))
+  redis.call('HSET', step, 'itemsMade', made, 'linked', 1)
+  -- An end that another task-manager has decided meanwhile is refused.
+  redis.call('HINCRBY', step, 'stepWakes', 1)
+  redis.call('ZADD', KEYS[11], now + LOOK_AGAIN, step_id)
+end
+return { answer, made, group_is_open(step_id) and 1 or 0 }

@@ -1,0 +1,95 @@
+"""A step as the resolver has read it, and what can be decided about it. Internal."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, Protocol
+
+from common.domain.result import Reason
+from common.domain.stage5.steps import StepPlan
+from common.domain.status import Status
+from common.domain.task import Task
+from common.store.codec import decode_task
+
+PINNED = "stepValues"
+"""The field in which a server step keeps the values of its parameters, as JSON."""
+
+
+@dataclass(frozen=True)
+class Step:
+    """An unresolved task whose needs have ended."""
+
+    task_id: str
+    fields: dict[str, str]
+    """Its whole hash."""
+
+    @cached_property
+    def task(self) -> Task:
+        return decode_task(self.fields)
+
+    @cached_property
+    def plan(self) -> StepPlan:
+        return StepPlan.parse(self.fields["step"])
+
+    @cached_property
+    def values(self) -> Mapping[str, Any]:
+        """The parameters of an open step, except those that come from an item."""
+        return dict(json.loads(self.fields.get(PINNED) or "{}"))
+
+    @property
+    def workflow_id(self) -> str:
+        return self.fields["workflow"]
+
+    @property
+    def round(self) -> int:
+        """How often it was retried."""
+        return int(self.fields.get("stepRound") or 0)
+
+    @property
+    def cancel_requested(self) -> bool:
+        return self.fields.get("cancelRequested") == "1"
+
+
+@dataclass(frozen=True, slots=True)
+class Resolved:
+    """The step runs, with these fields in its hash."""
+
+    fields: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class End:
+    """The step ends, unless `wake_step` was called since it was read."""
+
+    status: Status
+    error: str = ""
+    returned: str = ""
+    """Its value as JSON."""
+    fields: Mapping[str, str] = field(default_factory=dict)
+    reason: Reason | None = None
+    """By default EXECUTOR_ERROR if it fails, and CANCELLED if it is cancelled."""
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """The step stays as it is."""
+
+    why: str = ""
+    """A phrase for `dts explain`."""
+    fields: Mapping[str, str] = field(default_factory=dict)
+    again: bool = False
+    """Whether there is more to do at once."""
+    interrupted: bool = False
+    """Whether a server did not answer. The step is then due again after 5 s."""
+
+
+class Kind(Protocol):
+    """A kind of server step."""
+
+    def advance(self, step: Step) -> End | Wait:
+        """Start, follow or cancel the work of an open step.
+
+        It is called after each `wake_step`, and every 30 s. It must be repeatable, also by two task-managers at once.
+        Raising Rejected fails the step; after Unavailable it is called again.
+        """

@@ -1,0 +1,52 @@
+"""Checks the values and items that steps pass to named jobs, and take from them, before a run. Internal."""
+
+from collections.abc import Callable, Mapping
+
+from common.domain.documents import BadField, checking
+from common.domain.phrases import phrase
+from common.domain.stage5.references import ITEM, Reference
+from common.domain.workflows.value_types import ValueType, check_use, returned_type
+from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
+from stage5_ops.automation.jobs.parameter_uses import type_of
+from stage5_ops.automation.jobs.runs import Revision
+from stage5_ops.automation.jobs.values import Parameters, message_of
+
+SourceType = Callable[[Reference], ValueType]
+
+
+def why_values_misfit(lookup: Callable[[str], Revision | None], workflow: Workflow, outer: Parameters) -> str:
+    """Return the first value that can never fit, after its place; or ''. `outer` are those of the workflow's job."""
+    jobs = {name: found.job for name, step in workflow.tasks.items() if step.job and (found := lookup(step.job))}
+
+    def source_type(reference: Reference) -> ValueType:
+        if name := reference.task:
+            return returned_type(name, workflow.tasks[name], jobs[name].task if name in jobs else None)
+        return type_of(outer[reference.param]) if reference.param in outer else ()
+
+    try:
+        for name, step in workflow.tasks.items():
+            with checking("tasks", name):
+                _check_step(step, jobs[name].params if name in jobs else {}, source_type)
+    except BadField as error:
+        return phrase("in-field", "{}: {}", ".".join(error.path), str(error))
+    return ""
+
+
+def _check_step(step: WorkflowTaskSpec, taken: Parameters, source_type: SourceType) -> None:
+    wanted: Mapping[tuple[str, ...], ValueType] = {("params", name): type_of(taken[name]) for name in taken}
+    for place, reference in step.references.items():
+        if reference.task:
+            with checking(*place):
+                check_use(place[0], reference, source_type(reference), wanted.get(place, ()))
+    for name in step.late_names:
+        reference = step.param_references.get(name, Reference(param=ITEM))
+        if reference.task or name not in taken:
+            continue
+        with checking("forEach"):
+            if isinstance(step.for_each, Reference):
+                item_type = source_type(step.for_each)[step.for_each.at.count("/") + 1 :]
+                check_use("params", reference, item_type, wanted["params", name])
+                continue
+            for item in step.for_each or ():
+                if why := taken[name].problem(reference.select(item)):
+                    raise ValueError(message_of({name: why}))

@@ -1,0 +1,54 @@
+"""Internal. ValueUploads: receives returned values that are too large for one report. It needs no archive."""
+
+from base64 import b64decode
+from hashlib import sha256
+
+from pydantic_core import from_json
+
+from common.domain.output import as_bytes
+from common.domain.result import LARGEST_RETURN
+from common.executors.warm.values import DEEPEST, returned_json
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.agent_api.artifact_protocol import ValuePieceAnswer, ValuePieceRequest
+from stage5_ops.base.agent_api.needs import running_fields
+from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.history.artifacts.keys import VALUE
+
+KEPT = 86_400_000
+"""How many ms an upload waits for its result."""
+
+
+class ValueUploads:
+    """Thread-safe; raises Refused and Unavailable."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store = store
+        self._scripts = Scripts(store.redis, store.keys, "stage5_ops.history.artifacts.scripts")
+
+    def append(self, agent: str, request: ValuePieceRequest) -> ValuePieceAnswer:
+        """Store a piece. After the last one, check the value, because every reader of the task parses it."""
+        running_fields(self._store, agent, request, request.boot, [])
+        try:
+            piece = b64decode(request.data_base64, validate=True)
+        except ValueError:
+            raise Refused("INVALID_BODY", "dataBase64: is not Base64") from None
+        if not request.offset + len(piece) <= request.size <= LARGEST_RETURN:
+            raise Refused("INVALID_BODY", f"size: must include this piece, and be at most {LARGEST_RETURN:,}")
+        key = f"{self._store.keys.namespace}{VALUE}{request.task_id}:{request.attempt}"
+        stored = self._scripts.call("append_value", agent, [key], [request.sha256, request.offset, piece, KEPT])
+        if stored >= request.size:
+            with redis_errors():
+                data = as_bytes(str(self._store.redis.hget(key, "data") or ""))
+                self._store.redis.hset(key, "checked", _checked(data, request.sha256))
+        return ValuePieceAnswer(stored=stored)
+
+
+def _checked(data: bytes, digest: str) -> str:
+    if sha256(data).hexdigest() != digest:
+        raise Refused("INVALID_BODY", "sha256: is not that of the pieces")
+    try:
+        return returned_json(from_json(data, allow_inf_nan=False), LARGEST_RETURN)
+    except ValueError:
+        raise Refused("INVALID_BODY", f"the value must be JSON of at most {DEEPEST} levels and 4 MiB") from None

@@ -1,0 +1,28 @@
+"""Finds the jobs that their `after` can't start. Internal."""
+
+from collections.abc import Iterator
+
+from common.domain.phrases import phrase
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.flows.followers import DueStart
+from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.system.problems.finding.survey import Survey
+
+
+def stuck(survey: Survey) -> Iterator[Problem]:
+    """One problem for each job, with the reason of its oldest start."""
+    with redis_errors():
+        troubles = survey.store.redis.hgetall(JobKeys(survey.store.keys).after_troubles)
+    by_job: dict[str, list[tuple[str, str, str]]] = {}
+    for member, why in troubles.items():
+        due = DueStart.parse(str(member))
+        by_job.setdefault(due.follower, []).append((due.created_at, due.run.id, str(why)))
+    for job_id, starts in by_job.items():
+        _, run_id, why = min(starts)
+        summary = phrase("found.follower", "The job {} can't start after the run {}: {}.", job_id, run_id, why)
+        english = (
+            "Starts that wait: {}. They run once the cause is corrected. To drop them, store the job without `after`."
+        )
+        advice = phrase("found.follower-do", english, str(len(starts)))
+        yield Problem(ProblemKind.FOLLOWER_STUCK, job_id, summary, advice, page=f"/jobs/{job_id}")

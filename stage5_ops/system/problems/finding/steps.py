@@ -1,0 +1,31 @@
+"""The steps of workflows that no task-manager resolves. Internal."""
+
+from collections.abc import Iterator
+
+from common.domain.phrases import phrase
+from common.domain.status import Status
+from stage5_ops.automation.flows.store import StepStore
+from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.base.runs import RunRef
+from stage5_ops.system.problems.finding.survey import Survey, listed
+from stage5_ops.system.problems.finding.waiting import MOST_RUNS
+
+STUCK_AFTER = 60.0
+"""Seconds that a step may wait for a task-manager."""
+
+
+def stuck_steps(survey: Survey) -> Iterator[Problem]:
+    """Yield one problem for all of them."""
+    if survey.halt:
+        yield from survey.reported(ProblemKind.STEPS_STUCK)
+        return
+    ids = StepStore(survey.store).due_before(survey.now - STUCK_AFTER, MOST_RUNS)
+    steps = [task for task in survey.store.summaries(ids) if task.status is Status.PENDING] if ids else []
+    if not steps:
+        return
+    runs = tuple(dict.fromkeys(RunRef("workflow", step.workflow) for step in steps))
+    survey.explained.update(run.member for run in runs)
+    names = listed([step.task_id for step in steps])
+    summary = phrase("found.steps", "Steps have waited for a task-manager for over a minute: {}.", names)
+    advice = phrase("found.steps-do", "Read the log of the server or of the task-managers, then restart them.")
+    yield Problem(ProblemKind.STEPS_STUCK, "", summary, advice, runs=runs)

@@ -1,0 +1,14 @@
+from collections.abc import Iterator
+
+import pytest
+from redis import Redis
+
+from tests.flows.stepped import Flows
+from tests.store.invariants import assert_consistent
+
+
+@pytest.fixture
+def flows(redis: Redis) -> Iterator[Flows]:
+    found = Flows(redis)
+    yield found
+    assert_consistent(redis, found.keys)
