@@ -56,7 +56,7 @@ FROM_PARAMETER = "from"
 """{from: NAME} in the env, labels or command of a job."""
 JOINED_AGENTS, JOBS, ARCHIVE = "joined-agents", "jobs", "archive"
 APPROVAL, HOOK, ALLOW_EMPTY = "approval", "hook", "allowEmpty"
-PARAMS_0_6 = "params-0.6"
+PARAMS_0_7 = "params-0.7"
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
     {
@@ -69,7 +69,7 @@ STAGE_5_FEATURES = frozenset(
         APPROVAL,
         HOOK,
         ALLOW_EMPTY,
-        PARAMS_0_6,
+        PARAMS_0_7,
     }
 ) | {STEPS, FROM_PARAMETER}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""

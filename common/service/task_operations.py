@@ -10,7 +10,7 @@ from common.domain.query import Query
 from common.domain.responses import LARGEST_RESULT, LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.domain.versions import PARAMS_0_6
+from common.domain.versions import PARAMS_0_7
 from common.domain.work import Way
 from common.process.logs import log_by_outcome
 from common.process.tokens import Role
@@ -50,7 +50,7 @@ def _admit_retry(store: TaskStore, task_ids: Sequence[str], _by: str) -> None:
     # Of many tasks, one must not stop the retry of the others. The start gate fails it.
     if len(task_ids) == 1:
         admit_retry(store, task_ids)
-    elif PARAMS_0_6 in store.used_features():
+    elif PARAMS_0_7 in store.used_features():
         admit_retry(store, task_ids, Way.RETRY_MANY)
 
 

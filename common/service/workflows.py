@@ -201,7 +201,7 @@ def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], 
 
 def task_documents(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState]) -> list[Document]:
     """Return the tasks of a workflow as JSON objects. Internal."""
-    # Tasks that were stored before 0.6.0 have no title.
+    # Tasks that were stored before 0.7.0 have no title.
     machines = {f"{name}.{at}": agent for name, each in kept.each.items() for at, agent in enumerate(each["agents"])}
     return [_task_document(kept.workflow_id, task, task.title or machines.get(task.name, "")) for task in tasks]
 

@@ -29,7 +29,7 @@ def read_steps(
         except Refused as refused:
             if refused.status != 404:
                 raise
-            # APIs before 0.6.0 lack the route.
+            # APIs before 0.7.0 lack the route.
             workflow = place.tasks.workflow(workflow_id)
             found = workflow and with_steps(workflow, step, page, since)
     else:

@@ -86,7 +86,7 @@ def read_steps(context: Context, workflow_id: str, wanted: models.StepListing) -
     try:
         found = context.service.workflow_steps(workflow_id, *part, wanted.values == "true")
     except UnknownMethod:
-        # Task-managers before 0.6.0.
+        # Task-managers before 0.7.0.
         found = with_steps(_shown(context, workflow_id), *part)
     if found is None:
         raise _none(workflow_id)
