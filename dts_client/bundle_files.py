@@ -5,7 +5,7 @@ import os
 import stat
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from pathlib import Path, PurePath
 
@@ -29,11 +29,14 @@ class Selected:
     entries: Sequence[Entry]
     bundle_id: str
     warnings: Sequence[str]
+    listings: Mapping[Path, set[str]] = field(default_factory=dict, compare=False, repr=False)
+    """The names in each folder that was searched."""
+    packed: bytes = field(default=b"", compare=False, repr=False)
 
     def pack(self) -> bytes:
         """Return the bundle. Raises InvalidBundle if it is too large, or if a file has changed."""
         with _reading():
-            return pack(self.entries, lambda entry: (self.root / entry.path).read_bytes())
+            return self.packed or pack(self.entries, lambda entry: (self.root / entry.path).read_bytes())
 
 
 def select(selection: object, beside: Path | None = None) -> Selected:
@@ -50,7 +53,13 @@ def select(selection: object, beside: Path | None = None) -> Selected:
         for name in names:
             search.add(name)
         entries = search.entries()
-    return Selected(root, entries, bundle_id(entries), search.warnings())
+    return Selected(root, entries, bundle_id(entries), search.warnings(), search.listings)
+
+
+def root_of(selection: object) -> Path:
+    """Return the folder that the paths of a selection are relative to now. Raises InvalidBundle."""
+    with _reading():
+        return _real(Path(_parse(selection)[0]))
 
 
 def _parse(selection: object) -> tuple[str, list[str]]:
@@ -89,6 +98,7 @@ class _Search:
         self._root, self._ignored = root, ignored
         self._files = set[Path]()
         self._warned: dict[str, set[str]] = {}
+        self.listings: dict[Path, set[str]] = {}
 
     def add(self, name: str) -> None:
         parts = PurePath(name).parts
@@ -154,8 +164,9 @@ class _Search:
         any_depth = first == "**" and bool(rest)
         if any_depth:
             yield from self._matches(path, rest)
-        folder = _real(path)
-        for child in sorted(path.iterdir()):
+        folder, children = _real(path), sorted(path.iterdir())
+        self.listings.setdefault(path, {child.name for child in children})
+        for child in children:
             wanted = child.name != ".git" and fnmatchcase(child.name, first) and (not rest or child.is_dir())
             if wanted and not self._leaves_out(child, folder / child.name):
                 yield from self._matches(child, pattern if any_depth else rest)

@@ -8,7 +8,8 @@ from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
-from dts_client.bundle_files import Selected, select
+from dts_client.bundle_cache import select_and_pack
+from dts_client.bundle_files import Selected
 from dts_client.errors import Unanswered, Unready
 from dts_client.fields import Selection
 from dts_client.http import Document, Http, Refused
@@ -38,7 +39,7 @@ class Bundles:
         Nothing is sent if the server has the bundle, and a second call continues an interrupted upload.
         """
         if not isinstance(files, Selected):
-            files = select(files)
+            files = select_and_pack(files)
             for text in files.warnings:
                 warnings.warn(text, FilesWarning, stacklevel=2)
         send_pieces(files, self._put_piece, progress)
