@@ -23,12 +23,15 @@ if TYPE_CHECKING:
     from dts_client.client import Client
     from dts_client.device_login import log_in
     from dts_client.errors import DtsError, Rejected, TaskFailed, Unanswered, Unavailable, Untrusted
+    from dts_client.function_task import FunctionTask
     from dts_client.functions import Function, submittable
     from dts_client.http import Refused
     from dts_client.jobs import Run
+    from dts_client.options import Options
     from dts_client.query import Query
     from dts_client.search import Match
     from dts_client.status import Answer, RunWarning, Status, Submitted
+    from dts_client.steps import Step, param
     from dts_client.task import Result, Task
 
 __all__ = [
@@ -36,7 +39,9 @@ __all__ = [
     "Client",
     "DtsError",
     "Function",
+    "FunctionTask",
     "Match",
+    "Options",
     "Query",
     "Refused",
     "Rejected",
@@ -44,6 +49,7 @@ __all__ = [
     "Run",
     "RunWarning",
     "Status",
+    "Step",
     "Submitted",
     "Task",
     "TaskFailed",
@@ -51,6 +57,7 @@ __all__ = [
     "Unavailable",
     "Untrusted",
     "log_in",
+    "param",
     "submittable",
 ]
 
@@ -59,7 +66,9 @@ _MODULES = {
     "Client": "client",
     "DtsError": "errors",
     "Function": "functions",
+    "FunctionTask": "function_task",
     "Match": "search",
+    "Options": "options",
     "Query": "query",
     "Refused": "http",
     "Rejected": "errors",
@@ -67,6 +76,7 @@ _MODULES = {
     "Run": "jobs",
     "RunWarning": "status",
     "Status": "status",
+    "Step": "steps",
     "Submitted": "status",
     "Task": "task",
     "TaskFailed": "errors",
@@ -74,6 +84,7 @@ _MODULES = {
     "Unavailable": "errors",
     "Untrusted": "errors",
     "log_in": "device_login",
+    "param": "steps",
     "submittable": "functions",
 }
 

@@ -10,7 +10,22 @@ from typing import Any
 
 from dts_client.errors import InvalidTask
 
+
+class Placeholder:
+    """Stands for a value that is known only when a workflow runs."""
+
+    def __bool__(self) -> bool:
+        raise self._too_early()
+
+    def __format__(self, _: str) -> str:
+        raise self._too_early()
+
+    def _too_early(self) -> InvalidTask:
+        return InvalidTask(f"{self!r} has no value yet. Pass it to .step() of a function that uses the value")
+
+
 _ADVICE: dict[type | tuple[type, ...], str] = {
+    Placeholder: "Pass it to .step() or .map() as a whole argument, not in a list or dict",
     Enum: "Pass its .value",
     (date, time): "Pass its .isoformat()",
     (set, frozenset): "Pass sorted(value)",
@@ -35,6 +50,14 @@ def check_arguments(args: Any, kwargs: Any, where: str = "") -> None:
             _check(dict(kwargs), f"{where}kwargs")
     except RecursionError:
         raise InvalidTask(f"{where}args, kwargs: a value contains itself, or is nested too deeply") from None
+
+
+def check_items(items: list[Any], where: str) -> None:
+    """Like `check_arguments`, for the items of `map`."""
+    try:
+        _check(items, f"{where}items")
+    except RecursionError:
+        raise InvalidTask(f"{where}items: a value contains itself, or is nested too deeply") from None
 
 
 def _check(value: Any, where: str) -> None:

@@ -18,11 +18,12 @@ from dts_client.calendars import Calendars
 from dts_client.clock import Clock, SystemClock
 from dts_client.environment import api_ca, api_token, api_url
 from dts_client.errors import InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
+from dts_client.fields import Composed, TaskLike, with_options
 from dts_client.http import Document, Http, repeat_with, rest_of
 from dts_client.jobs import Jobs
 from dts_client.late_runs import LateRuns
 from dts_client.login import Login, with_saved_login
-from dts_client.names import call_of
+from dts_client.names import call_of, options_of
 from dts_client.notifications import Notifications
 from dts_client.problems import Problems
 from dts_client.query import Query
@@ -64,8 +65,8 @@ class AnyTask(Protocol):
 
 
 T = TypeVar("T", bound=AnyTask)
-Content = str | Sequence[str] | Callable[..., Any]
-"""A command line, a script, a list of arguments, or a function."""
+Content = str | Sequence[str] | Callable[..., Any] | Composed
+"""A command line, a script, a list of arguments, a function, or a step that needs no other."""
 
 LOOK = 30.0
 """How long one request waits for a task's end, in seconds."""
@@ -90,9 +91,10 @@ class Tasks(Api[T]):
         that repeating a request creates no second task; Unanswered names it. Raises InvalidTask, and Rejected if a task
         with this id has other fields, or if the queue is full. `files=["report.py", "sql/"]` uploads these first.
         """
+        fields = with_options({"content": content, **fields})
         if not any(fields.get(name) for name in ("request_id", "task_id", "requestId", "taskId")):
             fields["request_id"] = uuid.uuid4().hex
-        document = self._document(with_bundle_ids({"content": content, **fields}, uploader(self._http)))
+        document = self._document(with_bundle_ids(fields, uploader(self._http)))
         repeat = ("request_id", document["requestId"]) if "requestId" in document else ("task_id", document["taskId"])
         try:
             (submitted,) = self._send([document])
@@ -106,10 +108,7 @@ class Tasks(Api[T]):
             raise Rejected(f"there is no task {submitted.task_id}, which this one needs; nothing was submitted")
         if submitted.answer is Answer.FULL:
             raise Rejected("the task queue is full; nothing was submitted. Try again later")
-        try:
-            return self.task(submitted.task_id)
-        except Unavailable as error:
-            raise Unanswered(f"task {submitted.task_id} was stored, but can't be read now: {error}") from error
+        return self._stored(submitted.task_id)
 
     def task(self, task_id: TaskOrId) -> T:
         """Return the task. Raises Rejected if it does not exist."""
@@ -148,14 +147,17 @@ class Tasks(Api[T]):
         fields, use `submit(function, type="CALL", args=[17], retries=2)`.
         """
         name, all_args, all_kwargs = call_of(function, args, kwargs)
-        return self.submit(name, name=name[:200], type="CALL", args=all_args, kwargs=all_kwargs)
+        fields = {"name": name[:200], **options_of(function), "type": "CALL", "args": all_args, "kwargs": all_kwargs}
+        return self.submit(name, **fields)
 
     def result_of(self, task_id: TaskOrId, timeout: Duration | None = None) -> Any:
         """Wait for the end of a CALL task, and return what its function returned.
 
         Raises TaskFailed if the task did not succeed, and TimeoutError after `timeout` seconds.
         """
-        task = self.wait(task_id, timeout)
+        return self._value_of(self.wait(task_id, timeout), timeout)
+
+    def _value_of(self, task: T, timeout: Duration | None) -> Any:
         if not task.status.final:
             raise TimeoutError(f"task {task.task_id} is still {task.status} after {seconds(timeout or 0):g} s")
         if task.status is not Status.SUCCESS:
@@ -217,6 +219,13 @@ class Tasks(Api[T]):
         """Return the JSON document for these fields."""
         raise NotImplementedError
 
+    def _stored(self, task_id: str) -> T:
+        """Return a task that was just submitted."""
+        try:
+            return self.task(task_id)
+        except Unavailable as error:
+            raise Unanswered(f"task {task_id} was stored, but can't be read now: {error}") from error
+
     def _looked(self, task_id: str, wait: float) -> T:
         begun = self._http.clock.monotonic()
         while True:
@@ -263,14 +272,14 @@ class Client(
         login = with_saved_login(Login(url or api_url(), token or api_token(), os.fspath(ca) or api_ca()))
         super().__init__(Http(login.url, login.token, clock or SystemClock(), login.ca), task_of)
 
-    def submit_all(self, tasks: Iterable[Mapping[str, Any]]) -> list[Submitted]:
+    def submit_all(self, tasks: Iterable[TaskLike]) -> list[Submitted]:
         """Submit many tasks, each a mapping of the fields that `submit` takes: {"content": "true", "retries": 2}.
 
         Returns OK, SAME, CONFLICT or FULL for each. If an answer is lost, the request is repeated only if all tasks
         have a task_id or request_id. Raises InvalidTask, whose text says if the valid tasks were submitted.
         """
         upload = uploader(self._http)
-        return self._send([self._document(with_bundle_ids(task, upload)) for task in tasks])
+        return self._send([self._document(with_bundle_ids(with_options(task), upload)) for task in tasks])
 
     def _document(self, fields: Mapping[str, Any]) -> Document:
         return document_of(fields)

@@ -5,52 +5,82 @@ the values; these functions raise InvalidTask only for those that the conversion
 """
 
 import os
-from collections.abc import Mapping, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping
 from datetime import date, datetime, timedelta, tzinfo
 from typing import Any
 
 from dts_client.arguments import check_arguments
 from dts_client.errors import InvalidTask
-from dts_client.names import call_of
+from dts_client.names import call_of, options_of
+from dts_client.options import COUNTERPARTS, json_name, merged
+from dts_client.options import Selection as Selection  # noqa: PLC0414
 from dts_client.times import interval_text, time_text
 
-Selection = Sequence[str | os.PathLike[str]] | Mapping[str, Any]
-"""Files, folders and patterns, or {"root": folder, "include": such a list}."""
 _DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
 _INTERVALS = frozenset({"every", "offset", "within"})
 _TIMES = frozenset({"startAt", "startBy", "from", "until", "paused"})
-_COUNTERPARTS = {"startAt": "delay", "delay": "start_at", "startBy": "start_within", "startWithin": "start_by"}
+
+
+class Composed(ABC):
+    """The base of `Step`, which can be given in place of a task or a workflow."""
+
+    @abstractmethod
+    def _as_task(self) -> dict[str, Any]:
+        """Return the fields of its task. Raises InvalidTask if it needs a workflow."""
+
+    @abstractmethod
+    def _as_workflow(self) -> dict[str, Any]:
+        """Return the tasks of its workflow by their names."""
+
+
+TaskLike = Mapping[str, Any] | Callable[..., Any] | Composed
+"""The fields of a task, a function, or a step."""
+
+
+def with_options(task: Any) -> Any:
+    """Return the fields of a TaskLike, with the options of its function where it sets none. Other values stay."""
+    if callable(task) or isinstance(task, Composed):
+        task = {"content": task}
+    content = task.get("content") if isinstance(task, Mapping) else None
+    if isinstance(content, Composed):
+        call = content._as_task()  # noqa: SLF001
+        return merged(call, {**task, "content": call["content"]})
+    return merged(options_of(content), task) if callable(content) else task
 
 
 def task_document(fields: Mapping[str, Any], where: str = "") -> dict[str, Any]:
     """Return the document of a task. Its `content` may be a function. `where` is put before names in messages."""
-    named = _named(fields, where)
+    named = _named(with_options(fields), where)
     if callable(named.get("content")):
         function, args, kwargs = call_of(named["content"], named.get("args", ()), named.get("kwargs", {}))
         if str(named.setdefault("type", "CALL")).upper() != "CALL":
             raise InvalidTask(f"{where}type: a function runs as a CALL task; leave the type out")
         named |= {"content": function, "args": args, "kwargs": kwargs}
     if str(named.get("type")).strip().upper() == "CALL":
-        check_arguments(named.get("args"), named.get("kwargs"), where)
+        check_arguments(named.get("args"), named.get("kwargs"), f"{named.get('content')}: {where}")
     return {name: _value(name, value, where) for name, value in named.items()}
 
 
 def workflow_document(fields: Mapping[str, Any], where: str = "") -> dict[str, Any]:
     """Return the document of a workflow."""
     named = _named(fields, where)
+    if isinstance(named.get("tasks"), Composed):
+        named["tasks"] = named["tasks"]._as_workflow()  # noqa: SLF001
     if isinstance(tasks := named.get("tasks"), Mapping):
-        named["tasks"] = {
-            name: task_document(task, f"{where}tasks.{name}.") if isinstance(task, Mapping) else task
-            for name, task in tasks.items()
-        }
+        named["tasks"] = {name: _task(task, f"{where}tasks.{name}.") for name, task in tasks.items()}
     return {name: _value(name, value, where) for name, value in named.items()}
 
 
 def schedule_document(fields: Mapping[str, Any]) -> dict[str, Any]:
     """Return the document of a schedule. `from_` and `except_` stand for the fields that are keywords of Python."""
     named = _named(fields, "")
-    if isinstance(named.get("task"), Mapping):
-        named["task"] = task_document(named["task"], "task.")
+    if "task" in named:
+        named["task"] = _task(named["task"], "task.")
+    if callable(function := named.get("workflow")):
+        raise InvalidTask(f"workflow: {call_of(function, (), {})[0]} is a function. Pass it as task=, or pass a step")
+    if isinstance(named.get("workflow"), Composed):
+        named["workflow"] = {"tasks": named["workflow"]}
     if isinstance(named.get("workflow"), Mapping):
         named["workflow"] = workflow_document(named["workflow"], "workflow.")
     if isinstance(zone := named.get("timezone"), tzinfo):
@@ -79,12 +109,16 @@ def params_document(params: Mapping[str, Any]) -> dict[str, Any]:
     return {name: _plain(value, f"params.{name}") for name, value in params.items()}
 
 
+def _task(task: object, where: str) -> object:
+    fields = with_options(task)
+    return task_document(fields, where) if isinstance(fields, Mapping) else task
+
+
 def _named(fields: Mapping[str, Any], where: str) -> dict[str, Any]:
     """Return the fields by their names in JSON. None means that a field is not set."""
     named: dict[str, Any] = {}
     for name, value in fields.items():
-        first, *others = str(name).split("_")
-        in_json = first + "".join(map(str.capitalize, others))
+        in_json = json_name(name)
         if value is None:
             continue
         if in_json in named:
@@ -103,9 +137,9 @@ def _value(name: str, value: Any, where: str) -> Any:
     if isinstance(value, timedelta) and name in _DURATIONS:
         seconds = value.total_seconds()
         return int(seconds) if seconds.is_integer() else seconds
-    if name in _DURATIONS | _INTERVALS or (isinstance(value, timedelta) and name in _COUNTERPARTS):
+    if name in _DURATIONS | _INTERVALS or (isinstance(value, timedelta) and name in COUNTERPARTS):
         takes = "a time" if name in _TIMES else "a duration"
-        instead = f"; use {_COUNTERPARTS[name]} instead" if name in _COUNTERPARTS else ""
+        instead = f"; use {COUNTERPARTS[name]} instead" if name in COUNTERPARTS else ""
         raise InvalidTask(f"{where}{name}: takes {takes}, not a {type(value).__name__}{instead}")
     time: Any = value
     return time_text(time, where + name) if name in _TIMES else _plain(value, where + name)

@@ -2,35 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from functools import cache, update_wrapper
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from functools import update_wrapper
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, Never, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
-from dts_client.errors import InvalidTask
-from dts_client.names import Wrapper, call_of
+from dts_client.names import Wrapper, call_of, options_of, unwrapped
+from dts_client.options import Options, check_options, merged
 
 if TYPE_CHECKING:
     # The agents load this with the functions, and need no HTTP library.
     from dts_client.client import Client
-    from dts_client.task import Task
+    from dts_client.function_task import FunctionTask
+    from dts_client.steps import Step
 
 P = ParamSpec("P")
+Rest = ParamSpec("Rest")
 R = TypeVar("R")
+A = TypeVar("A")
+B = TypeVar("B")
+C = TypeVar("C")
 
 
 class Function(Wrapper, Generic[P, R]):
     """A function that runs here when it is called, and as a task on an agent when it is submitted."""
 
     def __init__(self, function: Callable[P, R], fields: Mapping[str, Any], client: Client | None = None) -> None:
-        if taken := sorted({"content", "args", "kwargs"} & fields.keys()):
-            raise InvalidTask(f"{taken[0]}: is set by `submit`; pass the function's arguments to it")
-        if isinstance(function, Function):
-            inner = vars(function)
-            function, fields, client = inner["_function"], {**inner["_fields"], **fields}, client or inner["_client"]
-        update_wrapper(self, function)
-        self._function: Callable[P, R] = function
-        self._fields: Mapping[str, Any] = fields
-        self._client: Client | None = client
+        check_options(fields, Options.__optional_keys__, getattr(function, "__qualname__", "submittable"))
+        update_wrapper(self, unwrapped(function))
+        self._function: Callable[P, R] = unwrapped(function)
+        self._fields = merged(options_of(function), fields)
+        self._client: Client | None = client or (vars(function)["_client"] if isinstance(function, Function) else None)
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self._function(*args, **kwargs)
@@ -41,55 +42,121 @@ class Function(Wrapper, Generic[P, R]):
         bound = bind(instance, owner) if bind else self._function
         return self if bound is self._function else Function(bound, self._fields, self._client)
 
-    def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Task:
+    def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> FunctionTask[R]:
         """Submit a task that calls the function with these arguments, and return it. They are sent as JSON.
 
         Raises TypeError if the arguments don't fit, InvalidTask if the agent would not get this function or these
         arguments, and the errors of `Client.submit`.
         """
-        name, all_args, all_kwargs = call_of(self._function, args, kwargs)
-        _check_signature(self._function, args, kwargs)
-        fields = {"name": name[:200], **self._fields, "type": "CALL", "args": all_args, "kwargs": all_kwargs}
-        return (self._client or _usual_client()).submit(name, **fields)
+        from dts_client.function_task import default_client, function_task
+        from dts_client.signatures import check_signature
 
-    def options(self, *, client: Client | None = None, **fields: Any) -> Function[P, R]:
+        check_signature(self, call_of(self, args, kwargs)[0], args, kwargs)
+        client = self._client or default_client()
+        return function_task(client.call(self, *args, **kwargs), client)
+
+    async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> FunctionTask[R]:
+        """Like `submit`, for asyncio."""
+        import asyncio
+
+        return await asyncio.to_thread(self.submit, *args, **kwargs)
+
+    # Python's types can't say "each argument, or a step of it", so the first three are spelled out.
+    @overload
+    def step(self, /, *args: P.args, **kwargs: P.kwargs) -> Step[R]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[A, Rest], object], a: Step[A], /, *args: Rest.args, **kwargs: Rest.kwargs
+    ) -> Step[R]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[A, B, Rest], object],
+        a: A | Step[A],
+        b: Step[B],
+        /,
+        *args: Rest.args,
+        **kwargs: Rest.kwargs,
+    ) -> Step[R]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[A, B, C, Rest], object],
+        a: A | Step[A],
+        b: B | Step[B],
+        c: Step[C],
+        /,
+        *args: Rest.args,
+        **kwargs: Rest.kwargs,
+    ) -> Step[R]: ...
+
+    def step(self: Any, /, *args: Any, **kwargs: Any) -> Step[R]:
+        """Return this call as a step of a workflow. An argument that is a step is replaced by that step's result.
+
+        Nothing is sent yet. Raises TypeError and InvalidTask, like `submit`.
+        """
+        from dts_client.steps import Step
+
+        return Step(self, args, kwargs, self._client)
+
+    def map(
+        self: Callable[Concatenate[A, Rest], object],
+        items: Iterable[A] | Step[Sequence[A]],
+        /,
+        *args: Rest.args,
+        **kwargs: Rest.kwargs,
+    ) -> Step[list[R]]:
+        """Return a step with a task for each item. Its result is the list of their results, in order.
+
+        The item is the function's first argument. The other arguments are the same for all items.
+        """
+        from dts_client.steps import map_step
+
+        return map_step(self, items, args, kwargs, vars(self)["_client"])
+
+    def options(self, *, client: Client | None = None, **fields: Unpack[Options]) -> Self:
         """Return the same function with other fields for its tasks, like `charge.options(delay=60).submit(17)`."""
-        return Function(self._function, {**self._fields, **fields}, client or self._client)
+        return type(self)(self, fields, client)
 
 
+if TYPE_CHECKING:
+
+    class _AsyncFunction(Function[P, R]):
+        """An `async` function: calling it returns a coroutine, but its task returns the result."""
+
+        def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Coroutine[Any, Any, R]: ...  # type: ignore[override]
+
+    class _Decorator(Protocol):
+        @overload
+        def __call__(self, function: Callable[P, Never], /) -> Function[P, Any]: ...
+        @overload
+        def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> _AsyncFunction[P, R]: ...
+        @overload
+        def __call__(self, function: Callable[P, R], /) -> Function[P, R]: ...
+        @overload
+        def __call__(self, *, client: Client | None = None, **fields: Unpack[Options]) -> _Decorator: ...
+
+
+# The first one keeps a function that returns Any from being taken for an `async` one.
+@overload
+def submittable(function: Callable[P, Never], /) -> Function[P, Any]: ...
+@overload
+def submittable(function: Callable[P, Coroutine[Any, Any, R]], /) -> _AsyncFunction[P, R]: ...
 @overload
 def submittable(function: Callable[P, R], /) -> Function[P, R]: ...
-
-
 @overload
-def submittable(*, client: Client | None = None, **fields: Any) -> Callable[[Callable[P, R]], Function[P, R]]: ...
+def submittable(*, client: Client | None = None, **fields: Unpack[Options]) -> _Decorator: ...
 
 
 def submittable(function: Callable[..., Any] | None = None, /, *, client: Client | None = None, **fields: Any) -> Any:
     """Decorate a function, so that `charge.submit(17)` runs it as a task. `charge(17)` still runs it here.
 
     `fields` are those of its tasks, like `@submittable(retries=3, timeout=60)`. Without a `client`, tasks are sent to
-    DTS_API_URL with DTS_API_TOKEN.
+    DTS_API_URL with DTS_API_TOKEN. To share options: `task = submittable(timeout=60)`, then `@task(retries=3)`.
     """
     if function is not None:
         return Function(function, fields, client)
-    return lambda decorated: Function(decorated, fields, client)
 
+    def decorate(function: Callable[..., Any] | None = None, /, *, client: Client | None = client, **more: Any) -> Any:
+        options = merged(fields, more)
+        return submittable(client=client, **options) if function is None else Function(function, options, client)
 
-def _check_signature(function: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-    import inspect
-
-    try:
-        # Another decorator may add arguments itself, so only the outermost signature is certain.
-        signature = inspect.signature(function, follow_wrapped=False)
-    except ValueError:
-        # Some functions written in C have none.
-        return
-    signature.bind(*args, **kwargs)
-
-
-@cache
-def _usual_client() -> Client:
-    from dts_client.client import Client
-
-    return Client()
+    return decorate

@@ -15,6 +15,7 @@ class Wrapper:
     """The base of `Function`: calling it is the same as calling the function inside. Internal."""
 
     __wrapped__: Callable[..., Any]
+    _fields: Mapping[str, Any]
 
 
 def call_of(
@@ -23,7 +24,7 @@ def call_of(
     """Return the name of a function and all its arguments, with those of a `partial`. Raises InvalidTask. Internal."""
     if not isinstance(args, list | tuple) or not isinstance(kwargs, Mapping):
         raise InvalidTask("args must be a list, and kwargs a dict")
-    inner = _unwrapped(function)
+    inner = unwrapped(function)
     if type(inner) is partial:
         return call_of(inner.func, [*inner.args, *args], {**inner.keywords, **kwargs})
     return name_of(inner), list(args), dict(kwargs)
@@ -34,7 +35,7 @@ def name_of(function: str | Callable[..., Any]) -> str:
 
     Raises InvalidTask if they can't import it, or would find something else under that name.
     """
-    function = _unwrapped(function)
+    function = unwrapped(function)
     if isinstance(function, str):
         return function
     module, path = _place_of(function)
@@ -53,7 +54,16 @@ def name_of(function: str | Callable[..., Any]) -> str:
     return f"{module}:{path}"
 
 
-def _unwrapped(function: Any) -> Any:
+def options_of(function: object) -> Mapping[str, Any]:
+    """Return the options that `submittable` gave a function, also through a `partial` or a decorator. Internal."""
+    if isinstance(function, Wrapper):
+        return function._fields
+    inner = function.func if type(function) is partial else getattr(function, "__wrapped__", None)
+    return {} if inner is None else options_of(inner)
+
+
+def unwrapped(function: Any) -> Any:
+    """Return the function inside a `Function`. Internal."""
     while isinstance(function, Wrapper):
         function = function.__wrapped__
     return function
@@ -82,12 +92,12 @@ def _place_of(function: Any) -> tuple[str, str]:
 def _check_found(function: Any, module: ModuleType, path: str) -> None:
     found: Any = module
     for part in path.split("."):
-        found = _unwrapped(getattr(found, part, None))
+        found = unwrapped(getattr(found, part, None))
     if found is None:
         raise InvalidTask(f"agents can't import {path} from {module.__name__}: {_AT_THE_TOP}")
     if found == function:
         return
-    if _unwrapped(getattr(found, "__func__", None)) is function:
+    if unwrapped(getattr(found, "__func__", None)) is function:
         raise InvalidTask(f"{path} would not get its class: put @submittable above @classmethod")
     raise InvalidTask(
         f"agents would call another function, because {module.__name__}.{path} is not this one. "

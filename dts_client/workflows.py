@@ -3,12 +3,12 @@
 import threading
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
 
 from dts_client.clock import Clock
 from dts_client.errors import Unanswered
-from dts_client.fields import Selection, workflow_document
+from dts_client.fields import Composed, Selection, TaskLike, workflow_document
 from dts_client.http import Document, Http, repeat_with
+from dts_client.options import Receivers as Receivers  # noqa: PLC0414
 from dts_client.resources import item_path, read_all, read_item
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.status import Status
@@ -20,8 +20,6 @@ LOOK_EVERY = 0.5
 """The fewest seconds between two requests that wait. An API that is old or busy answers them at once."""
 LONGEST_WAIT = 30
 """How long one request waits for an end, in seconds."""
-Receivers = str | Mapping[str, Any] | Sequence[str | Mapping[str, Any]]
-"""A URL, an object like {"url": ..., "on": [...]}, or a list of these."""
 
 
 class Workflows:
@@ -34,7 +32,7 @@ class Workflows:
 
     def submit_workflow(
         self,
-        tasks: Mapping[str, Mapping[str, Any]],
+        tasks: Mapping[str, TaskLike] | Composed,
         workflow_id: str = "",
         *,
         notify: Receivers | None = None,

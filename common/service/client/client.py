@@ -21,7 +21,7 @@ from dts_client.artifacts import Artifacts
 from dts_client.calendars import Calendars
 from dts_client.client import LOOK, PATIENCE, Tasks
 from dts_client.clock import Clock, SystemClock
-from dts_client.fields import Selection
+from dts_client.fields import Composed, Selection, TaskLike, with_options
 from dts_client.http import Document, Http
 from dts_client.jobs import Jobs
 from dts_client.late_runs import LateRuns
@@ -85,14 +85,14 @@ class Client(
 
     def submit_all(
         self,
-        submissions: Iterable[Submission | Mapping[str, Any]] = (),
+        submissions: Iterable[Submission | TaskLike] = (),
         by: str = "",
         *,
-        tasks: Iterable[Submission | Mapping[str, Any]] = (),
+        tasks: Iterable[Submission | TaskLike] = (),
     ) -> list[Submitted]:
         """Submit many tasks, each a Submission or the fields that `submit` takes. If one is invalid, none is sent."""
         upload = uploader(self._http)
-        given = [with_bundle_ids(task, upload) for task in (*submissions, *tasks)]
+        given = [with_bundle_ids(with_options(task), upload) for task in (*submissions, *tasks)]
         checked = [Submission.of(**document_of(one)) if isinstance(one, Mapping) else one for one in given]
         return super().submit_all(checked, by)
 
@@ -113,7 +113,7 @@ class Client(
     @overload
     def submit_workflow(
         self,
-        tasks: Mapping[str, Mapping[str, Any]],
+        tasks: Mapping[str, TaskLike] | Composed,
         workflow_id: str = "",
         *,
         notify: Receivers | None = None,
@@ -122,7 +122,7 @@ class Client(
 
     def submit_workflow(self, *args: Any, **kwargs: Any) -> Submitted | str:
         """Submit tasks by their names and return the workflow's id, or submit a Workflow and return the answer."""
-        if "tasks" in kwargs or (args and isinstance(args[0], Mapping)):
+        if "tasks" in kwargs or (args and isinstance(args[0], Mapping | Composed)):
             return Workflows.submit_workflow(self, *args, **kwargs)
         return super().submit_workflow(*args, **kwargs)
 

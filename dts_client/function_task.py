@@ -1,0 +1,85 @@
+"""FunctionTask: a submitted call, whose result can be waited for."""
+
+import time
+from dataclasses import fields
+from functools import cache
+from typing import Any, Generic, TypeVar, cast
+
+from dts_client.client import Client
+from dts_client.status import Status
+from dts_client.task import Task
+from dts_client.times import Duration, seconds
+from dts_client.workflows import LOOK_EVERY
+
+R_co = TypeVar("R_co", covariant=True)
+
+
+class FunctionTask(Task, Generic[R_co]):
+    """The task of a function, or of the last step of a workflow. Its fields are those at the time of submission."""
+
+    # Not a field, so that `asdict` and `pickle` never see the client and its token.
+    _client: Client | None = None
+
+    def get(self, timeout: Duration | None = None) -> R_co:
+        """Wait for the end of the task, and return what the function returned.
+
+        Raises TaskFailed, in a workflow for the step or item that failed first. Raises TimeoutError after `timeout`
+        seconds; the task then continues.
+        """
+        return self._value((self._client or default_client()).wait(self.task_id, timeout), timeout)
+
+    async def aget(self, timeout: Duration | None = None) -> R_co:
+        """Like `get`, for asyncio. Cancelling the wait does not cancel the task."""
+        import asyncio
+
+        client, pause = self._client or default_client(), 0.01
+        end = float("inf") if timeout is None else time.monotonic() + seconds(timeout)
+        while True:
+            # A request that waits would occupy one of the loop's few threads, and could not be cancelled.
+            task = await asyncio.to_thread(client.wait, self.task_id, 0)
+            if task.status.final or (left := end - time.monotonic()) <= 0:
+                return await asyncio.to_thread(self._value, task, timeout)
+            pause = min(pause * 1.5, LOOK_EVERY, left)
+            await asyncio.sleep(pause)  # noqa: TID251
+
+    def __eq__(self, other: object) -> bool:
+        return _fields_of(self) == _fields_of(other) if isinstance(other, Task) else NotImplemented
+
+    __hash__ = Task.__hash__
+
+    def _value(self, task: Task, timeout: Duration | None) -> R_co:
+        client = self._client or default_client()
+        if task.workflow and task.status.final and task.status is not Status.SUCCESS:
+            task = _first_failure(client, task)
+        return cast("R_co", client._value_of(task, timeout))  # noqa: SLF001
+
+
+def function_task(task: object, client: Client) -> FunctionTask[Any]:
+    """Return a task with `get`. The tasks of common.client keep their own class. Internal."""
+    if isinstance(task, Task):
+        task = FunctionTask(**_fields_of(task))
+        vars(task)["_client"] = client
+    return cast("FunctionTask[Any]", task)
+
+
+@cache
+def default_client() -> Client:
+    """Return the client for functions that have none of their own. Internal."""
+    return Client()
+
+
+def _fields_of(task: Task) -> dict[str, Any]:
+    return {field.name: getattr(task, field.name) for field in fields(Task)}
+
+
+def _first_failure(client: Client, last: Task) -> Task:
+    """Return the task whose failure explains why the last step of a workflow has no value."""
+    if last.attempt and last.agent:
+        return last
+    steps = (client.workflow(last.workflow) or {}).get("tasks", ())
+    failed = [step for step in steps if step["status"] == Status.FAILED]
+    # A step with forEach fails after its items, but maybe in the same millisecond.
+    first = min(failed, key=lambda step: (step.get("finishedAt") or "", "." not in step["name"]), default=None)
+    task = client.task(first["taskId"]) if first else last
+    # Somebody may have retried it meanwhile.
+    return task if task.status is Status.FAILED else last

@@ -1,0 +1,191 @@
+"""Step: a call of a function in a workflow. Steps build a plain workflow document, with `params` and `forEach`."""
+
+# Steps read the private attributes of other steps.
+# ruff: noqa: SLF001
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from copy import copy, deepcopy
+from itertools import count
+from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
+
+from dts_client.arguments import Placeholder, check_items
+from dts_client.errors import InvalidTask
+from dts_client.fields import Composed, task_document
+from dts_client.names import call_of, options_of
+from dts_client.options import StepOptions, check_options, merged
+from dts_client.signatures import by_keyword, check_signature
+
+if TYPE_CHECKING:
+    from dts_client.client import Client
+    from dts_client.function_task import FunctionTask
+
+R_co = TypeVar("R_co", covariant=True)
+_ONLY_FOR_TASKS = {
+    "taskId": "Use .submit(workflow_id=...)",
+    "requestId": "Use .submit(workflow_id=...)",
+    "needs": "Use .after(other_step)",
+}
+
+
+class _Parameter(Placeholder):
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+    def __repr__(self) -> str:
+        return f"param({self.name!r})"
+
+
+def param(name: str) -> Any:
+    """Return a placeholder for a parameter of the job, as an argument of a step: `urls.step(param("day"))`."""
+    return _Parameter(name)
+
+
+class Step(Placeholder, Composed, Generic[R_co]):
+    """A call that has not been submitted, from `Function.step` or `Function.map`.
+
+    As an argument of another step, it stands for its result. The last step stands for the whole workflow.
+    """
+
+    def __init__(
+        self, function: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any], client: Client | None
+    ) -> None:
+        name = call_of(function, args, kwargs)[0]
+        check_signature(function, name, args, kwargs)
+        _, args, kwargs = call_of(function, *by_keyword(function, name, args, kwargs))
+        self._function, self._client = name, client
+        self._params = {key: value for key, value in kwargs.items() if isinstance(value, Placeholder)}
+        constants = {key: value for key, value in kwargs.items() if key not in self._params}
+        call = {"type": "CALL", "content": name, "args": args, "kwargs": constants}
+        self._task = task_document(merged(options_of(function), call))
+        self._items: Placeholder | list[Any] | None = None
+        self._after: tuple[Step[object], ...] = ()
+        self._last: Step[object] | None = None
+        """The last step of the workflow in which this one was sent."""
+        self._check_needs()
+
+    @property
+    def value(self) -> R_co:
+        """The step itself, typed as its result. Type checkers need it for keywords: `mail.step(text=report.value)`."""
+        return cast("R_co", self)
+
+    def options(self, **options: Unpack[StepOptions]) -> Self:
+        """Return a copy with other options, like `size.map(urls).options(at_once=20)`."""
+        check_options(options, StepOptions.__optional_keys__, self._function)
+        return self._copy(_task=task_document(merged(self._task, options)))
+
+    def after(self, *steps: Step[object]) -> Self:
+        """Return a copy that also waits for these steps, without getting their results."""
+        if not all(isinstance(step, Step) for step in steps):
+            raise InvalidTask(f"{self._function}: `after` takes steps. Write .after(function.step(...))")
+        return self._copy(_after=(*self._after, *steps))
+
+    def submit(self, *, workflow_id: str = "") -> FunctionTask[R_co]:
+        """Submit this step and all that it needs as one workflow, and return the task of this step.
+
+        Calls with the same `workflow_id` start one workflow. Raises the errors of `Client.submit_workflow`.
+        """
+        from dts_client.function_task import default_client, function_task
+
+        names = self._names()
+        clients = {step._client for step in names if step._client}
+        if len(clients) > 1:
+            raise InvalidTask(f"{self._function}: its steps have different clients. Use client.submit_workflow(step)")
+        client = clients.pop() if clients else default_client()
+        workflow_id = client.submit_workflow(self, workflow_id)
+        return function_task(client._stored(f"{workflow_id}.{names[self]}"), client)
+
+    async def asubmit(self, *, workflow_id: str = "") -> FunctionTask[R_co]:
+        """Like `submit`, for asyncio."""
+        import asyncio
+
+        return await asyncio.to_thread(self.submit, workflow_id=workflow_id)
+
+    def __repr__(self) -> str:
+        return f"<step {self._function}>"
+
+    def _as_task(self) -> dict[str, Any]:
+        if self._params or self._after:
+            raise InvalidTask(
+                f"{self._function}: this step is a workflow, not one task. Write workflow=step, or step.submit()"
+            )
+        return self._task
+
+    def _as_workflow(self) -> dict[str, Any]:
+        names = self._names()
+        for step in names:
+            step._check_unused(self)
+        tasks = {name: step._document(names) for step, name in names.items()}
+        for step in names:
+            step._last = self
+        return tasks
+
+    def _document(self, names: Mapping[Step[object], str]) -> dict[str, Any]:
+        def written(value: object) -> object:
+            if isinstance(value, _Parameter):
+                return {"from": value.name}
+            return {"task": names[value]} if isinstance(value, Step) else value
+
+        for field, advice in _ONLY_FOR_TASKS.items():
+            if field in self._task:
+                raise InvalidTask(f"{self._function}: a step can't have the option {field}. {advice}")
+        return self._task | {
+            "params": {name: written(value) for name, value in self._params.items()} or None,
+            "forEach": written(self._items),
+            "needs": list(dict.fromkeys(names[step] for step in self._after)) or None,
+        }
+
+    def _needs(self) -> list[Step[object]]:
+        return [step for step in (self._items, *self._params.values(), *self._after) if isinstance(step, Step)]
+
+    def _names(self) -> dict[Step[object], str]:
+        """Return the steps of its workflow, each after those that it needs, with names like size and size-2."""
+        names: dict[Step[object], str] = {}
+        numbers: dict[str, count[int]] = {}
+        # No recursion: a chain may have 1,000 steps.
+        stack: list[Step[object]] = [self]
+        while stack:
+            if missing := [step for step in stack[-1]._needs() if step not in names]:
+                stack += reversed(missing)
+            elif (step := stack.pop()) not in names:
+                name = re.sub(r".*[:.]|\W", "", step._function, flags=re.ASCII).lstrip("_")[:30] or "step"
+                number = next(numbers.setdefault(name, count(1)))
+                names[step] = name if number == 1 else f"{name}-{number}"
+        return names
+
+    def _copy(self, **changes: object) -> Self:
+        step = copy(self)
+        vars(step).update(changes)
+        step._check_unused()
+        step._check_needs()
+        return step
+
+    def _check_needs(self) -> None:
+        for step in self._needs():
+            step._check_unused()
+
+    def _check_unused(self, last: Step[object] | None = None) -> None:
+        if self._last is not None and self._last is not last:
+            raise InvalidTask(
+                f"{self._function}: this step is already in another workflow, and would run again. "
+                "Pass its result from .get() instead, or make a new step with .step() or .map()"
+            )
+
+
+def map_step(
+    function: Callable[..., Any], items: object, args: Sequence[Any], kwargs: Mapping[str, Any], client: Client | None
+) -> Step[Any]:
+    """Return the step that calls a function for each item. Internal."""
+    step: Step[Any] = Step(function, (_Parameter("item"), *args), kwargs, client)
+    if not isinstance(items, Placeholder):
+        if isinstance(items, str | bytes | Mapping | set | frozenset) or not isinstance(items, Iterable):
+            raise InvalidTask(
+                f"{step._function}: `map` takes items in order, not a value of type {type(items).__name__}. "
+                "Pass a list, or a step that returns one"
+            )
+        items = list(items)
+        check_items(items, f"{step._function}: ")
+        items = deepcopy(items)
+    return step._copy(_items=items)
