@@ -17,7 +17,7 @@ from dts_client.audit import Audit
 from dts_client.calendars import Calendars
 from dts_client.clock import Clock, SystemClock
 from dts_client.environment import api_ca, api_token, api_url
-from dts_client.errors import InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
+from dts_client.errors import InvalidTask, Rejected, Unanswered, Unavailable
 from dts_client.fields import Composed, TaskLike, with_options
 from dts_client.http import Document, Http, repeat_with, rest_of
 from dts_client.jobs import Jobs
@@ -32,7 +32,7 @@ from dts_client.secrets import Secrets
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.sessions import Sessions
 from dts_client.status import Answer, Status, Submitted
-from dts_client.task import Task, document_of, task_of
+from dts_client.task import Task, document_of, task_of, value_of
 from dts_client.times import Duration, seconds
 from dts_client.tokens import Tokens
 from dts_client.webhooks import Webhooks
@@ -160,9 +160,7 @@ class Tasks(Api[T]):
     def _value_of(self, task: T, timeout: Duration | None) -> Any:
         if not task.status.final:
             raise TimeoutError(f"task {task.task_id} is still {task.status} after {seconds(timeout or 0):g} s")
-        if task.status is not Status.SUCCESS:
-            raise TaskFailed(f"task {task.task_id} is {task.status}: {task.result.error if task.result else ''}")
-        return task.result.returned if task.result else None
+        return value_of(task)
 
     def follow(self, task_id: TaskOrId) -> Iterator[str]:
         """Yield the task's output as it is printed, through all attempts, until the task has ended.

@@ -46,7 +46,16 @@ class BadSetting(Rejected):
 
 
 class TaskFailed(DtsError):
-    """The task has ended without success. The text says why."""
+    """The task has ended without success. The text says why.
+
+    If its function raised an exception, `type`, `message` and `traceback` describe it. Otherwise they are empty.
+    """
+
+    task_id = ""
+    type = ""
+    """The name of the exception's class, like "ValueError" or "urllib.error.URLError"."""
+    message = ""
+    traceback = ""
 
 
 class CorruptTask(DtsError):

@@ -12,7 +12,7 @@ from typing import Any
 
 from dts_client.arguments import check_arguments
 from dts_client.errors import InvalidTask
-from dts_client.names import call_of, options_of
+from dts_client.names import call_of, exception_names, options_of
 from dts_client.options import COUNTERPARTS, json_name, merged
 from dts_client.options import Selection as Selection  # noqa: PLC0414
 from dts_client.times import interval_text, time_text
@@ -59,6 +59,8 @@ def task_document(fields: Mapping[str, Any], where: str = "") -> dict[str, Any]:
         named |= {"content": function, "args": args, "kwargs": kwargs}
     if str(named.get("type")).strip().upper() == "CALL":
         check_arguments(named.get("args"), named.get("kwargs"), f"{named.get('content')}: {where}")
+    if "retryOn" in named:
+        named["retryOn"] = exception_names(named, where)
     return {name: _value(name, value, where) for name, value in named.items()}
 
 

@@ -1,5 +1,6 @@
 """The names by which agents find Python functions."""
 
+import builtins
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -7,6 +8,7 @@ from types import ModuleType
 from typing import Any
 
 from dts_client.errors import InvalidTask
+from dts_client.outcomes import class_name
 
 _AT_THE_TOP = "define it at the top level of a module that they have, too"
 
@@ -52,6 +54,31 @@ def name_of(function: str | Callable[..., Any]) -> str:
             f"agents can't import {path}, because it is in the running script: {_AT_THE_TOP}, and import it from there"
         )
     return f"{module}:{path}"
+
+
+def exception_names(task: Mapping[str, Any], where: str) -> list[str]:
+    """Return the `retryOn` of a task's document, with names instead of classes. Raises InvalidTask. Internal."""
+    listed, where = task["retryOn"], f"{task.get('content')!s:.200}: {where}retry_on"
+    if not isinstance(listed, list | tuple):
+        raise InvalidTask(f"{where}: must be a list, like [ConnectionError]")
+    if odd := [name for name in listed if isinstance(name, str) and not is_exception_name(name)]:
+        raise InvalidTask(f"{where}: {odd[0]!r:.50} is not a built-in exception. Pass the class, or add its module")
+    for kind in (kind for kind in listed if not isinstance(kind, str)):
+        if not (isinstance(kind, type) and issubclass(kind, BaseException)):
+            raise InvalidTask(f"{where}: takes classes of exceptions, like [ConnectionError], not {kind!r:.50}")
+        if kind.__module__ == "__main__" or "<" in kind.__qualname__:
+            raise InvalidTask(f"{where}: agents can't import {kind.__qualname__}: {_AT_THE_TOP}")
+        if "retries" not in task:
+            raise InvalidTask(f"{where}: has no effect without retries. Add retries=3, for example")
+    return [kind if isinstance(kind, str) else class_name(kind) for kind in listed]
+
+
+def is_exception_name(name: str) -> bool:
+    """Return whether it is the name of a built-in exception, or has the form `module.Class`. Internal."""
+    if "." in name:
+        return all(part.isidentifier() for part in name.split("."))
+    kind = getattr(builtins, name, None)
+    return isinstance(kind, type) and issubclass(kind, BaseException)
 
 
 def options_of(function: object) -> Mapping[str, Any]:

@@ -79,3 +79,20 @@ def warnings_of(document: Mapping[str, Any]) -> tuple[RunWarning, ...]:
 def warning_documents(warnings: Iterable[RunWarning]) -> list[dict[str, str]]:
     """Return warnings as JSON objects. Internal."""
     return [{"kind": warning.kind, "message": warning.message} for warning in warnings]
+
+
+@dataclass(frozen=True, slots=True)
+class Raised:
+    """The exception that a function raised, as text. A long message or traceback has lost its middle."""
+
+    type: str
+    """The name of its class, like "ValueError" or "urllib.error.URLError"."""
+    message: str
+    traceback: str
+
+
+def exception_of(document: Any) -> Raised | None:
+    """Read the `exception` of a result, which a task's own process may have written. Internal."""
+    if not isinstance(document, dict):
+        return None
+    return Raised(*(str(document.get(name, ""))[:8192] for name in ("type", "message", "traceback")))

@@ -7,9 +7,9 @@ from functools import lru_cache
 from types import SimpleNamespace
 from typing import Any
 
-from dts_client.errors import Unanswered
+from dts_client.errors import TaskFailed, Unanswered
 from dts_client.fields import task_document
-from dts_client.status import RunWarning, Status, warnings_of
+from dts_client.status import Raised, RunWarning, Status, exception_of, warnings_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +28,8 @@ class Result:
     """Whether `output` is the whole output. If not, use `Client.log`."""
     returned: Any = None
     """What the function of a CALL task returned."""
+    exception: Raised | None = None
+    """What it raised."""
 
     @property
     def returned_json(self) -> str:
@@ -115,7 +117,7 @@ _TEXTS = (
     "late_at",
 )
 _PLAIN = ("task_id", "attempt", "failures", "lost", "cancel_requested")
-_RESULT = ("result", "reason", "exit_code", "error", "output_bytes", "background_ended", "returned")
+_RESULT = ("result", "reason", "exit_code", "error", "output_bytes", "background_ended", "returned", "exception")
 
 
 def task_of(document: Mapping[str, Any]) -> Task:
@@ -142,6 +144,19 @@ def task_of(document: Mapping[str, Any]) -> Task:
         raise Unanswered(f"the answer is not a task: {error!r}") from error
 
 
+def value_of(task: Task) -> Any:
+    """Return what a task that has ended returned. Raises TaskFailed unless it has succeeded. Internal."""
+    result = task.result
+    if task.status is Status.SUCCESS:
+        return result.returned if result else None
+    error = TaskFailed(f"task {task.task_id} is {task.status}: {result.error if result else ''}")
+    error.task_id = task.task_id
+    if result and (raised := result.exception):
+        error.type, error.message, error.traceback = raised.type, raised.message, raised.traceback
+        error.add_note(f"\nIn the task:\n{raised.traceback.rstrip()}")
+    raise error
+
+
 def document_of(fields: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a task as the API takes them. None means that a field is not set. Raises InvalidTask."""
     return task_document(fields)
@@ -161,6 +176,7 @@ def _result(status: Status, ended: Mapping[str, Any], *, whole: bool) -> Result 
         background_ended=ended["background_ended"] or 0,
         whole=whole,
         returned=ended["returned"],
+        exception=exception_of(ended["exception"]),
     )
 
 

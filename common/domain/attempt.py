@@ -2,7 +2,7 @@
 
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from operator import attrgetter
 from typing import Any, NamedTuple, Self
 
@@ -12,7 +12,7 @@ from common.domain.result import Reason, Result, TerminationProof, failure
 from common.domain.status import FINAL, STATUSES
 from common.domain.task import Task
 from common.domain.tracing import remember_trace, traces
-from dts_client.status import warning_documents, warnings_of
+from dts_client.status import exception_of, warning_documents, warnings_of
 
 _of_proof = attrgetter(*TerminationProof.__slots__)
 _CONTROLS = bytes(set(range(32)) - set(b"\t\n\r"))
@@ -138,6 +138,7 @@ def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
             retryable=result.get("retryable") is not False,
             has_artifacts=result.get("has_artifacts") is True,
             warnings=warnings_of(result),
+            exception=exception_of(result.get("exception")),
         )
         log = LogChunk(task, _whole(record["offset"]), decode_log(record))
         return FinishedAttempt(task, read, log, float(record.get("seconds") or 0.0))
@@ -194,6 +195,8 @@ def _members(result: Result) -> dict[str, Any]:
         members["has_artifacts"] = True
     if result.warnings:
         members["warnings"] = warning_documents(result.warnings)
+    if result.exception:
+        members["exception"] = asdict(result.exception)
     return members
 
 

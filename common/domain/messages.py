@@ -136,7 +136,7 @@ def update_size(update: Update) -> int:
     if not isinstance(update, FinishedAttempt):
         return SHORT
     result = update.result
-    texts = (update.log.text, result.output, result.error, result.returned_json)
+    texts = (update.log.text, result.output, result.error, result.returned_json, str(result.exception or ""))
     widest = SHORT + WIDEST * sum(map(len, texts))
     # An estimate for short ones, because encoding each update twice would cost too much.
     return widest if widest <= 4 * SHORT else len(to_json(encode_finished(update), inf_nan_mode="constants"))

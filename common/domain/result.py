@@ -8,7 +8,8 @@ from typing import Any
 
 from common.domain.stage5.run_warnings import LONGEST, MOST, Warnings
 from common.domain.status import Status
-from dts_client.status import RunWarning
+from dts_client import outcomes
+from dts_client.status import Raised, RunWarning
 
 
 class Reason(StrEnum):
@@ -37,9 +38,9 @@ class Reason(StrEnum):
     """The tasks that it needs did not end as its `when` asks for."""
 
 
-LARGEST_VALUE = 65_536
+LARGEST_VALUE = outcomes.LARGEST_VALUE
 """The largest value that a function may return, in bytes of JSON."""
-LARGEST_RETURN = 4 * 1_048_576
+LARGEST_RETURN = outcomes.WITH_RETURNS
 """The same for a task with `returns`."""
 
 CHARGED = frozenset({Reason.EXIT_CODE, Reason.SIGNAL, Reason.TIMEOUT, Reason.SPAWN_ERROR, Reason.EXECUTOR_ERROR})
@@ -102,11 +103,13 @@ class Result:
     returned_json: str = ""
     """What a function, or a command with `returns`, returned, as JSON; empty for other tasks."""
     retryable: bool = True
-    """False for a failure after the work was done. It is final, whatever the task's `retries`."""
+    """False for a failure after the work was done, or one that `retry_on` excludes. It is final despite `retries`."""
     has_artifacts: bool = False
     """Internal. Whether an agent of stage 5 will upload files of this attempt."""
     warnings: Warnings = ()
     """Internal. What an agent reports with `warn`. Readers find it in `Task.warnings`."""
+    exception: Raised | None = None
+    """What a function raised."""
 
     @property
     def returned(self) -> Any:
@@ -131,7 +134,7 @@ class Result:
         return Result(
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,
             self.proof, self.background_ended, self.whole, self.returned_json, self.retryable, self.has_artifacts,
-            self.warnings,
+            self.warnings, self.exception,
         )  # fmt: skip
 
 

@@ -9,6 +9,7 @@ from operator import itemgetter
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import BaseModel, Field, ValidationInfo, field_validator, model_validator
+from pydantic.alias_generators import to_camel
 
 from common.domain.documents import DOCUMENT_CONFIG
 from common.domain.fields import HIGHEST, MAX_DELAY, USUAL, Directory, Encoding, Instant, Memory, text_encoding
@@ -31,6 +32,7 @@ from common.domain.stage5.fields import LateAfter
 from common.domain.stage5.files import BundleId
 from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT
 from common.domain.text import INVISIBLE
+from dts_client.names import is_exception_name
 
 TOO_LARGE_HINT = "Put larger data into a file that the task reads"
 MAX_CHARACTER_BYTES = 4
@@ -42,7 +44,7 @@ _set = object.__setattr__
 _LATER = (
     *("cwd", "script_encoding", "output_encoding", "needs", "limits", "notify", "kwargs"),
     *("user", "secrets", "secret_files", "reuse", "dependencies", "late_after", "sandbox", "max_lost", "files"),
-    "returns",
+    *("returns", "retry_on"),
 )
 """Fields added after the first release of digests. Unused ones are left out, so that old digests stay valid."""
 _later = itemgetter(*_LATER)
@@ -68,7 +70,8 @@ class TaskSpec(BaseModel):
     tasks.
 
     The wait before retry n is a random part of `retry_delay` * 2 ** (n - 1), but at most `max_retry_delay` or, without
-    it, the store's own limit. With a `fixed` backoff it is always `retry_delay`.
+    it, the store's own limit. With a `fixed` backoff it is always `retry_delay`. If a CALL task has `retry_on`, the
+    names of exception classes, other exceptions are not retried.
 
     `memory` (in bytes) and `processes` (threads included) limit all processes of the task together. They can't exceed
     the agent's own limits per task. An agent that can't enforce them does not run the task.
@@ -145,6 +148,7 @@ class TaskSpec(BaseModel):
     max_lost: int | None = Field(default=None, ge=1, le=1000)
     files: BundleId = ""
     returns: Literal["json", "text", "lines"] | None = None
+    retry_on: list[Annotated[str, Field(max_length=200)]] = Field(default_factory=list, max_length=50)
 
     @property
     def secret_names(self) -> list[str]:
@@ -173,6 +177,15 @@ class TaskSpec(BaseModel):
         _check_texts(args)
         return args
 
+    @field_validator("retry_on")
+    @classmethod
+    def _exceptions(cls, names: list[str]) -> list[str]:
+        for number, name in enumerate(names):
+            if not is_exception_name(name):
+                english = "must be a built-in exception, or have its module, like urllib.error.URLError"
+                raise BadItem(number, phrase("field.exception", english))
+        return names
+
     @field_validator("labels", "tags", "limits", "secrets", "secret_files")
     @classmethod
     def _in_order(cls, labels: dict[str, Any]) -> dict[str, Any]:
@@ -197,7 +210,7 @@ class TaskSpec(BaseModel):
             self._check_needs()
         if self.secrets or self.secret_files:
             self._check_variables()
-        if self.reuse or self.dependencies or self.returns:
+        if self.reuse or self.dependencies or self.returns or self.retry_on:
             self._check_type()
         if self.dependencies:
             self._check_dependencies()
@@ -205,10 +218,11 @@ class TaskSpec(BaseModel):
 
     def _check_type(self) -> None:
         installing = ["SHELL", "PYTHON", CALL] if self.dependencies == "project" else ["PYTHON"]
-        for name, types in (("reuse", [CALL]), ("dependencies", installing)):
+        for name, types in (("reuse", [CALL]), ("retry_on", [CALL]), ("dependencies", installing)):
             if getattr(self, name) and self.type not in types:
                 english = "only {} tasks take it, and this task's type is {}"
-                raise ValueError(in_field(name, phrase("field.other-type", english, ", ".join(types), self.type)))
+                problem = phrase("field.other-type", english, ", ".join(types), self.type)
+                raise ValueError(in_field(to_camel(name), problem))
         if self.type == CALL and self.returns not in (None, "json"):
             english = "a function always returns JSON: write `json`, or leave the field out"
             raise ValueError(in_field("returns", phrase("field.returns-json", english)))

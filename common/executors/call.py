@@ -118,6 +118,9 @@ class CallExecutor:
         except OSError as error:
             return machine_failure(error)
 
+        # In a checkout, values.py is a link to another folder.
+        programs = dict.fromkeys(map(str, (folder, (folder / "values.py").resolve().parent)))
+
         def adapt(command: Command) -> Command:
             call.write(self._request(task, command))
             call.flush()
@@ -126,7 +129,7 @@ class CallExecutor:
                 argv=[python, *OPTIONS, str(folder / program.name), "once", directory, str(call.fileno())],
                 env={**command.env, "PYTHONPATH": ":".join(filter(None, [command.env.get("PYTHONPATH"), *searched]))},
                 descriptors=(call.fileno(),),
-                paths=replace(command.paths.reading(str(folder)), modules=tuple(filter(None, [directory, *searched]))),
+                paths=replace(command.paths.reading(*programs), modules=tuple(filter(None, [directory, *searched]))),
             )
 
         with call:
@@ -144,6 +147,7 @@ class CallExecutor:
     def _request(self, task: Task, command: Command) -> bytes:
         spec = task.spec
         call = {"function": spec.content, "args": spec.args, "kwargs": spec.kwargs, "most": largest_value(spec)}
+        call["retry_on"] = spec.retry_on
         preload = [] if task.paths.files else self._preload
         new_python = needs_new_python(spec.env) or hides_loaded_module(task)
         return request_for(command, spec.env, preload=preload, new_python=new_python, roots=import_roots(task), **call)

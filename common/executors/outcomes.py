@@ -10,8 +10,8 @@ from common.domain.result import LARGEST_RETURN, LARGEST_VALUE, Reason, Result, 
 from common.domain.status import Status
 from common.domain.task import TaskSpec
 from common.executors.warm.running import NOT_REPORTED
-
-_NOT_RETRIED = "The task is not retried, because that would repeat the function's work"
+from dts_client.outcomes import NOT_RETRIED
+from dts_client.status import exception_of
 
 
 def largest_value(spec: TaskSpec) -> int:
@@ -46,12 +46,13 @@ def explained(result: Result, outcome: Mapping[str, Any]) -> Result:
         return replace(result, returned_json=str(outcome.get("returned", "")))
     if error := _failure_after_return(result, outcome):
         reason = result.reason or Reason.EXIT_CODE
-        return replace(result, status=Status.FAILED, reason=reason, error=f"{error}. {_NOT_RETRIED}", retryable=False)
+        return replace(result, status=Status.FAILED, reason=reason, error=f"{error}. {NOT_RETRIED}", retryable=False)
     if result.reason is not Reason.EXIT_CODE or "error" not in outcome:
         return result
     if outcome.get("reason") == Reason.SPAWN_ERROR:
         return replace(result, reason=Reason.SPAWN_ERROR, exit_code=None, error=str(outcome["error"]))
-    return replace(result, error=str(outcome["error"]))
+    exception = exception_of(outcome.get("exception"))
+    return replace(result, error=str(outcome["error"]), exception=exception, retryable=not outcome.get("final"))
 
 
 def _failure_after_return(result: Result, outcome: Mapping[str, Any]) -> str:

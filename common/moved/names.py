@@ -199,6 +199,7 @@ RENAMED = {
         "machine_failure": "common.executors.failures:machine_failure",
         "spawn_failure": "common.executors.failures:spawn_failure",
     },
+    "common.executors.warm.ending": {"brief": "dts_client.outcomes:brief"},
     "common.executors.warm.interpreter": {
         "Forked": "ForkedProcess",
         "Recipe": "InterpreterSpec",

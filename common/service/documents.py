@@ -6,6 +6,7 @@ Also finds out from these documents whether a live agent can run a task.
 import json
 import threading
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 from pydantic.alias_generators import to_camel
@@ -23,7 +24,7 @@ from common.domain.stage5.trust import REFUSE, RUN, TRUSTED, UNTRUSTED, callers_
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.domain.versions import SANDBOX, STORED_BY_AGENT, fields_lacking, fields_used, lacks_only_uv, version_of
-from dts_client.status import warning_documents, warnings_of
+from dts_client.status import exception_of, warning_documents, warnings_of
 
 if TYPE_CHECKING:
     from common.store.reading import TaskReader
@@ -64,6 +65,7 @@ def task_document(task: Task) -> dict[str, Any]:
         "outputBytes": result.output_bytes if result else None,
         "backgroundEnded": result.background_ended if result else None,
         "returned": result.returned if result else None,
+        "exception": asdict(result.exception) if result and result.exception else None,
         "truncated": [*task.truncated, *(["result"] if result and not result.whole else [])],
         "createdAt": task.created_at,
         "updatedAt": task.updated_at,
@@ -208,6 +210,7 @@ def _result(document: Mapping[str, Any], status: Status) -> Result | None:
         output_bytes=document["outputBytes"],
         background_ended=document.get("backgroundEnded") or 0,
         returned_json="" if document.get("returned") is None else json.dumps(document["returned"], ensure_ascii=False),
+        exception=exception_of(document.get("exception")),
         whole="result" not in document.get("truncated", ()),
     )
 

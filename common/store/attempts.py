@@ -374,6 +374,7 @@ class AttemptOperations(TaskWriter):
                 "1" if result.has_artifacts else "",
                 encode_warnings(warning_documents(result.warnings)) if result.warnings else "",
                 milliseconds(end.seconds) if 0 < end.seconds < 2 * MAX_TIMEOUT else 0,
+                to_json(result.exception).decode() if result.exception else "",
             ],
         )  # fmt: skip
 

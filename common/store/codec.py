@@ -25,6 +25,7 @@ from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
 from common.domain.versions import stage_5_fields_used
 from common.store.dependencies import ENDED, decode_dependency_results, limit_text, needs_text
+from dts_client.status import exception_of
 
 
 def encode_submission(submission: Submission) -> list[str]:
@@ -225,7 +226,7 @@ _KINDS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded", "jobRevision"), int),
     **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter"), float),
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),
-    **dict.fromkeys(("secrets", "secretFiles", "reuse", "sandbox"), json.loads),
+    **dict.fromkeys(("secrets", "secretFiles", "reuse", "sandbox", "retryOn", "exception"), json.loads),
     **dict.fromkeys(("jobParams", "approval"), json.loads),
     "status": Status,
     "reason": Reason,
@@ -252,7 +253,7 @@ def _spec(fields: dict[str, str]) -> TaskSpec:
     values["name"] = fields["name"]
     values["content"] = json.loads(fields["content"]) if "argv" in fields else fields["content"]
     # Each task has its own lists and dicts.
-    values["args"], values["needs"] = [], []
+    values["args"], values["needs"], values["retry_on"] = [], [], []
     values["kwargs"], values["env"], values["labels"], values["tags"], values["limits"] = {}, {}, {}, {}, {}
     values["secrets"], values["secret_files"] = {}, {}
     for name in fields.keys() & _OPTIONAL.keys():
@@ -281,6 +282,8 @@ def _usual_values(stored: tuple[str, ...]) -> dict[str, Any]:
 
 def _result(fields: dict[str, str], status: Status) -> Result:
     size = int(fields.get("outputBytes") or 0)
+    # After a cancel or a lost agent, it is that of an earlier attempt.
+    raised = fields.get("exception") if fields.get("reason") == Reason.EXIT_CODE else None
     return Result(
         # A task that waits for its next attempt shows the result of the last one.
         status=status if status.final else Status.FAILED,
@@ -292,6 +295,7 @@ def _result(fields: dict[str, str], status: Status) -> Result:
         whole=is_complete(fields.get("result", ""), size, int(fields.get("outputLimit") or OUTPUT_LIMIT)),
         background_ended=int(fields.get("backgroundEnded") or 0),
         returned_json=fields.get("returned", ""),
+        exception=exception_of(json.loads(raised)) if raised else None,
     )
 
 
@@ -301,7 +305,7 @@ def _number(value: float) -> str:
 
 _WRITERS: dict[str, Callable[[Any], str]] = {
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify"), compact_json),
-    **dict.fromkeys(("secrets", "secret_files", "reuse", "sandbox"), compact_json),
+    **dict.fromkeys(("secrets", "secret_files", "reuse", "sandbox", "retry_on"), compact_json),
     **dict.fromkeys(("backoff", "strategy", "output_encoding", "start_at", "start_by", "when", "files"), str),
     **dict.fromkeys(("priority", "memory", "processes", "cwd", "script_encoding", "user", "dependencies"), str),
     **dict.fromkeys(("max_retry_delay", "delay", "start_within", "late_after", "max_lost"), _number),

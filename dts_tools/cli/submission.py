@@ -43,7 +43,7 @@ def fields_of(options: Mapping[str, Any], task_id: str) -> dict[str, Any]:
     type_ = options["type"] or ("PYTHON" if options["dependencies"] == "inline" else CALL if options["reuse"] else None)
     values = _command_fields(tuple(options["content"]), options["file"], type_, argv=options["argv"])
     values |= {name: options[name] for name in _SAME_NAME if options[name] is not None}
-    values |= {name: list(options[name]) for name in ("args", "needs") if options[name]}
+    values |= {name: list(options[name]) for name in ("args", "needs", "retry_on") if options[name]}
     values |= {name: dict(options[name]) for name in _PAIRS if options[name]}
     values |= _arguments(options["json_args"], options["kwargs"], given="args" in values)
     if values.get("type") == CALL:

@@ -91,6 +91,14 @@ class JobRun(ApiModel):
     approval: TaskApproval | None = None
 
 
+class Raised(ApiModel):
+    """The exception that a function raised. A long message or traceback has lost its middle."""
+
+    type: str
+    message: str
+    traceback: str
+
+
 class TaskDocument(TaskSpec):
     """A task. Times are ISO 8601 in UTC; fields without a value are null.
 
@@ -118,6 +126,7 @@ class TaskDocument(TaskSpec):
     output_bytes: int | None
     background_ended: int | None
     returned: JsonValue = None
+    exception: Raised | None = None
     truncated: list[str]
     created_at: str
     updated_at: str

@@ -439,6 +439,7 @@ def test_the_digest_includes_every_field_of_a_request() -> None:
             "max_lost",
             "files",
             "returns",
+            "retry_on",
         )
     }
     assert set(Submission.model_fields) - set(TaskSpec.model_fields) == {"task_id", "request_id"}

@@ -35,14 +35,6 @@ def print_error(error: BaseException) -> None:
     sys.excepthook(type(error), error.with_traceback(frames), frames)
 
 
-def brief(error: BaseException) -> str:
-    """Return the last line of the traceback, like "ValueError: no such order". A long one loses its middle."""
-    import traceback
-
-    text = "".join(traceback.format_exception_only(type(error), error)).strip()
-    return text if len(text) <= 500 else f"{text[:240]} ... {text[-240:]}"
-
-
 def end_call(code: int) -> NoReturn:
     """End as a program does, but without clearing all memory, which would take longer than most calls."""
     try:

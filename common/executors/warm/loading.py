@@ -15,7 +15,7 @@ import stat
 import sys
 import time
 
-from .ending import brief
+from .values import brief
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

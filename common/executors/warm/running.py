@@ -11,9 +11,9 @@ import sys
 import types
 from importlib.machinery import SourceFileLoader
 
-from .ending import brief, code_of, end_call, end_script, print_error
+from .ending import code_of, end_call, end_script, print_error
 from .loading import safe_modules_in_use
-from .values import returned_json, to_json
+from .values import brief, raised, returned, to_json
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,11 +35,11 @@ def run_call(request: dict[str, Any], call: int, failed: dict[str, BaseException
     code, outcome = outcome_of(request, lambda name: find_function(name, failed))
     if len(sys.modules) > loaded:
         outcome["late"] = safe_modules_in_use()
-    returned = outcome.pop("returned", "")
+    value = outcome.pop("returned", "")
     if _position(call) == position:
         about = to_json({**outcome, "code": code}) if outcome else f'{{"code":{code}}}'
-        os.ftruncate(call, os.pwrite(call, f"{about}\n{returned}".encode(errors="replace"), 0))
-    elif outcome.get("done") or returned not in ("", "null"):
+        os.ftruncate(call, os.pwrite(call, f"{about}\n{value}".encode(errors="replace"), 0))
+    elif outcome.get("done") or value not in ("", "null"):
         # The function has closed the descriptor. Its number may now be that of another file.
         code = NOT_REPORTED
     end_call(code)
@@ -100,12 +100,9 @@ def outcome_of(
         return code_of(error), {}
     except BaseException as error:
         print_error(error)
-        return 1, {"error": f"{name} raised {brief(error)}; the output has the traceback"}
-    try:
-        return 0, {"returned": returned_json(value, request["most"])}
-    except Exception as error:
-        why = str(error) if type(error) is ValueError else brief(error)
-        return 1, {"done": True, "error": f"{name} returned a value that can't be stored: {why}"}
+        return 1, raised(name, error, request.get("retry_on", ()))
+    outcome = returned(name, value, request["most"])
+    return int("error" in outcome), outcome
 
 
 def _called(function: Any, request: dict[str, Any]) -> Any:

@@ -9,11 +9,11 @@
 --         jitter from 0 to 1 or '', log offset, log text, proof that its processes have ended as JSON or '',
 --         how many ms it ran, if the agent does not use the start gate, so that its start is stored now, or '',
 --         how many background processes were ended with it, or '', its value as JSON, 'uploaded' or '',
---         '', or '1' for `stage5.on_report`, warnings or '', how many ms it ran or 0
+--         '', or '1' for `stage5.on_report`, warnings or '', how many ms it ran or 0, its exception as JSON or ''
 -- Returns per task {answer, status, and for a final status when the task was due or created}
 --         OK; SAME: reported before; STALE_ATTEMPT; FENCED: another boot runs this attempt; STALE_STATE; TERMINAL;
 --         NOT_FOUND
-local FIELDS = 21
+local FIELDS = 22
 local USUAL_DELAY = 2000
 local answers = {}
 local k = 13
@@ -97,11 +97,15 @@ local function report(task, history, log, held, at)
     redis.call('RPUSH', history, start_entry(found.status, attempt, agent, boot))
     since = { 'startedAt', began(ARGV[at + 15]) }
   end
+  if attempt ~= '1' then
+    redis.call('HDEL', task, 'backgroundEnded', 'exception')
+  end
   if ARGV[at + 16] ~= '' then
     since[#since + 1] = 'backgroundEnded'
     since[#since + 1] = ARGV[at + 16]
-  elseif attempt ~= '1' then
-    redis.call('HDEL', task, 'backgroundEnded')
+  end
+  if ARGV[at + 21] ~= '' then
+    since[#since + 1], since[#since + 2] = 'exception', ARGV[at + 21]
   end
   local returned = ARGV[at + 17]
   if returned == 'uploaded' then

@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 @click.option("-n", "--name", help="A name for people.")
 @click.option("--timeout", type=SECONDS, help="Stop it if it runs longer than this.")
 @click.option("--retries", type=int, metavar="N", help="Run it again up to N times if it fails.")
+@click.option("--retry-on", metavar="CLASS", multiple=True, help="Retry only this exception of a CALL (repeatable).")
 @click.option("--retry-delay", type=SECONDS, help="Wait this long before the first retry, then longer.")
 @click.option("--max-retry-delay", type=SECONDS, help="The longest wait before a retry.")
 @click.option(

@@ -39,6 +39,9 @@ def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
         unusual = {"when": bool(document.get("needs")), "backgroundEnded": bool(value), "warnings": False}
         if name == "returned" and value is not None:
             yield name, shorten_value(json.dumps(value, ensure_ascii=False))
+        elif name == "exception" and value:
+            # The error has its message, and the output its traceback.
+            yield name, value["type"]
         elif name == "kwargs" and value:
             yield name, shorten_value(_text(value))
         elif name == "status":

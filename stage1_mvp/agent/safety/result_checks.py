@@ -40,6 +40,7 @@ def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Resul
         background_ended=returned.background_ended,
         returned_json=returned.returned_json,
         retryable=returned.retryable,
+        exception=returned.exception,
     )
 
 

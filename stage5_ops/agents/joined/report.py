@@ -126,7 +126,7 @@ class GatewayReport:
         else:
             log.error("a result was refused, and is reported without its details: %s", error, extra=_about(end))
             warning = f"warning: the details of this result were refused: {error}"
-            details = {"error": warning, "result": "", "returned_json": "", "proof": None}
+            details = {"error": warning, "result": "", "returned_json": "", "exception": None, "proof": None}
             self._send_ends([end.model_copy(update=details)], bare=True)
 
     def _shrink(self, error: Refused) -> bool:

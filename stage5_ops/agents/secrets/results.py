@@ -1,15 +1,16 @@
-"""ResultMasker: replaces secrets in the error and the returned value of an attempt. Internal."""
+"""ResultMasker: replaces secrets in the error, the exception and the returned value of an attempt. Internal."""
 
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import replace
+from dataclasses import astuple, replace
 from functools import cached_property
 from itertools import islice
 from typing import Any
 
 from common.domain.formatting import compact_json
 from common.domain.result import Result
+from dts_client.status import Raised
 from stage5_ops.agents.secrets.output import MASK
 from stage5_ops.agents.secrets.patterns import Patterns, Span
 
@@ -31,7 +32,8 @@ class ResultMasker:
         error = self.error(str(result.error)) if result.error else ""
         warnings = tuple(replace(warning, message=self.error(warning.message)) for warning in result.warnings)
         returned = result.returned_json and self._json(result.returned_json)
-        return replace(result, error=error, returned_json=returned, warnings=warnings)
+        exception = result.exception and Raised(*map(self.error, astuple(result.exception)))
+        return replace(result, error=error, returned_json=returned, warnings=warnings, exception=exception)
 
     def error(self, text: str) -> str:
         """Mask an error, including what is left of a secret where the error was shortened."""

@@ -5,6 +5,7 @@ What an agent converts always fits the protocol's limits, so that the server nev
 
 from base64 import b64decode
 from collections.abc import Iterable, Mapping
+from dataclasses import asdict
 from itertools import islice
 from typing import Any
 
@@ -20,7 +21,7 @@ from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.domain.text import UNSAFE
 from common.domain.tracing import remember_trace, trace_id_of
-from dts_client.status import RunWarning
+from dts_client.status import Raised, RunWarning
 from stage5_ops.base.agent_api.protocol import (
     MAX_DISK,
     MAX_HELD,
@@ -30,6 +31,7 @@ from stage5_ops.base.agent_api.protocol import (
     Beat,
     Chunk,
     End,
+    EndException,
     EndWarning,
     Log,
     Proof,
@@ -136,6 +138,7 @@ def end_to_wire(end: FinishedAttempt) -> End:
     """Convert a result. Send a long log with `output` first, and pass `end.without_log()`."""
     task, result = end.task, end.result
     reason = Reason.EXECUTOR_ERROR if result.reason in (Reason.EXPIRED, Reason.SKIPPED) else result.reason
+    raised = result.exception and {name: _fitting(text) for name, text in asdict(result.exception).items()}
     return End(
         task_id=task.task_id,
         attempt=task.attempt,
@@ -149,6 +152,7 @@ def end_to_wire(end: FinishedAttempt) -> End:
         result=_fitting(result.output),
         output_bytes=max(0, result.output_bytes),
         returned_json=result.returned_json,
+        exception=EndException(**raised) if raised else None,
         retryable=result.retryable,
         has_artifacts=result.has_artifacts,
         warnings=[EndWarning(kind=one.kind, message=one.message[:LONGEST]) for one in result.warnings],
@@ -162,11 +166,10 @@ def end_from_wire(end: End, agent: str) -> FinishedAttempt:
     """Raises ValueError for invalid Base64."""
     log = chunk_from_wire(end, agent)
     proof = proof_from_wire(end.proof) if end.proof else None
-    # Terminals, mails and logs show the error. Output is escaped where it is shown.
-    error = UNSAFE.sub(lambda found: found[0] if found[0] in "\n\t" else "\ufffd", end.error)
+    exception = Raised(**{name: _printable(text) for name, text in end.exception}) if end.exception else None
     result = Result(
-        Status(end.status), end.reason, end.exit_code, error, end.result, end.output_bytes, proof,
-        end.background_ended, returned_json=end.returned_json, retryable=end.retryable,
+        Status(end.status), end.reason, end.exit_code, _printable(end.error), end.result, end.output_bytes, proof,
+        end.background_ended, returned_json=end.returned_json, retryable=end.retryable, exception=exception,
         has_artifacts=end.has_artifacts, warnings=tuple(RunWarning(one.kind, one.message) for one in end.warnings),
     )  # fmt: skip
     return FinishedAttempt(log.task, result, log, end.seconds)
@@ -198,6 +201,11 @@ def beat_from_wire(beat: Beat, agent: str, boot: str) -> Heartbeat:
         beat.draining, frozenset(pairs(beat.waiting)), frozenset(pairs(beat.held)),
         disk=(beat.disk_free, beat.disk_size) if beat.disk_size else None,
     )  # fmt: skip
+
+
+def _printable(text: str) -> str:
+    """Terminals, mails and logs show errors as they are. Output is escaped where it is shown."""
+    return UNSAFE.sub(lambda found: found[0] if found[0] in "\n\t" else "\ufffd", text)
 
 
 def _fitting(text: str) -> str:

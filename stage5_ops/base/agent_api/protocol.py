@@ -329,6 +329,14 @@ class EndWarning(Model):
     message: Annotated[str, *_line(LONGEST)]
 
 
+class EndException(Model):
+    """What a function raised."""
+
+    type: str = Field(max_length=MAX_TEXT)
+    message: str = Field(max_length=MAX_TEXT)
+    traceback: str = Field(max_length=MAX_TEXT)
+
+
 class End(Chunk):
     """The result of an attempt, with the rest of its output."""
 
@@ -339,6 +347,7 @@ class End(Chunk):
     result: str = Field(default="", max_length=MAX_TEXT)
     output_bytes: Count = 0
     returned_json: str = Field(default="", max_length=LARGEST_VALUE)
+    exception: EndException | None = None
     retryable: bool = True
     has_artifacts: bool = False
     warnings: list[EndWarning] = Field(default_factory=list, max_length=MOST)

@@ -15,11 +15,11 @@ from common.domain.output import MARK_WITHIN, as_bytes, as_text
 from common.domain.result import LARGEST_VALUE
 from common.domain.status import Answer
 from common.domain.task import Task
-from common.executors.warm.values import returned_json
 from common.process.logs import log_by_outcome
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from dts_client.outcomes import returned_json
 from stage1_mvp.agent.reporter import stored
 from stage5_ops.agents.enrollment.identities import Identity
 from stage5_ops.agents.gateway.manager.leases import SCRIPTS

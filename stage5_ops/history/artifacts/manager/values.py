@@ -7,10 +7,10 @@ from pydantic_core import from_json
 
 from common.domain.output import as_bytes
 from common.domain.result import LARGEST_RETURN
-from common.executors.warm.values import DEEPEST, returned_json
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from dts_client.outcomes import DEEPEST, returned_json
 from stage5_ops.base.agent_api.artifact_protocol import ValuePieceAnswer, ValuePieceRequest
 from stage5_ops.base.agent_api.needs import running_fields
 from stage5_ops.base.agent_api.protocol import Refused

@@ -1,0 +1,141 @@
+"""Describes what a function returned or raised, for agents and for the test mode. Internal.
+
+The process of a call loads this file as common/executors/warm/values.py, a link, and may have no dts. So it needs only
+the standard library of CPython 3.9.
+"""
+
+from __future__ import annotations
+
+import sys
+from _json import encode_basestring, encode_basestring_ascii, make_encoder
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from typing import Any
+
+DEEPEST = 100
+"""How many lists and dicts a returned value may have inside each other."""
+LARGEST_VALUE = 65_536
+"""The largest value that a function may return, in bytes of JSON."""
+WITH_RETURNS = 4 * 1_048_576
+"""The same for a task with `returns`."""
+NOT_RETRIED = "The task is not retried, because that would repeat the function's work"
+_INFINITY = float("inf")
+
+
+def returned(name: str, value: Any, most: int) -> dict[str, Any]:
+    """Return the outcome of a function that has returned: its value as JSON, or why that can't be stored."""
+    try:
+        return {"returned": returned_json(value, most)}
+    except Exception as error:  # noqa: BLE001
+        why = str(error) if type(error) is ValueError else brief(error)
+        return {"done": True, "error": f"{name} returned a value that can't be stored: {why}"}
+
+
+def raised(name: str, error: BaseException, retry_on: Sequence[str]) -> dict[str, Any]:
+    """Return the outcome of a function that has raised an exception. It is `final` if `retry_on` forbids a retry."""
+    import traceback
+
+    try:
+        message = str(error)
+    except Exception:  # noqa: BLE001
+        message = "<exception str() failed>"
+    lines = traceback.format_exception(type(error), error, error.__traceback__)
+    exception = {
+        "type": _shortened(class_name(type(error)), 200),
+        "message": _shortened(message, 2000),
+        "traceback": _shortened("".join(lines), 6000),
+    }
+    text = f"{name} raised {brief(error)}; the output has the traceback"
+    final = bool(retry_on) and not any(_is_instance(error, listed) for listed in retry_on)
+    if final:
+        text += f". The task is not retried, because retryOn has only {_shortened(', '.join(retry_on), 500)}"
+    return {"error": text, "exception": exception, "final": final}
+
+
+def class_name(kind: type) -> str:
+    """Return a name like "urllib.error.URLError". Built-in classes have no module, as in tracebacks."""
+    return f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.")
+
+
+def brief(error: BaseException) -> str:
+    """Return the last line of the traceback, like "ValueError: no such order". A long one loses its middle."""
+    import traceback
+
+    return _shortened("".join(traceback.format_exception_only(type(error), error)).strip(), 500)
+
+
+def _shortened(text: str, most: int) -> str:
+    # By these dots, agents find the pieces of a secret that was cut.
+    half = most // 2 - 10
+    return (text if len(text) <= most else f"{text[:half]} ... {text[-half:]}").encode(errors="replace").decode()
+
+
+def _is_instance(error: BaseException, name: str) -> bool:
+    """Also recognizes a class by a second name, like json.JSONDecodeError or IOError. Imports nothing."""
+    module, _, last = name.rpartition(".")
+    named = getattr(sys.modules.get(module or "builtins"), "__dict__", {}).get(last)
+    return any(kind is named or class_name(kind) == name for kind in type(error).__mro__)
+
+
+def to_json(value: Any, *, ascii_only: bool = False) -> str:
+    """Do what json.dumps does. The module json would take a megabyte."""
+    # Most functions return nothing or a number. The encoder would write to many pages of memory.
+    if value is None:
+        return "null"
+    if type(value) is int:
+        return repr(value)
+    quoted = encode_basestring_ascii if ascii_only else encode_basestring
+    return "".join(make_encoder(None, repr, quoted, None, ":", ",", False, False, False)(value, 0))
+
+
+def returned_json(value: Any, most: int) -> str:
+    """Return the value as JSON of at most `most` bytes. Raises ValueError, whose text says what to return instead."""
+    _check(value, ())
+    text = to_json(value)
+    try:
+        size = len(text.encode())
+    except UnicodeEncodeError:
+        raise ValueError("it has text that is not valid Unicode. Decode bytes with errors='replace'") from None
+    if size > most:
+        advice = "Save it, and return where" + (", or set `returns: json` (stage 5)" if size <= WITH_RETURNS else "")
+        raise ValueError(f"it is {size:,} bytes of JSON, and at most {most:,} are taken. {advice}")
+    return text
+
+
+def _check(value: Any, path: tuple[Any, ...]) -> None:
+    """Subclasses like Counter or IntEnum pass, because the plain value that the caller gets is equal to them."""
+    if value is None or isinstance(value, (str, int)):
+        return
+    if isinstance(value, float):
+        if not -_INFINITY < value < _INFINITY:
+            raise _error(path, f"JSON has no number {float(value)}. Return None or text instead")
+        return
+    if len(path) >= DEEPEST:
+        raise ValueError(f"it contains itself, or is nested more than {DEEPEST} levels deep")
+    for key, item in _items(value, path):
+        _check(item, (*path, key))
+
+
+def _items(value: Any, path: tuple[Any, ...]) -> Any:
+    if isinstance(value, dict):
+        for key in value:
+            if not isinstance(key, str):
+                raise _error(path, f"a key is of type {type(key).__name__}, but JSON has only text. Use str(key)")
+        return value.items()
+    if isinstance(value, tuple) and hasattr(value, "_fields"):
+        raise _error(path, "a named tuple would lose its names. Return its _asdict()")
+    if isinstance(value, (list, tuple)):
+        return enumerate(value)
+    advice = "Return text, numbers, booleans, None, and lists and dicts of them"
+    if hasattr(value, "isoformat"):
+        advice = "Return its isoformat()"
+    elif type(value).__name__ in ("generator", "async_generator"):
+        advice = "Its code has not run. Return a list instead"
+    raise _error(path, f"Object of type {type(value).__name__} is not JSON serializable. {advice}")
+
+
+def _error(path: tuple[Any, ...], problem: str) -> ValueError:
+    where = "".join(f"[{key!r:.40}]" for key in path)[:200]
+    return ValueError(f"value{where}: {problem}" if where else problem)
