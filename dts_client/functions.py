@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from functools import update_wrapper
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, Never, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
 from dts_client.names import Wrapper, call_of, options_of, unwrapped
 from dts_client.options import Options, check_options, merged
@@ -16,11 +16,14 @@ if TYPE_CHECKING:
     from dts_client.steps import Step
 
 P = ParamSpec("P")
-Rest = ParamSpec("Rest")
+Q = ParamSpec("Q")
 R = TypeVar("R")
 A = TypeVar("A")
 B = TypeVar("B")
 C = TypeVar("C")
+T = TypeVar("T")
+_Async = Coroutine[Any, Any, T]
+"""What an `async` function returns. Its task returns T, so each method has an overload for it."""
 
 
 class Function(Wrapper, Generic[P, R]):
@@ -42,7 +45,12 @@ class Function(Wrapper, Generic[P, R]):
         bound = bind(instance, owner) if bind else self._function
         return self if bound is self._function else Function(bound, self._fields, self._client)
 
-    def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> FunctionTask[R]:
+    @overload
+    def submit(self: Callable[..., _Async[T]], /, *args: P.args, **kwargs: P.kwargs) -> FunctionTask[T]: ...
+    @overload
+    def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> FunctionTask[R]: ...
+
+    def submit(self: Any, /, *args: Any, **kwargs: Any) -> FunctionTask[Any]:
         """Submit a task that calls the function with these arguments, and return it. They are sent as JSON.
 
         Raises TypeError if the arguments don't fit, InvalidTask if the agent would not get this function or these
@@ -55,7 +63,12 @@ class Function(Wrapper, Generic[P, R]):
         client = self._client or default_client()
         return function_task(client.call(self, *args, **kwargs), client)
 
-    async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> FunctionTask[R]:
+    @overload
+    async def asubmit(self: Callable[..., _Async[T]], /, *args: P.args, **kwargs: P.kwargs) -> FunctionTask[T]: ...
+    @overload
+    async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> FunctionTask[R]: ...
+
+    async def asubmit(self: Any, /, *args: Any, **kwargs: Any) -> FunctionTask[Any]:
         """Like `submit`, for asyncio."""
         import asyncio
 
@@ -63,32 +76,52 @@ class Function(Wrapper, Generic[P, R]):
 
     # Python's types can't say "each argument, or a step of it", so the first three are spelled out.
     @overload
+    def step(self: Callable[..., _Async[T]], /, *args: P.args, **kwargs: P.kwargs) -> Step[T]: ...
+    @overload
     def step(self, /, *args: P.args, **kwargs: P.kwargs) -> Step[R]: ...
     @overload
     def step(
-        self: Callable[Concatenate[A, Rest], object], a: Step[A], /, *args: Rest.args, **kwargs: Rest.kwargs
+        self: Callable[Concatenate[A, Q], _Async[T]], a: Step[A], /, *args: Q.args, **kwargs: Q.kwargs
+    ) -> Step[T]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[A, Q], object], a: Step[A], /, *args: Q.args, **kwargs: Q.kwargs
     ) -> Step[R]: ...
     @overload
     def step(
-        self: Callable[Concatenate[A, B, Rest], object],
+        self: Callable[Concatenate[A, B, Q], _Async[T]],
         a: A | Step[A],
         b: Step[B],
         /,
-        *args: Rest.args,
-        **kwargs: Rest.kwargs,
+        *args: Q.args,
+        **kwargs: Q.kwargs,
+    ) -> Step[T]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[A, B, Q], object], a: A | Step[A], b: Step[B], /, *args: Q.args, **kwargs: Q.kwargs
     ) -> Step[R]: ...
     @overload
     def step(
-        self: Callable[Concatenate[A, B, C, Rest], object],
+        self: Callable[Concatenate[A, B, C, Q], _Async[T]],
         a: A | Step[A],
         b: B | Step[B],
         c: Step[C],
         /,
-        *args: Rest.args,
-        **kwargs: Rest.kwargs,
+        *args: Q.args,
+        **kwargs: Q.kwargs,
+    ) -> Step[T]: ...
+    @overload
+    def step(
+        self: Callable[Concatenate[A, B, C, Q], object],
+        a: A | Step[A],
+        b: B | Step[B],
+        c: Step[C],
+        /,
+        *args: Q.args,
+        **kwargs: Q.kwargs,
     ) -> Step[R]: ...
 
-    def step(self: Any, /, *args: Any, **kwargs: Any) -> Step[R]:
+    def step(self: Any, /, *args: Any, **kwargs: Any) -> Step[Any]:
         """Return this call as a step of a workflow. An argument that is a step is replaced by that step's result.
 
         Nothing is sent yet. Raises TypeError and InvalidTask, like `submit`.
@@ -97,49 +130,44 @@ class Function(Wrapper, Generic[P, R]):
 
         return Step(self, args, kwargs, self._client)
 
+    @overload
     def map(
-        self: Callable[Concatenate[A, Rest], object],
+        self: Callable[Concatenate[A, Q], _Async[T]],
         items: Iterable[A] | Step[Sequence[A]],
         /,
-        *args: Rest.args,
-        **kwargs: Rest.kwargs,
-    ) -> Step[list[R]]:
+        *args: Q.args,
+        **kwargs: Q.kwargs,
+    ) -> Step[list[T]]: ...
+    @overload
+    def map(
+        self: Callable[Concatenate[A, Q], object],
+        items: Iterable[A] | Step[Sequence[A]],
+        /,
+        *args: Q.args,
+        **kwargs: Q.kwargs,
+    ) -> Step[list[R]]: ...
+
+    def map(self: Any, items: object, /, *args: Any, **kwargs: Any) -> Step[Any]:
         """Return a step with a task for each item. Its result is the list of their results, in order.
 
         The item is the function's first argument. The other arguments are the same for all items.
         """
         from dts_client.steps import map_step
 
-        return map_step(self, items, args, kwargs, vars(self)["_client"])
+        return map_step(self, items, args, kwargs, self._client)
 
     def options(self, *, client: Client | None = None, **fields: Unpack[Options]) -> Self:
         """Return the same function with other fields for its tasks, like `charge.options(delay=60).submit(17)`."""
         return type(self)(self, fields, client)
 
 
-if TYPE_CHECKING:
-
-    class _AsyncFunction(Function[P, R]):
-        """An `async` function: calling it returns a coroutine, but its task returns the result."""
-
-        def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Coroutine[Any, Any, R]: ...  # type: ignore[override]
-
-    class _Decorator(Protocol):
-        @overload
-        def __call__(self, function: Callable[P, Never], /) -> Function[P, Any]: ...
-        @overload
-        def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> _AsyncFunction[P, R]: ...
-        @overload
-        def __call__(self, function: Callable[P, R], /) -> Function[P, R]: ...
-        @overload
-        def __call__(self, *, client: Client | None = None, **fields: Unpack[Options]) -> _Decorator: ...
+class _Decorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[P, R], /) -> Function[P, R]: ...
+    @overload
+    def __call__(self, *, client: Client | None = None, **fields: Unpack[Options]) -> _Decorator: ...
 
 
-# The first one keeps a function that returns Any from being taken for an `async` one.
-@overload
-def submittable(function: Callable[P, Never], /) -> Function[P, Any]: ...
-@overload
-def submittable(function: Callable[P, Coroutine[Any, Any, R]], /) -> _AsyncFunction[P, R]: ...
 @overload
 def submittable(function: Callable[P, R], /) -> Function[P, R]: ...
 @overload

@@ -64,7 +64,7 @@ async def good(dts: Client) -> Task:
     assert_type(await fetch("a"), str)
     assert_type(fetch.options(retries=1).submit("a").get(), str)
     assert_type(size.map(fetch.map(["a"])), Step[list[int]])
-    assert_type(load("a"), Any)
+    assert_type(load.submit("a").get(), Any)
     assert_type(store.step(load.step("a")).submit().get(), dict[str, Any])
     assert_type(refresh.submit({}).get(), int)
     assert_type(urls.step(param("day")), Step[list[str]])
