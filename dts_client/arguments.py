@@ -1,5 +1,6 @@
 """Checks that the arguments of a call reach the function as they are. Internal."""
 
+import json
 import math
 import re
 from collections import OrderedDict
@@ -10,6 +11,9 @@ from typing import Any
 
 from dts_client.errors import InvalidTask
 
+MAX_BYTES, MAX_ITEMS = 1_000_000, 10_000
+"""The server's limits for the arguments of a call, and for the items of `map`."""
+
 
 class Placeholder:
     """Stands for a value that is known only when a workflow runs."""
@@ -17,7 +21,7 @@ class Placeholder:
     def __bool__(self) -> bool:
         raise self._too_early()
 
-    def __format__(self, _: str) -> str:
+    def __str__(self) -> str:
         raise self._too_early()
 
     def _too_early(self) -> InvalidTask:
@@ -25,7 +29,6 @@ class Placeholder:
 
 
 _ADVICE: dict[type | tuple[type, ...], str] = {
-    Placeholder: "Pass it to .step() or .map() as a whole argument, not in a list or dict",
     Enum: "Pass its .value",
     (date, time): "Pass its .isoformat()",
     (set, frozenset): "Pass sorted(value)",
@@ -43,17 +46,26 @@ def check_arguments(args: Any, kwargs: Any, where: str = "") -> None:
 
     The one documented change is allowed: a plain tuple becomes a list.
     """
+    # The API reports `args` and `kwargs` of other types.
+    args, kwargs = args if isinstance(args, list | tuple) else (), dict(kwargs) if isinstance(kwargs, Mapping) else {}
     try:
-        for number, value in enumerate(args if isinstance(args, list | tuple) else ()):
+        for number, value in enumerate(args):
             _check(value, f"{where}args[{number}]")
-        if isinstance(kwargs, Mapping):
-            _check(dict(kwargs), f"{where}kwargs")
+        _check(kwargs, f"{where}kwargs")
     except RecursionError:
         raise InvalidTask(f"{where}args, kwargs: a value contains itself, or is nested too deeply") from None
+    size = len(json.dumps([args, kwargs], ensure_ascii=False, separators=(",", ":")).encode(errors="replace"))
+    if size > MAX_BYTES:
+        raise InvalidTask(
+            f"{where}the arguments have {size:,} bytes as JSON; at most {MAX_BYTES:,} are taken. "
+            "Store the data where the function can read it, and pass its id or path"
+        )
 
 
 def check_items(items: list[Any], where: str) -> None:
     """Like `check_arguments`, for the items of `map`."""
+    if len(items) > MAX_ITEMS:
+        raise InvalidTask(f"{where}`map` takes at most {MAX_ITEMS:,} items. Pass lists of several values as items")
     try:
         _check(items, f"{where}items")
     except RecursionError:
@@ -77,6 +89,8 @@ def _check(value: Any, where: str) -> None:
 
 
 def _check_single(value: Any, where: str) -> None:
+    if isinstance(value, Placeholder):
+        raise _refused(where, f"{value!r} has no value yet. Pass it to .step() as a whole argument, not inside another")
     kind = type(value)
     if kind is str and not value.isascii() and _SURROGATE.search(value):
         raise _refused(where, "the text is not valid Unicode. Encode it with os.fsencode, and then with base64")

@@ -6,7 +6,7 @@ the values; these functions raise InvalidTask only for those that the conversion
 
 import os
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from datetime import date, datetime, timedelta, tzinfo
 from typing import Any
 
@@ -30,7 +30,7 @@ class Composed(ABC):
         """Return the fields of its task. Raises InvalidTask if it needs a workflow."""
 
     @abstractmethod
-    def _as_workflow(self) -> dict[str, Any]:
+    def _as_workflow(self, job_params: Collection[str] = ()) -> dict[str, Any]:
         """Return the tasks of its workflow by their names."""
 
 
@@ -64,11 +64,11 @@ def task_document(fields: Mapping[str, Any], where: str = "") -> dict[str, Any]:
     return {name: _value(name, value, where) for name, value in named.items()}
 
 
-def workflow_document(fields: Mapping[str, Any], where: str = "") -> dict[str, Any]:
+def workflow_document(fields: Mapping[str, Any], where: str = "", job_params: Collection[str] = ()) -> dict[str, Any]:
     """Return the document of a workflow."""
     named = _named(fields, where)
     if isinstance(named.get("tasks"), Composed):
-        named["tasks"] = named["tasks"]._as_workflow()  # noqa: SLF001
+        named["tasks"] = named["tasks"]._as_workflow(job_params)  # noqa: SLF001
     if isinstance(tasks := named.get("tasks"), Mapping):
         named["tasks"] = {name: _task(task, f"{where}tasks.{name}.") for name, task in tasks.items()}
     return {name: _value(name, value, where) for name, value in named.items()}
@@ -77,6 +77,11 @@ def workflow_document(fields: Mapping[str, Any], where: str = "") -> dict[str, A
 def schedule_document(fields: Mapping[str, Any]) -> dict[str, Any]:
     """Return the document of a schedule. `from_` and `except_` stand for the fields that are keywords of Python."""
     named = _named(fields, "")
+    params = named["params"] if isinstance(named.get("params"), Mapping) else {}
+    if callable(function := named.get("task")):
+        from dts_client.signatures import check_signature
+
+        check_signature(function, call_of(function, (), {})[0], (), params)
     if "task" in named:
         named["task"] = _task(named["task"], "task.")
     if callable(function := named.get("workflow")):
@@ -84,7 +89,7 @@ def schedule_document(fields: Mapping[str, Any]) -> dict[str, Any]:
     if isinstance(named.get("workflow"), Composed):
         named["workflow"] = {"tasks": named["workflow"]}
     if isinstance(named.get("workflow"), Mapping):
-        named["workflow"] = workflow_document(named["workflow"], "workflow.")
+        named["workflow"] = workflow_document(named["workflow"], "workflow.", params)
     if isinstance(zone := named.get("timezone"), tzinfo):
         named["timezone"] = str(zone)
     return {name: _value(name, value, "") for name, value in named.items()}

@@ -6,10 +6,11 @@ from functools import cache
 from typing import Any, Generic, TypeVar, cast
 
 from dts_client.client import Client
+from dts_client.resources import item_path
 from dts_client.status import Status
 from dts_client.task import Task
 from dts_client.times import Duration, seconds
-from dts_client.workflows import LOOK_EVERY
+from dts_client.workflows import LOOK_EVERY, PATH
 
 R_co = TypeVar("R_co", covariant=True)
 
@@ -23,7 +24,7 @@ class FunctionTask(Task, Generic[R_co]):
     def get(self, timeout: Duration | None = None) -> R_co:
         """Wait for the end of the task, and return what the function returned.
 
-        Raises TaskFailed, in a workflow for the step or item that failed first. Raises TimeoutError after `timeout`
+        Raises TaskFailed, in a workflow for the step or item that is the cause. Raises TimeoutError after `timeout`
         seconds; the task then continues.
         """
         return self._value((self._client or default_client()).wait(self.task_id, timeout), timeout)
@@ -74,10 +75,10 @@ def _fields_of(task: Task) -> dict[str, Any]:
 
 def _first_failure(client: Client, last: Task) -> Task:
     """Return the task whose failure explains why the last step of a workflow has no value."""
-    if last.attempt and last.agent:
+    if last.agent:
         return last
-    steps = (client.workflow(last.workflow) or {}).get("tasks", ())
-    failed = [step for step in steps if step["status"] == Status.FAILED]
+    steps = client._http.ask("GET", f"{item_path(PATH, last.workflow)}/steps")["steps"]  # noqa: SLF001
+    failed = [task for step in steps for task in (step, *step.get("tasks", ())) if task["status"] == Status.FAILED]
     # A step with forEach fails after its items, but maybe in the same millisecond.
     first = min(failed, key=lambda step: (step.get("finishedAt") or "", "." not in step["name"]), default=None)
     task = client.task(first["taskId"]) if first else last

@@ -92,8 +92,8 @@ def check_options(options: Mapping[str, object], known: frozenset[str], function
         advice = "`dts docs tasks` lists the fields of a task"
         if name in StepOptions.__optional_keys__:
             advice = f"Write .map(items).options({name}=...)"
-        elif similar := get_close_matches(name, known, 1):
-            advice = f"Did you mean {similar[0]}?"
+        elif similar := sorted(get_close_matches(name, known)):
+            advice = f"Did you mean {' or '.join(similar)}?"
         raise InvalidTask(f"{function}: there is no option {name}. {advice}")
 
 

@@ -6,12 +6,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy, deepcopy
-from itertools import count
+from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 
-from dts_client.arguments import Placeholder, check_items
+from dts_client.arguments import MAX_ITEMS, Placeholder, check_items
 from dts_client.errors import InvalidTask
 from dts_client.fields import Composed, task_document
 from dts_client.names import call_of, options_of
@@ -38,6 +38,9 @@ class _Parameter(Placeholder):
         return f"param({self.name!r})"
 
 
+_ITEM = _Parameter("item")
+
+
 def param(name: str) -> Any:
     """Return a placeholder for a parameter of the job, as an argument of a step: `urls.step(param("day"))`."""
     return _Parameter(name)
@@ -57,6 +60,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
         _, args, kwargs = call_of(function, *by_keyword(function, name, args, kwargs))
         self._function, self._client = name, client
         self._params = {key: value for key, value in kwargs.items() if isinstance(value, Placeholder)}
+        if odd := [key for key in self._params if not re.fullmatch("[A-Za-z][A-Za-z0-9_]{0,62}", key)]:
+            raise InvalidTask(f"{name}: {odd[0]} can't get a result or an item. Rename it to a name like page_2")
         constants = {key: value for key, value in kwargs.items() if key not in self._params}
         call = {"type": "CALL", "content": name, "args": args, "kwargs": constants}
         self._task = task_document(merged(options_of(function), call))
@@ -74,6 +79,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
     def options(self, **options: Unpack[StepOptions]) -> Self:
         """Return a copy with other options, like `size.map(urls).options(at_once=20)`."""
         check_options(options, StepOptions.__optional_keys__, self._function)
+        if self._items is None and (options.get("at_once") or options.get("stop_after")):
+            raise InvalidTask(f"{self._function}: at_once and stop_after are for many tasks. Set them on .map(items)")
         return self._copy(_task=task_document(merged(self._task, options)))
 
     def after(self, *steps: Step[object]) -> Self:
@@ -113,8 +120,9 @@ class Step(Placeholder, Composed, Generic[R_co]):
             )
         return self._task
 
-    def _as_workflow(self) -> dict[str, Any]:
+    def _as_workflow(self, job_params: Collection[str] = ()) -> dict[str, Any]:
         names = self._names()
+        self._check_parameters(names, job_params)
         for step in names:
             step._check_unused(self)
         tasks = {name: step._document(names) for step, name in names.items()}
@@ -162,6 +170,15 @@ class Step(Placeholder, Composed, Generic[R_co]):
         step._check_needs()
         return step
 
+    def _check_parameters(self, steps: Iterable[Step[object]], job_params: Collection[str]) -> None:
+        given = [(step, value) for step in steps for value in (step._items, *step._params.values())]
+        used = {value.name: step for step, value in given if isinstance(value, _Parameter) and value is not _ITEM}
+        if name := min(used.keys() ^ set(job_params), default=""):
+            if name in used:
+                advice = "Pass a value, or declare it in put_job(params=...)"
+                raise InvalidTask(f"{used[name]._function}: there is no parameter {name!r}. {advice}")
+            raise InvalidTask(f"{self._function}: no step uses the parameter {name!r}. Pass param({name!r}) to one")
+
     def _check_needs(self) -> None:
         for step in self._needs():
             step._check_unused()
@@ -178,14 +195,14 @@ def map_step(
     function: Callable[..., Any], items: object, args: Sequence[Any], kwargs: Mapping[str, Any], client: Client | None
 ) -> Step[Any]:
     """Return the step that calls a function for each item. Internal."""
-    step: Step[Any] = Step(function, (_Parameter("item"), *args), kwargs, client)
+    step: Step[Any] = Step(function, (_ITEM, *args), kwargs, client)
     if not isinstance(items, Placeholder):
         if isinstance(items, str | bytes | Mapping | set | frozenset) or not isinstance(items, Iterable):
             raise InvalidTask(
                 f"{step._function}: `map` takes items in order, not a value of type {type(items).__name__}. "
                 "Pass a list, or a step that returns one"
             )
-        items = list(items)
+        items = list(islice(items, MAX_ITEMS + 1))
         check_items(items, f"{step._function}: ")
         items = deepcopy(items)
     return step._copy(_items=items)

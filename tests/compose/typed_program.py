@@ -1,7 +1,5 @@
 """A program for type checkers; it never runs. They must refuse exactly the lines that end with "wrong"."""
 
-# pyright: strict
-
 from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, assert_type

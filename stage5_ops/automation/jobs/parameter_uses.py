@@ -1,7 +1,7 @@
 """{from: NAME} in the tasks of a job: where it may be written, and how a run fills it in. Internal."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Annotated, Any
 
 from pydantic import Field, PlainSerializer, TypeAdapter, ValidationError, ValidatorFunctionWrapHandler, WrapValidator
@@ -12,7 +12,7 @@ from common.domain.names import EnvName, LabelName, LabelValue
 from common.domain.phrases import phrase
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import ITEM, Condition, Reference
-from common.domain.task import TaskSpec
+from common.domain.task import CALL, TaskSpec
 from common.domain.task_spec import MAX_ARGUMENTS
 from common.domain.workflows.value_types import ValueType, check_use
 from common.domain.workflows.workflow import WorkflowTaskSpec
@@ -153,6 +153,11 @@ def script_and_words(task: TaskSpec) -> tuple[str, list[str]]:
             return words[number + 1], words[:number] + words[number + 2 :]
         in_shell = in_shell or bool(_SHELL.fullmatch(word))
     return "", words
+
+
+def referred_by_functions(steps: Iterable[WorkflowTaskSpec]) -> set[str]:
+    """Return the parameters that the steps of functions refer to. Only the others are keywords of every function."""
+    return {to.param for step in steps if step.type == CALL for to in step.references.values() if to.param}
 
 
 def filled_fields(task: TaskSpec, values: Mapping[str, Any]) -> dict[str, Any]:

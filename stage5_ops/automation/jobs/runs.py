@@ -22,7 +22,7 @@ from common.domain.workflows.workflow import Workflow, WorkflowTaskSpec
 from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job, JobWorkflowTask
-from stage5_ops.automation.jobs.parameter_uses import filled_fields
+from stage5_ops.automation.jobs.parameter_uses import filled_fields, referred_by_functions
 from stage5_ops.automation.jobs.values import agent_labels, resolve_values, variable_of, without_late
 
 AnyRun = TypeVar("AnyRun", bound=Submission | Workflow)
@@ -80,8 +80,9 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
         agent_labels=agent_labels(known),
     )
     if job.workflow:
+        referred = referred_by_functions(job.workflow.tasks.values())
         tasks = {
-            name: WorkflowTaskSpec.trusted(_fields(task, name, run)).as_run(_in_workflow(run, job, task))
+            name: WorkflowTaskSpec.trusted(_fields(task, name, run, referred)).as_run(_in_workflow(run, job, task))
             for name, task in job.workflow.tasks.items()
         }
         whole = Workflow.model_construct(
@@ -119,7 +120,7 @@ def _in_workflow(run: JobRun, job: Job, task: JobWorkflowTask) -> JobRun:
     return replace(run, approval=rule) if rule else run
 
 
-def _fields(task: TaskSpec, default_name: str, run: JobRun) -> dict[str, Any]:
+def _fields(task: TaskSpec, default_name: str, run: JobRun, referred: Collection[str] = ()) -> dict[str, Any]:
     """Return all fields of a task with the parameters. Both were validated before."""
     filled = filled_fields(task, run.params)
     fields = task.__dict__ | filled
@@ -131,7 +132,7 @@ def _fields(task: TaskSpec, default_name: str, run: JobRun) -> dict[str, Any]:
     values = {name: value for name, value in run.params.items() if variable_of(name) not in own}
     fields["env"] = fields["env"] | {variable_of(name): as_text(value) for name, value in values.items()}
     if task.type == CALL:
-        fields["kwargs"] = {**task.kwargs, **values}
+        fields["kwargs"] = task.kwargs | {name: value for name, value in values.items() if name not in referred}
     if filled or own:
         _check_size(fields)
     return fields
