@@ -37,6 +37,8 @@ def upload(client: Client, root: Path, count: int) -> str:
 
 def milliseconds(client: Client, **task: Any) -> float:
     """Return the time from the submission of a task to its result."""
+    # Otherwise the deletion of the previous copy would slow down a run without files.
+    time.sleep(0.02)  # noqa: TID251
     begun = time.perf_counter()
     ended = client.run(**task)
     if ended.status != "SUCCESS":

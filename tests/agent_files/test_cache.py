@@ -30,7 +30,13 @@ def test_each_attempt_gets_its_own_copy_from_one_download(agent: FilesAgent) -> 
     assert agent.output(FILES, f"{RUN}; echo x | tee new > 数据/月*; chmod 0 数据") == "你好"
     assert agent.output(FILES, f'test ! -e new -a ! -x empty -a "$PWD" = "$TASK_FILES" && {RUN}') == "你好"
     assert agent.output(FILES, 'pwd; cat "$TASK_FILES"/数据/*', cwd="/usr") == "/usr\n你好"
-    assert (agent.downloads, agent.copies()) == (1, [])
+    assert agent.downloads == 1
+    until(lambda: not agent.copies(), within=60)
+
+
+def test_the_copy_of_a_failed_attempt_is_deleted_before_its_result(agent: FilesAgent) -> None:
+    assert agent.start(FILES, "touch $(seq 500); false").result().reason
+    assert agent.copies() == []
 
 
 def test_the_error_for_a_missing_script_names_the_field(agent: FilesAgent) -> None:
@@ -55,7 +61,8 @@ def test_a_damaged_cache_is_repaired(agent: FilesAgent, damage: str) -> None:
     else:
         file.write_bytes({"cut": packed[:-20], "changed": changed, "other": bundle({"a": ""})[1]}[damage])
     assert [agent.output(FILES, RUN) for _ in range(2)] == ["你好", "你好"]
-    assert (agent.downloads, agent.copies()) == (2, [])
+    assert agent.downloads == 2
+    until(lambda: not agent.copies(), within=60)
 
 
 @pytest.mark.parametrize(("extra", "error"), [(0, "missing in the archive"), (10**7, "unpacks to more")])
@@ -83,6 +90,7 @@ def test_a_full_disk_starts_nothing_and_leaves_nothing(agent: FilesAgent, tmp_pa
     files = {"a": "first", "b": os.urandom(4 * PAGE).hex()}
     with small_disk(tmp_path / full) as disk:
         agent.output(FILES, RUN)
+        until(lambda: not agent.copies(), within=60)
         disk.fill(room=2 * PAGE)
         result = (attempt := agent.start(files, "cat a")).result()
         assert result.reason is Reason.AGENT_ERROR
@@ -90,6 +98,7 @@ def test_a_full_disk_starts_nothing_and_leaves_nothing(agent: FilesAgent, tmp_pa
         assert (attempt.log, agent.copies(), list(agent.cache.folder.glob("*.*"))) == ("", [], [])
         disk.free()
         assert agent.output(files, "cat a") == "first"
+        until(lambda: not agent.copies(), within=60)
 
 
 def test_without_the_archive_cached_bundles_work_and_other_tasks_wait(agent: FilesAgent) -> None:

@@ -52,7 +52,7 @@ def test_each_run_imports_its_own_revision(agent: FilesAgent, place: dict[str, A
         for name in (1, 2, 1):
             output = agent.output(revision(name), content, user="daemon", **kind, **place)
             assert output == f"{name} fresh 1 {'cwd' not in place}"
-    assert agent.copies() == []
+    until(lambda: not agent.copies(), within=60)
 
 
 def test_a_warm_script_imports_what_a_new_python_would(agent: FilesAgent) -> None:

@@ -5,6 +5,7 @@
 
 import os
 import tempfile
+import threading
 from pathlib import Path
 from typing import IO
 
@@ -12,6 +13,7 @@ from common.executors.directory import remove_directory
 from dts_client.bundle_format import Reader
 
 _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+_removing = threading.Lock()
 
 
 def unpack(bundle_id: str, packed: IO[bytes], work_dir: Path) -> str:
@@ -45,6 +47,25 @@ def remove(path: str | Path) -> None:
         os.unlink(path)
     except OSError:
         remove_directory(path)
+
+
+def remove_soon(copy: str) -> None:
+    """Delete a copy in the background. Blocks if another one is being deleted, so that copies can't pile up."""
+
+    def remove_and_release() -> None:
+        try:
+            remove(copy)
+        finally:
+            _removing.release()
+
+    if not _removing.acquire(blocking=False):
+        remove(copy)
+        return
+    try:
+        # If the agent ends first, the copy is deleted with the boot's directory.
+        threading.Thread(target=remove_and_release, name="remove-files", daemon=True).start()
+    except RuntimeError:
+        remove_and_release()
 
 
 def _write(file: int, data: bytes) -> None:

@@ -13,7 +13,7 @@ from common.executors.failures import machine_failure
 from dts_client.bundle_format import InvalidBundle
 from stage5_ops.agents.artifacts.server import Server
 from stage5_ops.agents.bundles.cache import BundleCache
-from stage5_ops.agents.bundles.copies import remove
+from stage5_ops.agents.bundles.copies import remove, remove_soon
 from stage5_ops.agents.bundles.download import Download, DownloadCancelled
 from stage5_ops.base.agent_api.protocol import Refused
 
@@ -49,9 +49,16 @@ class FilesExecutor:
             return machine_failure(OSError(error.errno, error.strerror, where))
         try:
             given = replace(task, paths=replace(task.paths.writing(copy), files=copy))
-            return download.with_warning(self.executor.run(given, cancelled, output))
-        finally:
+            result = self.executor.run(given, cancelled, output)
+        except BaseException:
             remove(copy)
+            raise
+        if result.reason is None:
+            remove_soon(copy)
+        else:
+            # The attempt may have filled the disk, and its retry needs the space.
+            remove(copy)
+        return download.with_warning(result)
 
     def _fetch(self, bundle_id: str, download: Download) -> str:
         with download.holding(self.cache.download_lock(bundle_id)):
