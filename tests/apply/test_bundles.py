@@ -157,3 +157,11 @@ def test_the_console_leads_from_a_revision_to_the_changed_lines(site: Site, chro
     find("partial link text", "Bundled files").click()
     find("link text", "code/binary").click()
     assert "binary" in find("css selector", "main .how").text
+
+
+def test_apply_warns_of_scripts_that_would_not_start(tmp_path: Path) -> None:
+    write(tmp_path, {"a.yaml": JOB + "files: [dos, plain]", "dos": "#!/bin/sh\r\n", "plain": "#!/bin/sh\n"})
+    (tmp_path / "dos").chmod(0o755)
+    printed = CliRunner().invoke(apply, [str(tmp_path), "--offline"]).output
+    assert "a.yaml:3: dos: has Windows line ends" in printed
+    assert "a.yaml:3: plain: is not executable" in printed

@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, redirect_stderr
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -20,8 +20,10 @@ from dts_client.errors import InvalidTask, Unanswered, Unready
 from dts_client.selections import with_bundle_ids
 from dts_tools.cli.connection import Connection
 from dts_tools.cli.root import root
+from dts_tools.cli.uploads import upload
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
+from tests.cli.test_console import Terminal
 from tests.client.backend import ApiBackend
 
 Command = Callable[[str], Result]
@@ -98,6 +100,14 @@ def test_an_interrupted_upload_continues_and_a_stored_bundle_is_not_sent(client:
         bundle = client.bundles.upload(["a"], lambda done, _: steps.append(done))
     assert steps == [PIECE, 2 * PIECE, len(select(["a"]).pack())]
     assert client.bundles.read(bundle, "a") == Path("a").read_bytes()
+
+
+def test_a_command_shows_the_progress_of_an_upload(client: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TERM", "xterm")
+    Path("a").write_bytes(os.urandom(2**20 // 10))
+    with redirect_stderr(Terminal()) as screen:
+        upload(Connection(client, SystemClock(), client.http), select(["a"]))
+    assert "Uploading the files: 0.1 of 0.1 MiB" in screen.getvalue()
 
 
 def test_an_upload_that_gets_nowhere_ends_and_never_suggests_that_a_task_exists() -> None:
