@@ -1,6 +1,5 @@
 """`dependencies: project`, with the real uv."""
 
-import os
 import shutil
 import subprocess
 import tempfile
@@ -95,6 +94,23 @@ def test_an_environment_from_which_root_removed_a_package_is_built_again(agent: 
 
 
 @pytest.mark.long
+def test_a_change_by_a_task_of_the_agents_user_is_repaired(
+    tmp_path: Path, packages: Path, shop: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    change = """
+        cd "$VIRTUAL_ENV"/lib/*/site-packages; chmod u+w greeting.py; echo 'VERSION = 0' > greeting.py; shop
+    """
+    with UvAgent(tmp_path, packages, users=("root", "daemon"), task_user="root") as agent:
+        assert output(agent, shop, "PYTHONOPTIMIZE=1 shop") == "first 1.0\n"
+        assert output(agent, shop, change) == "first 0\n"
+        assert len(agent.environments()) == 1
+        assert output(agent, shop, f"shop; {change}") == "first 1.0\nfirst 0\n"
+        monkeypatch.setattr("stage5_ops.agents.dependencies.builder.VERIFY_FOR_REUSE", 0.001)
+        assert output(agent, shop, "shop:main", type="CALL", reuse=True) == "first 1.0\n"
+    assert caplog.text.count("was changed") == 2
+
+
+@pytest.mark.long
 def test_requirements_name_other_files_wheels_and_the_project_itself(agent: UvAgent, tmp_path: Path) -> None:
     files = {
         "requirements.txt": "-r more/base.txt  # shared\r\n-e .[count]\r\n./more/vendored-1.0-py3-none-any.whl\r\n",
@@ -115,6 +131,7 @@ def test_a_locked_workspace_has_the_code_of_each_revision(agent: UvAgent, packag
         [dependency-groups]
         dev = ["tally"]
         [tool.uv]
+        find-links = ["wheels"]
         workspace = {members = ["libs/*"]}
         sources = {member = {workspace = true}, near = {path = "near"}}
     """
@@ -124,8 +141,9 @@ def test_a_locked_workspace_has_the_code_of_each_revision(agent: UvAgent, packag
         "near/pyproject.toml": pyproject("near"),
     }
     folder = write(tmp_path / "shop", files)
-    lock = [find_uv(Settings()), "lock", "--no-cache", f"--python={SYSTEM_PYTHON}"]
-    subprocess.run(lock, cwd=folder, env={**os.environ, **settings_for(packages)}, check=True)
+    shutil.copytree(packages, folder / "wheels")
+    lock = [find_uv(Settings()), "lock", "--offline", "--no-cache", f"--python={SYSTEM_PYTHON}"]
+    subprocess.run(lock, cwd=folder, env={"XDG_CONFIG_DIRS": str(tmp_path), "HOME": str(tmp_path)}, check=True)
     add_wheel(packages, "greeting", "3.0")
     code = "import member, near, importlib.metadata as m; print(m.version('near'))"
     for revision in "12":
@@ -164,6 +182,12 @@ def test_a_failed_build_names_the_package_or_the_python(agent: UvAgent, tmp_path
 def test_an_unusable_project_is_refused_with_advice(tmp_path: Path, files: dict[str, str], message: str) -> None:
     with pytest.raises(ValueError, match=message):
         Project(write(tmp_path, files))
+
+
+def test_uv_gets_the_wheels_of_a_project_but_neither_its_code_nor_files_outside(tmp_path: Path) -> None:
+    table = pyproject("shop", more='[tool.uv]\nfind-links = [".", "..", "https://example.com/wheels"]')
+    folder = write(tmp_path / "shop", {"pyproject.toml": table, "a.whl": "", "shop.py": "", "../b.whl": ""})
+    assert sorted(Project(folder).files) == ["a.whl", "pyproject.toml"]
 
 
 def test_the_settings_of_the_build_backend_say_where_the_code_is(tmp_path: Path) -> None:

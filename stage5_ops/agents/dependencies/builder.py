@@ -33,6 +33,8 @@ _ALWAYS = ("UV_CACHE_DIR", "UV_COMPILE_BYTECODE", "UV_LINK_MODE", "UV_PYTHON_DOW
 """They also apply to calls without the agent's settings."""
 _ASK_VERSION = "import sys; print('%d.%d.%d' % sys.version_info[:3])"
 _REQUIREMENTS = "requirements.txt"
+VERIFY_FOR_REUSE = 5.0
+"""Seconds between two checks of an environment for calls with `reuse`, which take less time than a check."""
 
 
 class Builder:
@@ -60,14 +62,17 @@ class Builder:
         """Where uv keeps the Pythons that it has downloaded for tasks in a sandbox."""
 
     @contextmanager
-    def environment(self, wanted: ScriptHeader | Project, steps: BuildSteps, output: Output) -> Iterator[Path]:
+    def environment(
+        self, wanted: ScriptHeader | Project, steps: BuildSteps, output: Output, *, reuse: bool = False
+    ) -> Iterator[Path]:
         """Yield the environment, which is not removed meanwhile. Raises BuildFailed, ValueError and OSError."""
         python, version = self._choose_python(wanted.requires_python, steps)
         content = (wanted.digest(), zlib.crc32(client_wheel())) if isinstance(wanted, Project) else astuple(wanted)
         key = hashlib.blake2b(json.dumps([content, python, version]).encode(), digest_size=12).hexdigest()
         with self._environments.using(key, steps.pause):
             fill, pause = partial(self._fill, wanted, python, steps, output), _Waiting(steps, output).pause
-            if found := self._environments.find(key):
+            within = VERIFY_FOR_REUSE if reuse else 0.0
+            if found := self._environments.find(key, read_only=isinstance(wanted, Project), verified_within=within):
                 yield found
             elif isinstance(wanted, Project):
                 yield self._environments.build(key, build_files(wanted), fill, pause, read_only=True)

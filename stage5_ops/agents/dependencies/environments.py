@@ -1,7 +1,7 @@
 """Environments: the folder with the virtual environments and uv's cache of one user. Internal.
 
 <uid>/KEY           a link to KEY.RANDOM; it is made last, so no task gets an unfinished environment
-<uid>/KEY.RANDOM/   has `venv`, and `tmp` while uv runs; if it is read-only, also `packages`, a link to site-packages
+<uid>/KEY.RANDOM/   has `venv`, and `tmp` while uv runs; if it is read-only, also its `fingerprint`
 <uid>/KEY.use       locked by all tasks that use or build it; its time is that of the last use
 <uid>/KEY.build     locked by the task that builds it
 <uid>/cache/        uv's cache; builds lock `cache.use`, whose time is that of the cache's creation
@@ -15,19 +15,24 @@ writes nowhere that a task can change. The finished `venv` of a project is read-
 
 import ctypes
 import fcntl
+import logging
 import os
 import secrets
 import stat
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from common.executors.directory import remove_directory
 from common.executors.user import TaskUser
+from stage5_ops.agents.dependencies.fingerprint import fingerprint
 from stage5_ops.agents.dependencies.locks import locked
 
+log = logging.getLogger("dts.dependencies")
+
 USE, BUILD, CACHE = ".use", ".build", "cache"
-VENV, TMP, _PACKAGES = "venv", "tmp", "packages"
+VENV, TMP, _FINGERPRINT = "venv", "tmp", "fingerprint"
 _PASS_THROUGH = 0o711
 
 
@@ -39,6 +44,7 @@ class Environments:
         self._folder = root / f"{user.uid if user else os.geteuid()}{suffix}"
         self.cache, self.home = self._folder / CACHE, self._folder / "home"
         self._guard: int | None = None
+        self._verified_at: dict[str, float] = {}
 
     @contextmanager
     def using(self, key: str, pause: Callable[[], None]) -> Iterator[None]:
@@ -52,14 +58,20 @@ class Environments:
                 with suppress(OSError):
                     os.utime(handle)
 
-    def find(self, key: str) -> Path | None:
-        """Return the environment; None if it is missing, if its Python was uninstalled, or it was changed."""
+    def find(self, key: str, *, read_only: bool = False, verified_within: float = 0.0) -> Path | None:
+        """Return the environment; None if it is missing, if its Python was uninstalled, or it was changed.
+
+        Only a read-only one is checked for changes, unless that was done in the last `verified_within` seconds.
+        """
         try:
             venv = self._folder / (self._folder / key).readlink() / VENV
             (venv / "bin" / "python").stat()
-            # Modes don't stop root from installing or removing a package. That sets the folder's time.
-            if (packages := venv.with_name(_PACKAGES)).is_symlink() and packages.stat().st_mtime:
-                return None
+            last, now = self._verified_at.get(key), time.monotonic()
+            if read_only and (last is None or now - last >= verified_within):
+                self._verified_at.pop(key, None)
+                if fingerprint(venv) != venv.with_name(_FINGERPRINT).read_bytes():
+                    return None
+                self._verified_at[key] = now
         except OSError:
             return None
         return venv
@@ -78,8 +90,10 @@ class Environments:
         `fill` gets the empty environment, and a temporary directory with `files`. If it raises an error, both go.
         """
         with locked(self._folder / f"{key}{BUILD}", pause):
-            if found := self.find(key):
+            if found := self.find(key, read_only=read_only):
                 return found
+            if (link := self._folder / key).is_symlink():
+                log.warning("the environment %s was changed or has lost its Python; building it again", link)
             # A new name each time, because uv of a killed agent may still write to the last one.
             place = self._folder / f"{key}.{secrets.token_hex(4)}"
             try:
@@ -95,7 +109,7 @@ class Environments:
                     self._seal(place / VENV)
                 _flush(place)
                 (place / key).symlink_to(place.name)
-                (place / key).replace(self._folder / key)
+                (place / key).replace(link)
             except BaseException:
                 remove_directory(place)
                 raise
@@ -104,10 +118,7 @@ class Environments:
     def _seal(self, venv: Path) -> None:
         self._make_read_only(venv)
         venv.chmod(0o550 if self._user else 0o500)
-        for packages in sorted(venv.glob("lib/*/site-packages"))[:1]:
-            if packages.resolve().is_relative_to(venv.resolve()):
-                os.utime(packages, (0, 0))
-                venv.with_name(_PACKAGES).symlink_to(packages)
+        venv.with_name(_FINGERPRINT).write_bytes(fingerprint(venv))
 
     def _make_read_only(self, path: Path) -> None:
         # A directory comes before its entries, so that no task can replace one by a link meanwhile.

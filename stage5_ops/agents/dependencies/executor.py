@@ -53,7 +53,7 @@ class DependenciesExecutor:
                 # Later tasks of a workflow read this output, so it must not depend on who builds the environment.
                 messages = held if project or task.workflow else output
                 wanted = project or read_header(str(spec.content))
-                venv = in_use.enter_context(builder.environment(wanted, steps, messages))
+                venv = in_use.enter_context(builder.environment(wanted, steps, messages, reuse=spec.reuse))
                 time_left = steps.time_left()
             except ValueError as error:
                 return failure(Reason.SPAWN_ERROR, f"dependencies: {error}")

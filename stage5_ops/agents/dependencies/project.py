@@ -17,6 +17,7 @@ from packaging.utils import canonicalize_name
 from packaging.version import Version
 
 LOCK, PYPROJECT, REQUIREMENTS, PYTHON_VERSION = "uv.lock", "pyproject.toml", "requirements.txt", ".python-version"
+_PACKAGES = (".whl", ".zip", ".tar", ".tgz", ".gz", ".bz2", ".xz", ".zst")
 _NESTED = re.compile(r"(?:-[rc]|--requirement|--constraint)[\s=]*(?P<path>[^:]+)")
 _LINKS = re.compile(r"(?:-f|--find-links)[\s=]*(?P<path>[^\s=/$][^:]*)")
 _LOCAL = re.compile(
@@ -46,7 +47,7 @@ class Project:
     def __init__(self, root: Path) -> None:
         if not root.is_absolute():
             raise ValueError("a project needs `files`")
-        self._root = root
+        self._root = Path(os.path.normpath(root))
         self.files: dict[str, bytes] = {}
         """The files for uv, by relative path."""
         self.packages: dict[str, LocalPackage] = {}
@@ -60,6 +61,8 @@ class Project:
         for name in (LOCK, "uv.toml"):
             if (root / name).is_file():
                 self._read(name)
+        for registry in set(re.findall(rb'registry = "([^":]+)"', self.files.get(LOCK, b""))):
+            self._add_wheels(os.fsdecode(registry))
         if self.source == REQUIREMENTS:
             self._add_imports(".", ["src"])
             self._add_requirements(REQUIREMENTS)
@@ -93,11 +96,20 @@ class Project:
             elif found := _LINKS.fullmatch(text):
                 beside = Path(path).parent / found["path"]
                 folder = self._locate(beside if (self._root / beside).exists() else found["path"], path)
-                for file in filter(Path.is_file, (self._root / folder).glob("*")):
-                    self._read(str(file.relative_to(self._root)))
+                self._add_wheels(folder)
+                # Versions of uv differ in where a relative path starts.
+                lines[number] = f"--find-links ${{PROJECT_ROOT}}/{folder}"
             elif (found := _LOCAL.fullmatch(text)) and (package := self._add_local(found["path"], path)):
                 lines[number] = f"../{package.wheel}{found['rest'] or ''}"
         self.files[path] = "\n".join(lines).encode()
+
+    def _add_wheels(self, folder: str | Path) -> None:
+        """Add a folder of `find-links`, if it is among the task's files. uv finds or reports other locations."""
+        path = Path(os.path.normpath(self._root / folder))
+        if path.is_relative_to(self._root):
+            for file in path.glob("*"):
+                if file.name.endswith(_PACKAGES) and file.is_file():
+                    self._read(str(file.relative_to(self._root)))
 
     def _add_local(self, named: str | Path, named_in: str) -> LocalPackage | None:
         """Add a wheel, or a package's folder together with the local packages that it uses."""
@@ -124,6 +136,8 @@ class Project:
             self.files[path] = re.sub(rb"(?m)^dynamic *= *\[[^]]*\bversion\b[^]]*]", b'version = "0"', self.files[path])
         self._add_imports(folder, _code_folders(tools))
         self._add_members_and_sources(folder, path, uv)
+        for links in uv.get("find-links", ()):
+            self._add_wheels(Path(folder, links))
 
     def _add_members_and_sources(self, folder: str, path: str, uv: dict[str, Any]) -> None:
         workspace, base = uv.get("workspace", {}), self._root / folder
