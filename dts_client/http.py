@@ -15,6 +15,7 @@ from urllib.parse import urlencode
 import urllib3
 from urllib3.exceptions import HTTPError, LocationParseError
 
+from dts_client import interception
 from dts_client.clock import Clock
 from dts_client.environment import advice_in_task
 from dts_client.errors import (
@@ -77,6 +78,8 @@ class Http:
     """
 
     def __init__(self, urls: str, token: str, clock: Clock, ca: str | os.PathLike[str] | None = None) -> None:
+        if interception.answer and not urls:
+            urls = interception.NO_SERVER
         self._bases = [_base(url.strip()) for url in urls.split(",") if url.strip()]
         if not self._bases:
             advice = advice_in_task() or ", or run `dts login URL`"

@@ -1,5 +1,6 @@
 """The connections to one API, direct or through the proxy in HTTPS_PROXY. Internal."""
 
+import json
 import os
 import re
 import ssl
@@ -10,7 +11,8 @@ from typing import Any
 import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, NameResolutionError, NewConnectionError, ProxyError
 
-from dts_client.errors import NotConnected, Unanswered
+from dts_client import interception
+from dts_client.errors import BadSetting, NotConnected, Unanswered
 from dts_client.proxy import proxy_advice, proxy_to_server
 from dts_client.tls import handshake_error, trusting
 
@@ -36,6 +38,14 @@ class Pool:
 
     def request(self, method: str, url: str, **options: Any) -> urllib3.BaseHTTPResponse:
         """Send a request once. Raises as `errors` does."""
+        if answer := interception.answer:
+            path = urllib3.util.parse_url(url).path or ""
+            document = answer(method, path, options.get("headers", {}), options.get("body"))
+            return urllib3.HTTPResponse(json.dumps(document).encode(), status=200)
+        if self._base == interception.NO_SERVER:
+            raise BadSetting("this client was created in the test mode and has no server; add the fixture `dts_tasks`")
+        if interception.before_sending:
+            interception.before_sending(self._base, options.get("headers", {}))
         with self.errors():
             return self._manager.request(method, url, redirect=False, **options)
 

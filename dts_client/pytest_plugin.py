@@ -1,0 +1,46 @@
+"""The fixture `dts_tasks`, and the warning about the saved login. pytest loads this module by itself."""
+
+import warnings
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+import pytest
+
+from dts_client import interception
+from dts_client.errors import BadSetting
+from dts_client.login import saved_login
+
+if TYPE_CHECKING:
+    from dts_client.testing import LocalTasks
+
+
+class SavedLoginWarning(UserWarning):
+    """A test is about to send a request with the login that `dts login` saved."""
+
+
+@pytest.fixture
+def dts_tasks() -> "Iterator[LocalTasks]":
+    """Run all submitted functions and workflows in this process. No client reaches a server."""
+    from dts_client.testing import LocalTasks
+
+    with LocalTasks() as tasks:
+        yield tasks
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    # Read before the tests, because a login that a test saves for its own server needs no warning.
+    try:
+        saved = saved_login()
+    except BadSetting:
+        return
+    if saved is None:
+        return
+
+    def warn(url: str, headers: Mapping[str, str]) -> None:
+        if saved.covers(url) and headers.get("Authorization", "").removeprefix("Bearer ") == saved.token:
+            advice = "Add the fixture `dts_tasks` to run its tasks in the test's process"
+            warnings.warn(f"this test uses your saved login for {url}. {advice}", SavedLoginWarning, stacklevel=1)
+
+    patch = pytest.MonkeyPatch()
+    patch.setattr(interception, "before_sending", warn)
+    config.add_cleanup(patch.undo)

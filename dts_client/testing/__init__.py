@@ -1,0 +1,63 @@
+"""The test mode: runs submitted functions and workflows in this process, or only records them. See docs/testing.md."""
+
+from collections.abc import Callable, Mapping
+from typing import Any, Self
+
+from dts_client import interception
+from dts_client.client import Client
+from dts_client.function_task import FunctionTask, default_client, function_task
+from dts_client.names import name_of
+from dts_client.task import task_of
+from dts_client.testing.routes import NeedsServer, Routes
+from dts_client.testing.runner import NeverEnds, Runner
+
+__all__ = ["LocalTasks", "NeedsServer", "NeverEnds"]
+
+
+class LocalTasks:
+    """A context manager. Inside it, no client in any thread of this process reaches a server.
+
+    A function runs in the thread that submits it, before `submit` returns. Commands and runs of jobs are only recorded.
+    """
+
+    def __init__(self) -> None:
+        self._runner = Runner()
+        self._routes = Routes(self._runner)
+
+    def __enter__(self) -> Self:
+        self._outer, interception.answer = interception.answer, self._routes.answer
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        interception.answer = self._outer
+        # It may have been created without an address.
+        default_client.cache_clear()
+
+    @property
+    def submitted(self) -> list[FunctionTask[Any]]:
+        """All tasks as they are now, oldest first. A `map` is listed as its items, once it has started."""
+        client, records = Client(interception.NO_SERVER), list(self._runner.records.values())
+        return [function_task(task_of(record.task), client) for record in records if not record.expanded]
+
+    def of(self, function: str | Callable[..., object]) -> list[FunctionTask[Any]]:
+        """Return the submitted tasks of one function."""
+        name = name_of(function)
+        return [task for task in self.submitted if task.spec.content == name]
+
+    @property
+    def schedules(self) -> Mapping[str, Mapping[str, Any]]:
+        """The stored schedules by their ids, as JSON documents."""
+        return self._routes.stored["schedules"]
+
+    @property
+    def jobs(self) -> Mapping[str, Mapping[str, Any]]:
+        """The stored jobs by their ids, as JSON documents."""
+        return self._routes.stored["jobs"]
+
+    def hold(self) -> None:
+        """From now on, only record tasks. They stay PENDING until `run`."""
+        self._runner.holding = True
+
+    def run(self) -> None:
+        """Run the recorded functions, and those that they submit without a delay."""
+        self._runner.release()

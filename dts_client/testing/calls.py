@@ -1,0 +1,95 @@
+"""Calls the function of a task in this process, with its retries. Internal."""
+
+import asyncio
+import json
+import os
+import pkgutil
+import threading
+import traceback
+from collections import ChainMap
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from contextvars import Context, ContextVar, copy_context
+from copy import deepcopy
+from types import CoroutineType
+from typing import Any
+
+from dts_client.http import Document
+from dts_client.outcomes import LARGEST_VALUE, NOT_RETRIED, WITH_RETURNS, brief, raised, returned
+from dts_client.status import Status
+from dts_client.testing.records import Record
+
+inside_task: ContextVar[bool] = ContextVar("inside_task", default=False)
+_lock = threading.Lock()
+_overlays: list[dict[str, str]] = []
+_replaced: dict[str, str | None] = {}
+
+
+def call(record: Record) -> None:
+    """Run attempts without pauses, until the task has ended."""
+    while not record.status.final:
+        attempt = record.task["attempt"] + 1
+        record.update(attempt=attempt, agent="test")
+        own = {"TASK_ID": record.task_id, "TASK_ATTEMPT": str(attempt), "TASK_NAME": record.task["name"]}
+        with _variables(record.task["env"] | own):
+            # As on an agent, the function does not see its caller's context, such as Flask's request.
+            outcome = Context().run(_attempt, record.task)
+        if "returned" in outcome:
+            record.end(Status.SUCCESS, exitCode=0, returned=json.loads(outcome["returned"]))
+        elif outcome.get("done") or outcome.get("final") or attempt > record.task["retries"]:
+            error = f"{outcome['error']}. {NOT_RETRIED}" if outcome.get("done") else outcome["error"]
+            ending = {"reason": outcome.get("reason", "EXIT_CODE"), "exitCode": outcome.get("code", 1)}
+            record.end(Status.FAILED, error=error, exception=outcome.get("exception"), **ending)
+        else:
+            record.update(failures=attempt)
+
+
+def _attempt(task: Document) -> Document:
+    inside_task.set(True)
+    name = task["content"]
+    try:
+        function = pkgutil.resolve_name(name)
+    except Exception as error:  # noqa: BLE001
+        return {"reason": "SPAWN_ERROR", "code": None, "error": f"can't import {name}: {brief(error)}"}
+    try:
+        value = function(*deepcopy(task["args"]), **deepcopy(task["kwargs"]))
+        if isinstance(value, CoroutineType):
+            value = _awaited(value)
+    except SystemExit as error:
+        code = error.code if isinstance(error.code, int | None) else 1
+        return {"code": code, "error": f"exit code {code}"} if code else {"returned": "null"}
+    # Not BaseException: Ctrl-C and pytest.fail must reach the test.
+    except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001
+        error.__traceback__ = error.__traceback__ and error.__traceback__.tb_next
+        traceback.print_exception(error)
+        return raised(name, error, task["retryOn"])
+    return returned(name, value, WITH_RETURNS if task["returns"] else LARGEST_VALUE)
+
+
+def _awaited(coroutine: Any) -> Any:
+    # In another thread, because this one may have an event loop of its own.
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(copy_context().run, asyncio.run, coroutine).result()
+
+
+@contextmanager
+def _variables(variables: dict[str, str]) -> Iterator[None]:
+    """Set environment variables during a call. Calls in several threads may end in any order."""
+    with _lock:
+        for name in variables:
+            _replaced.setdefault(name, os.environ.get(name))
+        _overlays.insert(0, variables)
+    try:
+        os.environ.update(variables)
+        yield
+    finally:
+        with _lock:
+            _overlays.remove(variables)
+            others = ChainMap(*_overlays)
+            for name in variables:
+                value = others[name] if name in others else _replaced.pop(name)
+                if value is None:
+                    os.environ.pop(name, None)
+                else:
+                    os.environ[name] = value

@@ -1,0 +1,98 @@
+"""Record: a task of the test mode, made from the document that a server would get. Internal."""
+
+from copy import deepcopy
+from datetime import UTC, datetime
+from graphlib import CycleError, TopologicalSorter
+from typing import Any
+
+from dts_client.errors import InvalidTask
+from dts_client.http import Document, Refused
+from dts_client.status import Status
+
+DEFAULTS: Document = {
+    **{"name": "task", "type": "SHELL", "timeout": 3600.0, "retries": 0, "retryDelay": 1.0, "backoff": "exponential"},
+    **{"outputLimit": 8 << 20, "onAgentLost": "requeue", "priority": 4, "delay": 0.0, "when": "success"},
+    **dict.fromkeys(("reuse", "sandbox"), False),
+    **dict.fromkeys(("content", "outputEncoding", "strategy", "scriptEncoding", "user", "files"), ""),
+    **dict.fromkeys(("maxRetryDelay", "startAt", "startBy", "startWithin", "memory", "processes", "cwd", "notify")),
+    **dict.fromkeys(("dependencies", "lateAfter", "maxLost", "returns")),
+    **{name: [] for name in ("args", "needs", "retryOn")},
+    **{name: {} for name in ("kwargs", "env", "labels", "tags", "limits", "secrets", "secretFiles")},
+}
+"""The fields of a task. A test compares them with the server's."""
+STEP_FIELDS = ("params", "forEach", "onlyIf", "atOnce", "stopAfter", "job", "shards", "onEach", "requireAll")
+_IDS = ("taskId", "requestId", "traceparent", "tracestate")
+
+
+class Record:
+    """`sent` has the submitted fields, and `task` is the document that the API would return. Raises InvalidTask."""
+
+    def __init__(self, task_id: str, sent: Document, workflow: str = "") -> None:
+        if unknown := sent.keys() - {*DEFAULTS, *(STEP_FIELDS if workflow else _IDS)}:
+            raise InvalidTask(f"{min(unknown)}: is not a field of a task; `dts docs tasks` lists them")
+        self.task_id, self.sent = task_id, sent
+        self.task = deepcopy(DEFAULTS) | {name: value for name, value in sent.items() if name not in STEP_FIELDS}
+        self.update(taskId=task_id, status=Status.PENDING, workflow=workflow, createdAt=now())
+        self.update(attempt=0, failures=0, lost=0, cancelRequested=False, type=self.task["type"].upper())
+        self.update(agent=None, startedAt=None, finishedAt=None, reason=None, error=None, returned=None)
+        self.followers: list[Record] = []
+        self.held = False
+        self.expanded = False
+        """Whether it is a step whose items have been created."""
+        self.cause: Record | None = None
+        """The failed or cancelled task that keeps its followers from running."""
+
+    @property
+    def status(self) -> Status:
+        return Status(self.task["status"])
+
+    @property
+    def runnable(self) -> bool:
+        return self.task["type"] == "CALL" and not (self.sent.get("shards") or self.sent.get("onEach"))
+
+    def update(self, **fields: Any) -> None:
+        # A new dict, because other threads may be reading the old one.
+        self.task = self.task | fields | {"updatedAt": now()}
+
+    def end(self, status: Status, **fields: Any) -> None:
+        self.cause = None if status is Status.SUCCESS else self
+        self.update(status=status, finishedAt=now(), outputBytes=0, **fields)
+
+    def skip(self, why: str, cause: "Record | None" = None) -> None:
+        self.end(Status.CANCELLED, reason="SKIPPED", error=why)
+        self.cause = cause
+
+
+def now() -> str:
+    return datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def sources_of(step: Document) -> list[str]:
+    """Return the names of the steps whose values a step uses."""
+    values = [*step.get("params", {}).values(), step.get("forEach"), step.get("onlyIf")]
+    return [value["task"] for value in values if isinstance(value, dict) and "task" in value]
+
+
+def steps_of(workflow_id: str, steps: Document) -> list[Record]:
+    """Return a record for each step of a workflow. Raises Refused."""
+    needs: dict[str, list[str]] = {}
+    for name, step in steps.items():
+        listed = step.get("needs", [])
+        needs[name] = list(dict.fromkeys([*([listed] if isinstance(listed, str) else listed), *sources_of(step)]))
+        if unknown := needs[name] - steps.keys():
+            raise _invalid(f"tasks.{name}: needs {min(unknown)!r}, which is not a task of this workflow")
+    try:
+        TopologicalSorter(needs).prepare()
+    except CycleError as error:
+        raise _invalid(f"the tasks need each other in a circle: {' -> '.join(error.args[1])}") from None
+    used, records = {source for step in steps.values() for source in sources_of(step)}, []
+    for name, step in steps.items():
+        fields = {"name": name, **step, "needs": [f"{workflow_id}.{need}" for need in needs[name]]}
+        if name in used and "forEach" not in step:
+            fields.setdefault("returns", "json")
+        records.append(Record(f"{workflow_id}.{name}", fields, workflow_id))
+    return records
+
+
+def _invalid(why: str) -> Refused:
+    return Refused({"code": "INVALID_WORKFLOW", "detail": why}, 400)

@@ -1,0 +1,128 @@
+"""Runner: keeps the tasks of the test mode, and runs each when those that it needs have ended. Internal."""
+
+import threading
+from collections import deque
+from collections.abc import Iterable, Sequence
+
+from dts_client.outcomes import WITH_RETURNS, to_json
+from dts_client.status import Status
+from dts_client.testing.calls import call, inside_task
+from dts_client.testing.records import STEP_FIELDS, Record, now, sources_of
+from dts_client.testing.values import BadValue, Values, how_it_ended
+
+
+class NeverEnds(AssertionError):
+    """A test waits for a task that is only recorded. Not a DtsError, which the application might catch."""
+
+
+class Runner:
+    """Thread-safe. Functions run outside the lock, because they may submit from other threads."""
+
+    def __init__(self) -> None:
+        self.records: dict[str, Record] = {}
+        self.holding = False
+        self.lock = threading.RLock()
+
+    def add(self, records: Sequence[Record]) -> None:
+        with self.lock:
+            self.records.update((record.task_id, record) for record in records)
+            for record in records:
+                # A function that submits itself with a delay would never end.
+                delayed = bool(record.task["delay"] or record.task["startAt"])
+                record.held = delayed if inside_task.get() else self.holding
+                for need in self._needs(record):
+                    need.followers.append(record)
+
+    def run(self, records: Iterable[Record]) -> None:
+        """Run those of these tasks that are ready, and then their followers."""
+        queue = deque(records)
+        while queue:
+            if self._claim(record := queue.popleft()):
+                try:
+                    self._start(record)
+                except BadValue as error:
+                    record.end(Status.FAILED, reason="SPAWN_ERROR", error=str(error))
+                queue += record.followers
+
+    def release(self) -> None:
+        records = list(self.records.values())
+        for record in records:
+            record.held = False
+        self.run(records)
+
+    def cancel(self, record: Record) -> int:
+        """Cancel a task that has not started. Returns the HTTP status."""
+        with self.lock:
+            if record.status is not Status.PENDING:
+                return 409 if record.status.final else 202
+            record.end(Status.CANCELLED, reason="CANCELLED", cancelRequested=True)
+        self.run(record.followers)
+        return 200
+
+    def check_wait(self, records: Iterable[Record]) -> None:
+        """Raise NeverEnds if one of these tasks, or one that they need, is only recorded."""
+        while waiting := [record for record in records if record.status is Status.PENDING]:
+            for record in waiting:
+                task = f"task {record.task_id} ({record.task['name']}) is only recorded"
+                if not record.runnable:
+                    kinds = "commands, scripts, jobs, shards or onEach"
+                    raise NeverEnds(f"{task}: the test mode does not run {kinds}. Wait for it with a real server")
+                if record.held:
+                    raise NeverEnds(f"{task}; call dts_tasks.run() before you wait for it")
+            records = {need for record in waiting for need in self._needs(record)}
+
+    def _needs(self, record: Record) -> list[Record]:
+        return [self.records[task_id] for task_id in record.task["needs"]]
+
+    def _claim(self, record: Record) -> bool:
+        with self.lock:
+            ready = record.status is Status.PENDING and record.runnable and not record.held
+            if ready := ready and all(need.status.final for need in self._needs(record)):
+                record.update(status=Status.RUNNING)
+            return ready
+
+    def _start(self, record: Record) -> None:
+        causes = [need.cause for need in self._needs(record) if need.cause]
+        failed = [cause for cause in causes if cause.status is Status.FAILED]
+        sources = {name: self.records[f"{record.task['workflow']}.{name}"] for name in sources_of(record.sent)}
+        values = Values(record.sent, sources)
+        if not {"success": not causes, "failure": failed, "always": True}[record.task["when"]]:
+            _skip(record, next(iter(failed or causes), None))
+        elif skipped := [source for source in sources.values() if source.task.get("reason") == "SKIPPED"]:
+            record.skip(skipped[0].task["error"], skipped[0].cause)
+        elif not values.condition_holds():
+            record.skip(f"skipped: the onlyIf of {record.task_id} does not hold")
+        elif "forEach" in record.sent:
+            self._run_items(record, values)
+        else:
+            record.update(kwargs=values.kwargs(), startedAt=now())
+            call(record)
+
+    def _run_items(self, step: Record, values: Values) -> None:
+        shared = {name: value for name, value in step.sent.items() if name not in (*STEP_FIELDS, "needs", "when")}
+        items = [
+            Record(f"{step.task_id}.{number}", shared | {"kwargs": values.kwargs(item=item)}, step.task["workflow"])
+            for number, item in enumerate(values.items())
+        ]
+        self.records.update({item.task_id: item for item in items})
+        step.update(attempt=1, startedAt=now())
+        step.expanded, failed = True, list[Record]()
+        for item in items:
+            if len(failed) == step.sent.get("stopAfter"):
+                _skip(item, failed[-1])
+            self.run([item])
+            if item.status is Status.FAILED:
+                failed.append(item)
+        if failed:
+            step.end(Status.FAILED, reason="EXECUTOR_ERROR", error=f"{len(failed):,} of {len(items):,} items failed")
+            return
+        results = [item.task.get("returned") for item in items]
+        if (size := sum(len(to_json(result).encode()) for result in results)) > WITH_RETURNS:
+            advice = "Return less, and pass large data as files in $TASK_ARTIFACTS"
+            raise BadValue(f"the values are {size:,} bytes together; at most {WITH_RETURNS:,} are taken. {advice}")
+        step.end(Status.SUCCESS, returned=results)
+
+
+def _skip(record: Record, cause: Record | None) -> None:
+    why = f"{cause.task_id} {how_it_ended(cause)}" if cause else "no task that it needs failed"
+    record.skip(f"skipped: {why}", cause)

@@ -1,0 +1,73 @@
+"""Resolves the references of a step in the test mode. Internal."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from dts_client.http import Document
+from dts_client.status import Status
+from dts_client.testing.records import Record
+
+MAX_ITEMS = 10_000
+
+
+class BadValue(Exception):
+    """The step can't have a value, and fails with this text."""
+
+
+class Values:
+    """`sources` are the ended steps that the step refers to, by their names. All methods raise BadValue."""
+
+    def __init__(self, step: Document, sources: Mapping[str, Record]) -> None:
+        self._step, self._sources = step, sources
+
+    def condition_holds(self) -> bool:
+        condition = self._step.get("onlyIf", True)
+        value = self._read(condition, {})
+        if isinstance(condition, dict) and (equals := condition.get("equals")) is not None:
+            return bool(value == equals) and isinstance(value, bool) == isinstance(equals, bool)
+        if not isinstance(value, bool):
+            raise BadValue(f"{_written(condition)} is not a boolean; to compare another value, add `equals`")
+        return value
+
+    def kwargs(self, **item: Any) -> Document:
+        """Return the keyword arguments of the step, or of one of its items."""
+        params = self._step.get("params", {})
+        renamed = any(isinstance(value, dict) and value.get("from") == "item" for value in params.values())
+        values = {name: self._read(value, item) for name, value in params.items()}
+        return {**self._step.get("kwargs", {}), **values, **({} if renamed else item)}
+
+    def items(self) -> list[Any]:
+        source = self._step["forEach"]
+        if not isinstance(items := self._read(source, {}), list):
+            raise BadValue(f"forEach: {_written(source)} is not a list; return a JSON list, or use `returns: lines`")
+        if len(items) > MAX_ITEMS:
+            advice = "put more work into each item"
+            raise BadValue(f"forEach: the list has {len(items):,} items, and the limit is {MAX_ITEMS:,}; {advice}")
+        return items
+
+    def _read(self, reference: Any, given: Document) -> Any:
+        if not (isinstance(reference, dict) and (name := reference.get("task") or reference.get("from"))):
+            return reference
+        if "from" in reference and name not in given:
+            raise BadValue(f"{_written(reference)}: only jobs have parameters; pass the value itself")
+        value = self._returned(name) if "task" in reference else given[name]
+        for part in reference.get("at", "").split("/")[1:]:
+            children = {str(at): child for at, child in enumerate(value)} if isinstance(value, list) else value
+            try:
+                value = children[part.replace("~1", "/").replace("~0", "~")]
+            except (KeyError, TypeError):
+                raise BadValue(f"the value of {name!r} has nothing at {reference['at']}") from None
+        return value
+
+    def _returned(self, name: str) -> Any:
+        if (source := self._sources[name]).status is not Status.SUCCESS:
+            raise BadValue(f"{name!r} has no value, because it {how_it_ended(source)}")
+        return source.task["returned"]
+
+
+def how_it_ended(record: Record) -> str:
+    return "failed" if record.status is Status.FAILED else "was cancelled"
+
+
+def _written(reference: object) -> str:
+    return str(reference).replace("'", "")

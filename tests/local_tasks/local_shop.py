@@ -1,0 +1,67 @@
+"""The functions of an application. Agents get this file, too."""
+
+import os
+import sys
+from datetime import date
+from pathlib import Path
+from typing import Any
+
+from dts_client import submittable
+
+task = submittable(files={"root": Path(__file__).parent, "include": ["local_shop.py"]}, retry_delay=0)
+
+
+@task
+def same(value: Any) -> Any:
+    return value
+
+
+@task
+def share(people: int, of: int = 12) -> int:
+    return of // people
+
+
+@task
+def add_up(numbers: list[int]) -> int:
+    return sum(numbers)
+
+
+@task
+def repeated(times: int, value: Any = "x") -> Any:
+    return value * times
+
+
+@task
+def new_year() -> date:
+    return date(2030, 1, 1)
+
+
+@task
+def third_time(seen: list[str]) -> list[str]:
+    seen.append(os.environ["TASK_ATTEMPT"])
+    if seen[-1] != "3":
+        raise ConnectionResetError(f"attempt {seen[-1]}")
+    return seen
+
+
+@task
+async def variable(name: str) -> str:
+    return os.environ[name]
+
+
+@task
+def leave(code: int) -> None:
+    sys.exit(code)
+
+
+@task
+def poll() -> int:
+    poll.options(delay=60).submit()
+    return share.submit(2).get()
+
+
+@task
+def request_path() -> str:
+    from flask import request
+
+    return request.path

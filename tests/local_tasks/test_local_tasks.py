@@ -1,0 +1,102 @@
+"""The test mode as the tests of an application use it."""
+
+import asyncio
+import os
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import pytest
+from flask import Flask
+
+from common.domain.task import TaskSpec
+from common.domain.workflows import step_spec
+from common.service.client import Client as FullClient
+from dts_client import Answer, Client, TaskFailed
+from dts_client.errors import BadSetting, InvalidTask
+from dts_client.options import json_name
+from dts_client.testing import LocalTasks, NeedsServer, NeverEnds
+from dts_client.testing.records import DEFAULTS, STEP_FIELDS
+
+
+def test_it_has_the_fields_and_defaults_of_the_server() -> None:
+    assert TaskSpec(content="true").model_dump(by_alias=True) == DEFAULTS | {"content": "true"}
+    assert set(STEP_FIELDS) == set(map(json_name, step_spec.STEP_FIELDS))
+
+
+def test_held_tasks_run_on_request(dts_tasks: LocalTasks, shop: Any) -> None:
+    dts_tasks.hold()
+    total = shop.add_up.step(shop.share.map([1, 2])).submit()
+    assert Client().cancel(shop.same.submit(1)) == [Answer.OK]
+    assert [task.status for task in dts_tasks.submitted] == ["PENDING", "PENDING", "CANCELLED"]
+    for wait in (total.get, lambda timeout: asyncio.run(total.aget(timeout))):
+        with pytest.raises(NeverEnds, match=r"call dts_tasks.run\(\)"):
+            wait(20)
+    dts_tasks.run()
+    assert total.get() == 18
+    assert [task.spec.kwargs for task in dts_tasks.of(shop.share)] == [{"people": 1}, {"people": 2}]
+    assert dts_tasks.of(shop.same)[0].attempt == 0
+
+
+def test_a_function_that_submits_itself_for_later_runs_once_each_time(dts_tasks: LocalTasks, shop: Any) -> None:
+    assert shop.poll.submit().get() == 6
+    dts_tasks.run()
+    assert [task.status for task in dts_tasks.of(shop.poll)] == ["SUCCESS", "SUCCESS", "PENDING"]
+
+
+def test_commands_and_jobs_are_only_recorded(dts_tasks: LocalTasks, shop: Any, tmp_path: Path) -> None:
+    command = Client().submit(["touch", tmp_path / "ran"])
+    with pytest.raises(NeverEnds, match="does not run commands"):
+        shop.same.options(needs=[command.task_id]).submit(1).get()
+    assert not (tmp_path / "ran").exists()
+    run = Client().run_job("report", {"day": "today"})
+    assert (run.run_id, run.job_id, run.params) == (dts_tasks.submitted[-1].task_id, "report", {"day": "today"})
+
+
+def test_a_schedule_runs_on_request(dts_tasks: LocalTasks, shop: Any) -> None:
+    Client().apply_schedule("nightly", cron="0 3 * * *", workflow=shop.add_up.step(shop.share.map([3, 4])))
+    Client().put_job("year", task=shop.new_year)
+    assert (dts_tasks.schedules["nightly"]["cron"], list(dts_tasks.jobs)) == ("0 3 * * *", ["year"])
+    assert not dts_tasks.submitted
+    Client().run_schedule("nightly")
+    assert dts_tasks.of(shop.add_up)[0].get() == 7
+
+
+@pytest.mark.usefixtures("dts_tasks")
+def test_a_function_does_not_see_the_request_of_its_view(shop: Any) -> None:
+    with Flask(__name__).test_request_context("/"), pytest.raises(TaskFailed, match="outside of request context"):
+        shop.request_path.submit().get()
+
+
+@pytest.mark.usefixtures("dts_tasks")
+def test_threads_and_event_loops_can_submit_and_leave_no_variable(shop: Any) -> None:
+    before, variable = dict(os.environ), shop.variable.options(env={"SHOP": "open"})
+
+    async def view() -> list[str]:
+        return [variable.submit("SHOP").get(), await (await variable.asubmit("SHOP")).aget()]
+
+    with ThreadPoolExecutor(4) as pool:
+        assert list(pool.map(lambda _: asyncio.run(view()), range(8))) == [["open", "open"]] * 8
+    assert dict(os.environ) == before
+
+
+@pytest.mark.usefixtures("dts_tasks")
+@pytest.mark.parametrize("kind", [Client, FullClient])
+def test_both_clients_work_and_other_requests_are_refused(kind: Any, shop: Any) -> None:
+    with kind() as client:
+        assert client.result_of(task := client.call(shop.share, 4)) == 3
+        assert client.wait_for_workflow(client.submit_workflow(shop.share.map([1])))["status"] == "SUCCESS"
+        client.apply_schedule("nightly", cron="0 3 * * *", task=shop.new_year)
+        with pytest.raises(InvalidTask, match="retrys"):
+            client.submit("true", retrys=1)
+        with pytest.raises(NeedsServer, match="log/stream"):
+            list(client.follow(task))
+
+
+def test_nothing_is_left_after_the_block(shop: Any) -> None:
+    with LocalTasks():
+        task = shop.same.submit(1)
+    with pytest.raises(BadSetting, match="created in the test mode"):
+        task.get()
+    with pytest.raises(BadSetting, match="DTS_API_URL"):
+        shop.same.submit(1)
