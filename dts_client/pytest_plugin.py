@@ -28,6 +28,7 @@ def dts_tasks() -> "Iterator[LocalTasks]":
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    """Warn of requests with the saved login, until pytest ends."""
     # Read before the tests, because a login that a test saves for its own server needs no warning.
     try:
         saved = saved_login()

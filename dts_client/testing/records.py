@@ -10,8 +10,17 @@ from dts_client.http import Document, Refused
 from dts_client.status import Status
 
 DEFAULTS: Document = {
-    **{"name": "task", "type": "SHELL", "timeout": 3600.0, "retries": 0, "retryDelay": 1.0, "backoff": "exponential"},
-    **{"outputLimit": 8 << 20, "onAgentLost": "requeue", "priority": 4, "delay": 0.0, "when": "success"},
+    "name": "task",
+    "type": "SHELL",
+    "timeout": 3600.0,
+    "retries": 0,
+    "retryDelay": 1.0,
+    "backoff": "exponential",
+    "outputLimit": 8 << 20,
+    "onAgentLost": "requeue",
+    "priority": 4,
+    "delay": 0.0,
+    "when": "success",
     **dict.fromkeys(("reuse", "sandbox"), False),
     **dict.fromkeys(("content", "outputEncoding", "strategy", "scriptEncoding", "user", "files"), ""),
     **dict.fromkeys(("maxRetryDelay", "startAt", "startBy", "startWithin", "memory", "processes", "cwd", "notify")),
@@ -22,6 +31,8 @@ DEFAULTS: Document = {
 """The fields of a task. A test compares them with the server's."""
 STEP_FIELDS = ("params", "forEach", "onlyIf", "atOnce", "stopAfter", "job", "shards", "onEach", "requireAll")
 _IDS = ("taskId", "requestId", "traceparent", "tracestate")
+_UNSET = ("agent", "boot", "requestId", "startedAt", "finishedAt")
+_RESULT = ("result", "reason", "exitCode", "error", "outputBytes", "returned")
 
 
 class Record:
@@ -31,10 +42,11 @@ class Record:
         if unknown := sent.keys() - {*DEFAULTS, *(STEP_FIELDS if workflow else _IDS)}:
             raise InvalidTask(f"{min(unknown)}: is not a field of a task; `dts docs tasks` lists them")
         self.task_id, self.sent = task_id, sent
-        self.task = deepcopy(DEFAULTS) | {name: value for name, value in sent.items() if name not in STEP_FIELDS}
+        self.task = deepcopy(DEFAULTS) | dict.fromkeys(_UNSET + _RESULT)
+        self.task |= {name: value for name, value in sent.items() if name not in STEP_FIELDS}
         self.update(taskId=task_id, status=Status.PENDING, workflow=workflow, createdAt=now())
         self.update(attempt=0, failures=0, lost=0, cancelRequested=False, type=self.task["type"].upper())
-        self.update(agent=None, startedAt=None, finishedAt=None, reason=None, error=None, returned=None)
+        _check_used_fields(self.task)
         self.followers: list[Record] = []
         self.held = False
         self.expanded = False
@@ -56,14 +68,24 @@ class Record:
 
     def end(self, status: Status, **fields: Any) -> None:
         self.cause = None if status is Status.SUCCESS else self
-        self.update(status=status, finishedAt=now(), outputBytes=0, **fields)
+        self.update(status=status, finishedAt=now(), result="", outputBytes=0, backgroundEnded=0, **fields)
 
     def skip(self, why: str, cause: "Record | None" = None) -> None:
         self.end(Status.CANCELLED, reason="SKIPPED", error=why)
         self.cause = cause
 
 
+def _check_used_fields(task: Document) -> None:
+    if type(task["retries"]) is not int or not 0 <= task["retries"] <= 100:
+        raise InvalidTask("retries: must be a whole number from 0 to 100")
+    if task["when"] not in ("success", "failure", "always"):
+        raise InvalidTask("when: must be success, failure or always")
+    if not isinstance(task["env"], dict) or not all(isinstance(value, str) for value in task["env"].values()):
+        raise InvalidTask("env: must map names to text; use str(value)")
+
+
 def now() -> str:
+    """Return the time as the API writes it."""
     return datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 

@@ -24,7 +24,7 @@ class Routes:
         self._requests: dict[str, str] = {}
         self.stored: dict[str, dict[str, Document]] = {"jobs": {}, "schedules": {}, "workflows": {}}
 
-    def answer(self, method: str, path: str, headers: Mapping[str, str], data: bytes | None) -> Document:  # noqa: C901, PLR0911
+    def answer(self, method: str, path: str, headers: Mapping[str, str], data: bytes | None) -> Document:  # noqa: C901
         """Return the JSON of the answer. Raises the errors of `Http.ask`, NeedsServer and NeverEnds."""
         body, waits = json.loads(data or "{}"), "wait=" in headers.get("Prefer", "")
         match [method, *map(unquote, path.rpartition("/api/v1/")[2].split("/"))]:
@@ -39,6 +39,8 @@ class Routes:
                 return self._submit_workflow(body)
             case ["GET", "workflows", workflow_id]:
                 return self._workflow(workflow_id, waits=waits)
+            case ["GET", "workflows", workflow_id, "steps"]:
+                return {"steps": self._workflow(workflow_id, waits=waits)["tasks"]}
             case ["POST", "bundles", _, "pieces"]:
                 return {"done": True}
             case ["PUT", "jobs" | "schedules" as kind, name]:

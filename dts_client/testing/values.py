@@ -66,6 +66,7 @@ class Values:
 
 
 def how_it_ended(record: Record) -> str:
+    """Describe the end of a task that did not succeed."""
     return "failed" if record.status is Status.FAILED else "was cancelled"
 
 

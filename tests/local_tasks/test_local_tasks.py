@@ -84,11 +84,13 @@ def test_threads_and_event_loops_can_submit_and_leave_no_variable(shop: Any) -> 
 @pytest.mark.parametrize("kind", [Client, FullClient])
 def test_both_clients_work_and_other_requests_are_refused(kind: Any, shop: Any) -> None:
     with kind() as client:
-        assert client.result_of(task := client.call(shop.share, 4)) == 3
+        task = client.call(shop.share, 4)
+        assert client.result_of(task) == 3
         assert client.wait_for_workflow(client.submit_workflow(shop.share.map([1])))["status"] == "SUCCESS"
         client.apply_schedule("nightly", cron="0 3 * * *", task=shop.new_year)
-        with pytest.raises(InvalidTask, match="retrys"):
-            client.submit("true", retrys=1)
+        for name, value in {"retrys": 1, "retries": -1, "when": "never", "env": {"A": []}}.items():
+            with pytest.raises(InvalidTask, match=name):
+                client.submit("true", **{name: value})
         with pytest.raises(NeedsServer, match="log/stream"):
             list(client.follow(task))
 
