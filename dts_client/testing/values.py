@@ -3,11 +3,10 @@
 from collections.abc import Mapping
 from typing import Any
 
+from dts_client.arguments import MAX_ITEMS
 from dts_client.http import Document
 from dts_client.status import Status
 from dts_client.testing.records import Record
-
-MAX_ITEMS = 10_000
 
 
 class BadValue(Exception):
