@@ -131,13 +131,7 @@ class StoreWorkflows(Operations):
         (stored,) = self._store.workflows([workflow_id])
         if stored is None:
             return Answer.NOT_FOUND
-        tasks = self._store.members(stored)
-        again = without_items([task for task in tasks if task.status.final and task.how in RETRIED])
-        if not again:
-            return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE
-        admit_retry(self._store, _ids(workflow_id, again))
-        answers = self._store.retry_together(_ids(workflow_id, again), by)
-        return Answer.OK if any(answer.done for answer in answers) else Answer.STALE_STATE
+        return retry_failed(self._store, stored, by)
 
     @changes(
         Audited("workflow.submit", changed=lambda _, new_id: [new_id] if new_id else []),
@@ -173,6 +167,17 @@ class StoreWorkflows(Operations):
         if stored.job or workflow.jobs:
             return stage5.jobs(self._store).put_copy(workflow_id, stored, by)
         return self._store.put_workflow(workflow_id, admit(self._store, workflow.with_trust(stored.trust), Way.RUN), by)
+
+
+def retry_failed(store: TaskStore, stored: StoredWorkflow, by: str, step_round: int = 0) -> Answer:
+    """See StoreWorkflows.retry_workflow, and TaskStore.retry_together for `step_round`. Internal."""
+    tasks = store.members(stored)
+    again = without_items([task for task in tasks if task.status.final and task.how in RETRIED])
+    if not again:
+        return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE
+    admit_retry(store, _ids(stored.workflow_id, again))
+    answers = store.retry_together(_ids(stored.workflow_id, again), by, step_round=step_round)
+    return Answer.OK if any(answer.done for answer in answers) else Answer.STALE_STATE
 
 
 def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], *, whole: bool) -> Document:

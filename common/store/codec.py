@@ -71,6 +71,12 @@ def encode_job(run: JobRun) -> list[str]:
     return [*flat, "jobStartedBy", run.started_by, *(("jobRequest", run.request) if run.request else ())]
 
 
+def decode_error(fields: Mapping[str, str]) -> str:
+    """Return the error of a task, as a phrase if a task-manager has stored its id. Internal."""
+    error, ids = fields.get("error", ""), fields.get("errorIds")
+    return str(with_phrases(error, decode_phrases(ids))) if ids else error
+
+
 def decode_job(fields: Mapping[str, str]) -> JobRun:
     """Read what `encode_job` wrote. Raises KeyError, ValueError and TypeError."""
     params = dict(json.loads(fields["jobParams"]))
@@ -289,7 +295,7 @@ def _result(fields: dict[str, str], status: Status) -> Result:
         status=status if status.final else Status.FAILED,
         reason=Reason(fields["reason"]) if fields.get("reason") else None,
         exit_code=int(fields["exitCode"]) if fields.get("exitCode") else None,
-        error=fields.get("error", ""),
+        error=decode_error(fields),
         output=fields.get("result", ""),
         output_bytes=size,
         whole=is_complete(fields.get("result", ""), size, int(fields.get("outputLimit") or OUTPUT_LIMIT)),

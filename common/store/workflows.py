@@ -27,7 +27,7 @@ from common.domain.workflows.expansion import (
 )
 from common.domain.workflows.plans import step_fields
 from common.domain.workflows.workflow import Workflow
-from common.store.codec import decode_job, encode_job, encode_submission
+from common.store.codec import decode_error, decode_job, encode_job, encode_submission
 from common.store.left_out import agent_of, joined_agents, left_out_warnings
 from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
@@ -36,6 +36,7 @@ from dts_client.status import Submitted
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
     *("error", "reason", "exitCode", "expiresAt", "approval", "warnings", "title", "held", "child", "outputBytes"),
+    "errorIds",
 )
 """The fields of its tasks that a workflow shows."""
 OUTLINES_AT_ONCE = 1000
@@ -215,7 +216,7 @@ class WorkflowOperations(TaskWriter):
         return workflow_status(self.members(stored)) if stored else None
 
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
-        """Cancel what has not ended, except the tasks whose `when` is `spared`; '' spares none.
+        """Cancel what has not ended, except the tasks whose `when` is `spared`; '' spares none, even in child runs.
 
         OK; REQUESTED if some still run and their agents end them; SAME if nothing was left to cancel; NOT_FOUND.
         """
@@ -232,6 +233,10 @@ class WorkflowOperations(TaskWriter):
         left = [task_id_of(workflow_id, task.name) for task in without_items(unended)]
         answers = self.cancel_together(left, by) if left else []
         self.note_cancelled(workflow_id, cancelled=True)
+        if not spared and left:
+            # Read again, because a step could start its child run until it was cancelled.
+            children = [task.child for task in self.members(stored) if task.child and not task.status.final]
+            answers += [self.cancel_workflow(child, by, spared) for child in children]
         return next((answer for answer in (Answer.REQUESTED, Answer.OK) if answer in answers), Answer.SAME)
 
     def cancel_together(self, task_ids: Sequence[str], by: str) -> list[Answer]:
@@ -240,11 +245,14 @@ class WorkflowOperations(TaskWriter):
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
         return decode_answers(self._scripts.call("cancel", by, keys, [self.keys.control_prefix, *task_ids]))
 
-    def retry_together(self, task_ids: Sequence[str], by: str) -> list[Answer]:
-        """Like `retry`, but in one step, however many tasks there are. If one has to wait, all are STALE_STATE."""
+    def retry_together(self, task_ids: Sequence[str], by: str, *, step_round: int = 0) -> list[Answer]:
+        """Like `retry`, but in one step, however many tasks there are. If one has to wait, all are STALE_STATE.
+
+        `step_round` is internal: that of a step which retries its child run.
+        """
         keys = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
-        args = [str(int(caller.get().trusted)), *task_ids, "together"]
+        args = [str(int(caller.get().trusted)), *task_ids, "together", *([str(step_round)] if step_round else [])]
         return self._retried(task_ids, lambda _: self._scripts.call("retry", by, keys, args))
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:
@@ -304,4 +312,4 @@ def _error(fields: Mapping[str, str], approval: Mapping[str, Any] | None) -> str
     if reason == "EXPIRED":
         return expired_text(error, fields["expiresAt"], approval)
     exit_code = phrase("exit-code", "exit code {}", fields["exitCode"])
-    return exit_code if error == exit_code else error
+    return exit_code if error == exit_code else decode_error(fields)

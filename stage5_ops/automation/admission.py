@@ -14,6 +14,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated
 from stage5_ops.automation.jobs.agent_values import check_agents
 from stage5_ops.automation.jobs.changes import JobChange
+from stage5_ops.automation.jobs.child_retry import why_not_alone
 from stage5_ops.automation.jobs.inputs import decide_inputs
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.store import JobStore
@@ -27,6 +28,10 @@ class Admission(stage5.Admission):
         self._store = store
 
     def check(self, work: Work) -> None:
+        # The tasks of such a retry belong to one run.
+        first = work.tasks[0] if work.way is Way.RETRY and work.tasks else None
+        if isinstance(first, Submission) and (why := why_not_alone(self._store, first.task_id or "")):
+            raise work.refusal(why)
         if not caller.get().trusted and (why := self._why_only_admins(work)):
             raise NeedsAdmin(why)
         check_agents(self._store, work)

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from stage5_ops.automation.flows import followers
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.starting import JobStarter
 from stage5_ops.automation.jobs.store import JobStore, Writer
+from stage5_ops.console.translation import in_language
 from tests.flows import nesting
 from tests.flows.nesting import RETURNS, TAG, Nesting
 from tests.trust.office import HOURLY, PLAIN, SHIP
@@ -95,11 +95,13 @@ def test_a_follower_that_cannot_start_is_a_problem(office: Nesting, remedy: str,
     if remedy == "drop":
         office.put("root", "jobs/report", task=PLAIN)
     if remedy == "wait":
-        monkeypatch.setattr(followers, "GIVEN_UP_AFTER", -1)
+        next_month = office.store.now() + 30 * 86_400
+        monkeypatch.setattr(office.store, "now", lambda: next_month)
         office.settle()
+        assert "the parameter" not in in_language(office.problems()[0], "zh-CN")
     office.put("root", "jobs/report", task=PLAIN, params={"tag": {"type": "integer"}}, after=WITH_TAG)
 
-    assert (len(office.runs_of("report")), office.problems()) == (remedy == "correct", [])
+    assert (len(office.runs_of("report")), office.problems()) == (remedy != "drop", [])
 
 
 @pytest.mark.long

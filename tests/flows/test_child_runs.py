@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from common.clock import SystemClock
+from common.domain.status import Answer
 from common.domain.term import Term
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage5_ops.automation.jobs.starting import JobStarter
@@ -38,9 +39,8 @@ def test_values_pass_into_a_child_run_and_out_of_it(office: Nesting) -> None:
     assert office.now("w.last")["env"] == {"PARAM_N": "3"}
 
 
-@pytest.mark.parametrize("child_first", [False, True])
 @pytest.mark.long
-def test_a_retry_goes_on_in_the_same_child_runs(office: Nesting, child_first: bool) -> None:
+def test_a_retry_goes_on_in_the_same_child_runs(office: Nesting) -> None:
     office.flow("deep", {"a": {}, "b": {}})
     office.flow("inner", {"go": {"job": "deep"}})
     submit(office)
@@ -49,8 +49,9 @@ def test_a_retry_goes_on_in_the_same_child_runs(office: Nesting, child_first: bo
     for _ in range(2):
         office.finish(f"{child}.b", ok=False)
         assert f"dts workflow show {office.runs_of('inner')[0]}" in office.now("w.go")["error"]
-        if child_first:
-            office.post("ann", f"workflows/{child}/retry")
+        for path in (f"workflows/{child}/retry", f"tasks/{child}.b/retry"):
+            assert "`dts workflow retry w`" in office.refused("ann", "POST", path)
+        assert office.store.retry([f"{child}.b"], "ann") == [Answer.STALE_STATE]
         office.post("ann", "workflows/w/retry")
     office.finish(f"{child}.b")
 
@@ -74,6 +75,73 @@ def test_a_step_gets_a_new_child_run_after_a_success_or_for_new_values(office: N
     office.finish("w.build", tag)
 
     assert [office.now(f"{run}.a")["env"]["PARAM_TAG"] for run in office.runs_of("inner")] == [tag, "v1"]
+    if not ok:
+        assert "no longer uses" in office.refused("ann", "POST", f"workflows/{office.runs_of('inner')[1]}/retry")
+
+
+@pytest.mark.long
+def test_a_task_of_a_child_run_can_be_retried_while_the_step_waits(office: Nesting) -> None:
+    office.flow("inner", {"a": {}, "b": {}})
+    submit(office)
+    (child,) = office.runs_of("inner")
+    office.finish(f"{child}.a", ok=False)
+
+    office.post("ann", f"tasks/{child}.a/retry")
+    office.finish(f"{child}.a")
+    office.finish(f"{child}.b")
+
+    assert office.now("w.go")["status"] == "SUCCESS"
+
+
+@pytest.mark.parametrize(("meanwhile", "status", "attempt"), [("retry", "FAILED", 2), ("cancel", "CANCELLED", 1)])
+def test_a_slow_manager_retries_no_child_run(
+    office: Nesting, monkeypatch: Any, meanwhile: str, status: str, attempt: int
+) -> None:
+    office.flow("inner", {"a": {}})
+    submit(office)
+    task_id, retry = f"{office.runs_of('inner')[0]}.a", office.store.retry_together
+    office.finish(task_id, ok=False)
+    office.settle()
+    office.post("ann", "workflows/w/retry")
+
+    def overtaken(*arguments: Any, **options: Any) -> Any:
+        if meanwhile == "retry":
+            retry(*arguments, **options)
+            office.finish(task_id, ok=False)
+        else:
+            office.do("ann", "DELETE", "workflows/w")
+        return retry(*arguments, **options)
+
+    monkeypatch.setattr(office.store, "retry_together", overtaken)
+    assert office.now("w.go")["status"] == status
+    assert (office.now(task_id)["status"], office.now(task_id)["attempt"]) == ("FAILED", attempt)
+
+
+@pytest.mark.long
+def test_a_second_cancel_ends_the_clean_up_of_child_runs_at_any_depth(office: Nesting) -> None:
+    office.flow("deep", {"a": {}, "clean": {"needs": ["a"], "when": "always"}}, params={"item": {}})
+    office.flow("inner", {"go": {"job": "deep", "forEach": ["x"]}})
+    submit(office)
+    (child,) = office.runs_of("deep")
+
+    for status in ("PENDING", "CANCELLED"):
+        office.browser("ann").post("/workflows/w/cancel")
+        assert [office.now(task)["status"] for task in (f"{child}.clean", "w.go")] == [status, status]
+
+
+@pytest.mark.long
+def test_the_console_translates_the_errors_of_steps(office: Nesting) -> None:
+    office.flow("inner", {"a": RETURNS})
+    submit(
+        office, go={"job": "inner"}, last=PLAIN | {"when": "always", "needs": ["go"], "params": {"n": {"task": "go"}}}
+    )
+    office.finish(f"{office.runs_of('inner')[0]}.a", ok=False)
+    office.settle()
+
+    browser = office.browser("ann")
+    for step, error in (("go", "子运行中的步骤失败"), ("last", "已失败，没有返回值")):
+        for path in ("/workflows/w", f"/tasks/w.{step}"):
+            assert error in browser.get(path, **{"Accept-Language": "zh"}).text, path
 
 
 @pytest.mark.long

@@ -148,7 +148,7 @@ end
 -- Removes the result of the last attempt from the hash. It is still in the history.
 local function forget_result(task)
   redis.call('HDEL', task, 'reason', 'exitCode', 'error', 'result', 'outputBytes', 'backgroundEnded', 'logBytes', 'cause',
-    'returned', 'exception', 'resultLeft')
+    'returned', 'exception', 'resultLeft', 'errorIds')
 end
 
 -- Removes ids without a task from the queue, or they would be returned again and again.

@@ -6,9 +6,9 @@
 --         The followers are found in the store, so the script builds their keys.
 -- ARGV    3 '1' if an admin has named this run, for `stage5.on_retry`
 --         then per task: id
---         then optionally 'together': retry all of them, or none
+--         then optionally 'together': retry all of them, or none; then the round of a step that retries its child run
 -- Returns per task OK; SAME: it waits already because of a retry; STALE_STATE: it has not ended, or a task that needs
---         it or a follower is ready or running; TERMINAL: it succeeded; NOT_FOUND;
+--         it or a follower is ready or running, or `stage5.parent_refuses`; TERMINAL: it succeeded; NOT_FOUND;
 --         ARCHIVED: stage 5 must bring it or a follower back first
 local count = (#KEYS - 11) / 2
 local together = ARGV[count + 4] == 'together'
@@ -162,6 +162,9 @@ local function retry(ids)
     if stage5.is_archived(ids[i] or followers[i - #ids][1]) then
       return 'ARCHIVED'
     end
+  end
+  if ids[1] and stage5.parent_refuses(key_of(ids[1]), ARGV[count + 5]) then
+    return 'STALE_STATE'
   end
   for _, id in ipairs(ids) do
     reopen(id)

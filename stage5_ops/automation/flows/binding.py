@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from common.domain.errors import InvalidWorkflow
+from common.domain.phrases import phrase
 from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.references import BadValue
 from common.domain.task import Submission
@@ -58,7 +59,7 @@ class Binder:
         try:
             built = build_run(Revision(run.job_id, run.revision, job), replace(request, stored=known))
         except InvalidParams as error:
-            raise InvalidWorkflow(f"job {run.job_id!r}: {error}") from None
+            raise InvalidWorkflow(phrase("trouble.job", "job {}: {}", repr(run.job_id), str(error))) from None
         assert isinstance(built, Submission)  # noqa: S101
         assert built.job_run  # noqa: S101
         # The stored environment also has the variables of a schedule.

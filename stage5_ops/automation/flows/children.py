@@ -7,7 +7,7 @@ import hashlib
 import json
 from dataclasses import replace
 
-from common.domain.errors import InvalidWorkflow
+from common.domain.errors import InvalidWorkflow, NeedsAdmin
 from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun
@@ -18,7 +18,7 @@ from common.domain.timestamps import to_seconds
 from common.domain.tracing import acting_as
 from common.domain.workflows.dependencies import workflow_status
 from common.process.failpoints import failpoint
-from common.service.workflows import StoreWorkflows
+from common.service.workflows import retry_failed
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.flows.run_values import read_run_values, sources_of
@@ -66,7 +66,8 @@ class ChildRuns:
             return End(status)
         if status is Status.FAILED:
             failed = listed([task.name for task in tasks if task.status is Status.FAILED])
-            return End(status, f"failed in its child run: {failed}. See `{RunRef('workflow', child_id).show_command}`")
+            show = RunRef("workflow", child_id).show_command
+            return End(status, phrase("nested.failed", "failed in its child run: {}. See `{}`", failed, show))
         results = read_run_values(self._store, sources_of(child), child.fields["createdAt"])
         fields = {SUCCEEDED: child_id, **({} if results.trusted else {"trusted": ""})}
         return End(status, returned=compact_json(results.values), fields=fields)
@@ -77,13 +78,15 @@ class ChildRuns:
         if step.fields.get(SUCCEEDED) == child.workflow_id or child.fields.get("jobRequest") != _digest(step):
             return self._start(step) if status.final else _waiting(child.workflow_id)
         if status not in (Status.FAILED, Status.CANCELLED):
-            # Somebody has retried the child run itself.
+            # Another task-manager has retried it, or the step had failed for a reason of its own.
             return Wait(fields={"childRound": str(step.round)}, again=True)
-        # Another task-manager may have retried it since the step was read, and it may have failed again.
-        if self._fields("task", step.task_id, "childRound").get("childRound") == step.fields.get("childRound"):
-            # Nobody has named the child run, so no admin vouches for an old revision of its job.
+        # Nobody has named the child run, so no admin vouches for an old revision of its job.
+        try:
             with acting_as(admin=False):
-                StoreWorkflows(self._store).retry_workflow(child.workflow_id, step.fields.get("retriedBy", self._by))
+                retry_failed(self._store, child, step.fields.get("retriedBy", self._by), step.round)
+        except NeedsAdmin:
+            english = "its child run {} can't continue, because a job with secrets has changed since; start a new run"
+            raise InvalidWorkflow(phrase("nested.outdated", english, child.workflow_id)) from None
         return _waiting(child.workflow_id)
 
     def _start(self, step: Step) -> Wait:

@@ -11,8 +11,8 @@ from collections.abc import Container
 from dataclasses import dataclass
 from typing import Any, Self
 
-from common.domain.errors import DtsError, InvalidJob, Rejected
-from common.domain.phrases import phrase
+from common.domain.errors import DtsError, InvalidJob
+from common.domain.phrases import encode_phrases, phrase
 from common.domain.stage5.references import BadValue
 from common.domain.status import Answer
 from common.domain.timestamps import to_seconds
@@ -32,8 +32,8 @@ from stage5_ops.base.runs import RunRef
 log = logging.getLogger("dts.after")
 
 BATCH = 50
-REST, AGAIN, GIVEN_UP_AFTER = 0.5, 15, 7 * 86_400
-"""In seconds: between two looks at the store, between two tries of a start, and until a refused one is dropped."""
+REST, AGAIN, AGAIN_AT_MOST = 0.5, 15, 900
+"""In seconds: between two looks at the store, and the least and the most between two tries of a start."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ class RunEnd:
 
 
 class Followers(Service):
-    """A start that fails is tried again, and is the problem follower-stuck meanwhile."""
+    """A start that fails is tried again without a time limit, and is the problem follower-stuck meanwhile."""
 
     name = "followers"
 
@@ -92,36 +92,38 @@ class Followers(Service):
             due: Any = redis.zrange(keys.after_due, 0, int(now * 1000) + 1, byscore=True, offset=0, num=BATCH)
             notes = redis.hmget(keys.after_ends, due) if due else []
         for member, note in zip(due, notes, strict=True):
+            pause: float = AGAIN
             try:
-                why = self._try(member, RunEnd.parse(str(note)), now)
+                end = RunEnd.parse(str(note))
+                # Refused starts pile up, so old ones are tried less often.
+                pause = min(max(AGAIN, (now - end.time) / 100), AGAIN_AT_MOST)
+                why = self._try(member, end)
             except (DtsError, ValueError, KeyError, TypeError) as error:
-                # Damaged data, or an archive that is away, must not hold up the other followers.
+                # A refusal, damaged data or an archive that is away must not hold up the other followers.
                 why = str(error) or repr(error)
             own = [keys.after_due, keys.after_ends, keys.after_troubles]
-            if self._scripts.call("postpone_follower", self._by, own, [member, why, AGAIN * 1000]):
+            if self._scripts.call(
+                "postpone_follower", self._by, own, [member, encode_phrases([why]) or why, int(pause * 1000)]
+            ):
                 log.warning("the job %s can't start: %s", " after ".join(member.split()[:2]), why)
         return 0 if len(due) == BATCH else REST
 
-    def _try(self, member: str, end: RunEnd, now: float) -> str:
-        """Return why the start must be tried again, or ''."""
+    def _try(self, member: str, end: RunEnd) -> str:
+        """Return why the start must be tried again, or ''. Raises Rejected and BadValue if it is refused."""
         due = DueStart.parse(member)
         stored = self._jobs.get(due.follower)
         after = stored.job.after if stored else None
         if not (stored and after and after.job == end.job_id):
             log.warning("%s is not started after %s: it no longer follows that job", due.follower, due.run.id)
             return ""
-        try:
-            results = self._results(after, due)
-            cause = Cause(("follows", member), end.jobs, end.time, trusted=results.trusted)
-            start = Start(due.follower, _params(after, end, results), end.started_by, revision=stored.revision)
-            answer = self._starter.start_caused(start, cause)
-            failpoint("follower-started")
-        except (Rejected, BadValue) as error:
-            if now - end.time < GIVEN_UP_AFTER:
-                return str(error)
-            log.warning("%s is not started after %s, and no longer tried: %s", due.follower, due.run.id, error)
-            return ""
-        return {Answer.OK: "", Answer.FULL: "too many tasks wait"}.get(answer, "the job was changed at the same time")
+        results = self._results(after, due)
+        cause = Cause(("follows", member), end.jobs, end.time, trusted=results.trusted)
+        start = Start(due.follower, _params(after, end, results), end.started_by, revision=stored.revision)
+        answer = self._starter.start_caused(start, cause)
+        failpoint("follower-started")
+        if answer is Answer.FULL:
+            return phrase("flow.full", "too many tasks wait")
+        return "" if answer is Answer.OK else phrase("flow.changed", "the job was changed at the same time")
 
     def _results(self, after: After, due: DueStart) -> RunValues:
         wanted = {reference.task for reference in after.references.values() if reference.task}
@@ -139,7 +141,9 @@ def _params(after: After, end: RunEnd, results: RunValues) -> dict[str, Any]:
     for name, reference in after.references.items():
         values, source = (results.values, reference.task) if reference.task else (end.params, reference.param)
         if source not in values:
-            raise BadValue(f"after.params.{name}: that run has no value for {reference}")
+            raise BadValue(
+                phrase("flow.no-value", "after.params.{}: that run has no value for {}", name, str(reference))
+            )
         params[name] = reference.select(values[source])
         if params[name] is None and reference.param:
             # An optional parameter was left out, so the follower's default applies.

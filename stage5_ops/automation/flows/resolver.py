@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 
 from common.domain.errors import Rejected, Unavailable
 from common.domain.formatting import compact_json
+from common.domain.phrases import phrase
 from common.domain.result import Reason
 from common.domain.stage5.references import BadValue, Condition, Reference, reference_in
 from common.domain.stage5.steps import CONDITION_FAILED, FOR_EACH, OPEN
@@ -81,7 +82,7 @@ class StepResolver(Service):
         except Exception:
             # Otherwise it would come back every 5 s, and hold up the other steps of its batch.
             log.exception("step %s can't be resolved", step.task_id)
-            why = "the task-manager could not resolve this step; its log has the error"
+            why = phrase("flow.unresolved", "the task-manager could not resolve this step; its log has the error")
             return End(Status.FAILED, why, reason=Reason.UNREADABLE)
 
     def _resolve(self, step: Step, values: Values) -> Resolved:

@@ -51,6 +51,8 @@ class StepStore:
                     fields |= {"waiting": compact_json({"because": why}), "waitingIds": encode_phrases([why])}
             case End(status=status):
                 decision = [status, outcome.reason or _REASONS.get(status, ""), outcome.error]
+                if ids := encode_phrases([outcome.error]):
+                    fields["errorIds"] = ids
                 if outcome.returned:
                     fields["returned"] = outcome.returned
         get = step.fields.get

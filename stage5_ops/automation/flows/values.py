@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from common.domain.errors import InvalidWorkflow, Unavailable
+from common.domain.phrases import phrase
 from common.domain.result import Reason
 from common.domain.stage5.references import BadValue, Reference
 from common.domain.stage5.trust import NOTHING, gives
@@ -66,7 +67,7 @@ class Values:
             return read_values(self._store, task_ids)
         except BadValue as error:
             group = name_of(task_ids[0], step.workflow_id).partition(".")[0]
-            raise InvalidWorkflow(f"{group}: {error}") from None
+            raise InvalidWorkflow(phrase("flow.of", "{}: {}", group, str(error))) from None
 
     def _read(self, task_ids: Sequence[str]) -> list[_Source]:
         unknown = [task_id for task_id in task_ids if task_id not in self._sources]
@@ -85,19 +86,23 @@ def _ids(step: Step, reference: Reference) -> list[str]:
 
 def _check(step: Step, name: str, source: _Source) -> None:
     if not source.status or source.stub:
-        raise InvalidWorkflow(f"the value of {name!r} does not exist any more; start a new run")
-    if source.status not in FINAL:
-        raise Unavailable(f"{name!r} was retried, and has not ended yet")
-    if source.status != Status.SUCCESS:
-        how = "failed" if source.status == Status.FAILED else "was cancelled"
-        raise InvalidWorkflow(f"{name!r} has no value, because it {how}")
-    if not gives(wanted := step.fields.get("input"), source.trusted):
-        why, what = (
-            ("no admin wrote this workflow", "workflow")
-            if wanted == NOTHING
-            else ("that step is not trusted", "job of that step")
-        )
         raise InvalidWorkflow(
-            f"it does not get the value of {name!r}, because its job is protected and {why}. "
-            f"An admin can store the {what}, or give this job `anyInput: true`; then start a new run"
+            phrase("flow.gone", "the value of {} does not exist any more; start a new run", repr(name))
         )
+    if source.status not in FINAL:
+        raise Unavailable(phrase("flow.retried", "{} was retried, and has not ended yet", repr(name)))
+    if source.status == Status.FAILED:
+        raise InvalidWorkflow(phrase("flow.failed", "{} has no value, because it failed", repr(name)))
+    if source.status != Status.SUCCESS:
+        raise InvalidWorkflow(phrase("flow.cancelled", "{} has no value, because it was cancelled", repr(name)))
+    if not gives(wanted := step.fields.get("input"), source.trusted):
+        why = (
+            phrase("flow.no-admin", "no admin wrote this workflow. An admin can store the workflow")
+            if wanted == NOTHING
+            else phrase("flow.untrusted", "that step is not trusted. An admin can store the job of that step")
+        )
+        english = (
+            "it does not get the value of {}, because its job is protected and {}, "
+            "or give this job `anyInput: true`; then start a new run"
+        )
+        raise InvalidWorkflow(phrase("flow.withheld", english, repr(name), why))

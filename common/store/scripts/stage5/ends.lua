@@ -132,6 +132,19 @@ local function on_run_end(name, status)
   end
 end
 
+-- Returns whether a task belongs to a child run that can't be retried now. People can retry it while its step follows it.
+-- The step itself passes its `round`, and can retry it once in each.
+local function parent_refuses(task, round)
+  local workflow = fields(task, 'workflow')[1]
+  local parent = workflow and fields(space .. 'workflow:' .. workflow, 'parent')[1]
+  if not parent then
+    return false
+  end
+  local step = space .. 'task:' .. parent
+  local child, served, cancelled = unpack(fields(step, 'child', 'childRound', 'cancelRequested'), 1, 3)
+  return child ~= workflow or not step_is(step, 'open', round or served) or round and (served == round or cancelled == '1')
+end
+
 -- Called when a task is retried. Records the caller for `lineage_after`; and in the step of a child run, that its own
 -- retry has reached that run.
 local function note_retry(task, workflow)

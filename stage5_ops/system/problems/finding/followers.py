@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from common.domain.phrases import phrase
+from common.domain.phrases import decode_phrases, phrase
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.flows.followers import DueStart
 from stage5_ops.base.job_keys import JobKeys
@@ -20,6 +20,7 @@ def stuck(survey: Survey) -> Iterator[Problem]:
         by_job.setdefault(due.follower, []).append((due.created_at, due.run.id, str(why)))
     for job_id, starts in by_job.items():
         _, run_id, why = min(starts)
+        why = next(iter(decode_phrases(why)), why)
         summary = phrase("found.follower", "The job {} can't start after the run {}: {}.", job_id, run_id, why)
         english = (
             "Starts that wait: {}. They run once the cause is corrected. To drop them, store the job without `after`."
