@@ -1,7 +1,8 @@
 """Checks that a task which needs an approval starts only with one: I25. Internal."""
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
+from dataclasses import dataclass, field
 
 from common.domain.status import Verb
 from common.domain.timestamps import to_seconds_or_zero
@@ -21,9 +22,13 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
     approved = False
     # A retry adds the approval that the job has got meanwhile. Earlier attempts needed none.
     first = next((at for at, entry in enumerate(life.entries) if entry.more.get("approvalAdded")), 0)
+    since_retry: set[Verb] = set()
     for entry in life.entries[first:]:
+        since_retry.add(entry.verb)
         if entry.verb is Verb.RETRY:
-            retried, asked, approved = entry, None, False
+            retried, asked, approved, since_retry = entry, None, False, set()
+        elif _passed_on(entry, life.stored):
+            asked, approved = None, True
         elif entry.verb is Verb.ASK:
             # Only a stricter rule may open a new request while the first one is open.
             renewed = asked is None or asked.more.get("role") != entry.more.get("role")
@@ -31,9 +36,8 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
         elif entry.verb is Verb.APPROVE:
             approved = True
             wrong = [*_wrong_person(entry, life.stored.approval, life.stored.started_by, retried)]
-            wrong += _wrong_time(entry, life.stored.approval, asked, life.stored)
-            if entry.more.get("byOperator") and asked and asked.more.get("role") == "admin":
-                wrong.append("it needed an admin, and was approved by an operator")
+            wrong += _wrong_time(entry, life.stored.approval, asked, life.stored, since_retry)
+            wrong += _wrong_role(entry, asked)
             evidence = tuple(one.raw for one in (retried, asked, entry) if one)
             yield from (Violation(I25, life.task_id, seen, evidence) for seen in wrong)
             asked = None
@@ -44,6 +48,52 @@ def check_approvals(life: TaskRecords) -> Iterator[Violation]:
         ):
             seen = f"attempt {entry.attempt} was assigned without {'a new' if retried else 'an'} approval"
             yield Violation(I25, life.task_id, seen, tuple(one.raw for one in (retried, entry) if one))
+
+
+@dataclass(slots=True)
+class ItemApprovals:
+    """Checks the approvals that items have from their steps. Ignores those after `now`: the step may be read first."""
+
+    now: float
+    _steps: dict[tuple[str, float], Sequence[Entry]] = field(default_factory=dict)
+    _items: dict[tuple[str, float], list[tuple[str, Entry, Entry | None]]] = field(default_factory=dict)
+    """By the id and creation of a step: an item, its approval, and its last retry before that."""
+
+    def note(self, life: TaskRecords) -> None:
+        """Record a task."""
+        if (stored := life.stored) is None or life.unreadable:
+            return
+        if stored.on_server and not stored.item_of:
+            self._steps[life.task_id, stored.created] = life.entries
+        retried = None
+        for entry in life.entries if stored.item_of else ():
+            retried = entry if entry.verb is Verb.RETRY else retried
+            if _passed_on(entry, stored) and entry.at < self.now:
+                self._items.setdefault((stored.item_of, stored.created), []).append((life.task_id, entry, retried))
+
+    def violations(self, before: float = math.inf) -> Iterator[Violation]:
+        """Check the steps that were created before a time, and forget them."""
+        for step in [step for step in self._steps if step[1] < before]:
+            entries = self._steps.pop(step)
+            for task_id, passed, retried in self._items.pop(step, ()):
+                if given := _approval_at(entries, passed.at):
+                    wrong = [*_wrong_person(given, StoredApproval(0), "", retried)]
+                else:
+                    wrong = ["it was approved with its step, which had no approval"]
+                yield from (Violation(I25, task_id, seen, (passed.raw,)) for seen in wrong)
+
+
+def _passed_on(entry: Entry, task: StoredTask) -> bool:
+    return entry.verb is Verb.APPROVE and bool(task.item_of) and entry.more.get("withStep") == task.item_of
+
+
+def _approval_at(entries: Sequence[Entry], at: float) -> Entry | None:
+    for entry in reversed(entries):
+        if entry.verb is Verb.APPROVE and entry.at <= at:
+            return entry
+        if entry.verb in (Verb.RETRY, Verb.ASK) and entry.at < at:
+            break
+    return None
 
 
 def open_until(entries: Sequence[Entry]) -> float:
@@ -63,16 +113,21 @@ def _wrong_person(approve: Entry, rule: StoredApproval, started_by: str, retried
             yield f"it was approved by {approver}, who {did}"
 
 
-def _wrong_time(approve: Entry, rule: StoredApproval, asked: Entry | None, task: StoredTask) -> Iterator[str]:
-    if task.item_of and approve.more.get("withStep") == task.item_of:
-        # The history of its step has the request.
-        return
+def _wrong_role(approve: Entry, asked: Entry | None) -> Iterator[str]:
+    if approve.more.get("byOperator") and asked and asked.more.get("role") == "admin":
+        yield "it needed an admin, and was approved by an operator"
+
+
+def _wrong_time(
+    approve: Entry, rule: StoredApproval, asked: Entry | None, task: StoredTask, since_retry: Set[Verb]
+) -> Iterator[str]:
     if task.workflow and rule.after is not None:
         # All steps get a new rule at once, and only the history of the first must show the new request.
         return
     if asked is None:
         # A task that still waits for others is approved together with its workflow.
-        if not (task.needs or task.group or task.is_step):
+        held, unresolved = Verb.JUDGE not in since_retry, Verb.RESOLVE not in since_retry
+        if not ((task.needs and not task.item_of) or (task.group and held) or (task.is_step and unresolved)):
             yield "it was approved before anybody was asked"
         return
     # Also from the task's own rule, because the time in the entry could be wrong.

@@ -12,7 +12,7 @@ from dts_tools.doctor.history.runs import PRECISION
 def check_cancellations(life: TaskRecords, *, within: float, now: float, quiet: FaultPeriods) -> Iterator[Violation]:
     """Yield each violation. Running tasks must be stopped `within` so many seconds."""
     for number, entry in enumerate(life.entries):
-        # A server step ends after its tasks, which are checked themselves.
+        # A server step ends after its tasks: see step_waits.py.
         if entry.flags and entry.before is Status.RUNNING:
             following = next(iter(life.entries[number + 1 :]), None)
             # With `onAgentLost: wait` its agent may be unreachable, which the history does not show.

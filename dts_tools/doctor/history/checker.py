@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from redis import Redis
 
 from common.store.keys import Keys
-from dts_tools.doctor.history.approvals import check_approvals
+from dts_tools.doctor.history.approvals import ItemApprovals, check_approvals
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.cancellations import check_cancellations
 from dts_tools.doctor.history.caused_runs import CausedRuns
@@ -34,7 +34,8 @@ from dts_tools.doctor.history.runs import check_runs
 from dts_tools.doctor.history.schedule_times import ScheduleHistory, check_schedule_times
 from dts_tools.doctor.history.secret_uses import check_secret_uses
 from dts_tools.doctor.history.step_values import ReadTasks, check_step
-from dts_tools.doctor.history.transitions import check_transitions
+from dts_tools.doctor.history.step_waits import StepWaits
+from dts_tools.doctor.history.transitions import check_step_transitions, check_transitions
 from dts_tools.doctor.history.trust import Lookup, TrustCheck, check_refusals
 from dts_tools.doctor.history.waiting import check_waiting
 
@@ -115,6 +116,7 @@ class HistoryChecker:
         self._crowds = AgentConcurrency(terms.agents.slots)
         self._trust = TrustCheck(terms.lookup, terms.now) if terms.lookup else None
         self._groups, self._causes = GroupCheck(terms.now), CausedRuns(terms.lookup) if terms.lookup else None
+        self._waits, self._items = StepWaits(terms.now, terms.quiet), ItemApprovals(terms.now)
         have = {RecordKind.STORE} | ({RecordKind.JOURNAL} if journal is not None else set())
         self._have = have | ({RecordKind.CLIENT_LOG} if client_log else set())
         self._outcomes = {one.name: self._outcome(one) for one in INVARIANTS}
@@ -125,6 +127,7 @@ class HistoryChecker:
         """Check a task. `life` has its stored data; the other records are added here."""
         if self._client_log or self._terms.archived:
             self._seen[life.task_id] = life.created
+        self._waits.note(life)
         whole = self._whole(life)
         self._check(whole, journaled=self._journal is not None and (self._terms.all_journaled or bool(whole.lines)))
 
@@ -179,6 +182,8 @@ class HistoryChecker:
         self._note(self._crowds.violations())
         self._note(self._places.violations())
         self._note(self._groups.violations())
+        self._note(self._waits.violations())
+        self._note(self._items.violations())
         self._note(self._needs.violations(self._terms.now, self._terms.quiet))
         if left is not None:
             self._outcomes["I15"].checked, self._outcomes["I15"].unchecked = True, ""
@@ -195,6 +200,7 @@ class HistoryChecker:
         self._crowds.note(life)
         self._places.note(life)
         self._groups.note(life)
+        self._items.note(life)
 
     def _forget(self, before: float) -> None:
         """Finish the checks across tasks up to a time. All tasks that were created earlier have been seen."""
@@ -205,6 +211,7 @@ class HistoryChecker:
         self._ids.forget(before)
         self._deliveries.forget(before)
         self._note(self._groups.violations(before))
+        self._note(self._items.violations(before))
         if self._causes:
             self._causes.forget(before - STUBS)
 
@@ -221,6 +228,7 @@ class HistoryChecker:
             return
         yield from check_durability(life, retention=terms.retention, now=terms.now)
         yield from check_transitions(life, terms.holds)
+        yield from check_step_transitions(life)
         yield from check_held_task(life, terms.holds)
         yield from check_waiting(life)
         yield from check_approvals(life)

@@ -8,6 +8,7 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+from common.domain.result import CHARGED
 from common.domain.status import Status, Verb
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I4, I17, Violation
@@ -38,7 +39,7 @@ class DependencyCheck:
             self._ends.setdefault(life.task_id, []).append(changes)
         for entry in life.entries:
             repeated = entry.verb is Verb.RETRY and entry.before is Status.SUCCESS
-            if repeated and entry.more.get("follows") not in (*stored.needs, stored.item_of):
+            if repeated and entry.more.get("follows") not in ((stored.item_of,) if stored.item_of else stored.needs):
                 yield Violation(I4, life.task_id, "it was retried after SUCCESS without a needed task", (entry.raw,))
         # An item has the needs of its step, which has waited for them.
         if stored.needs and not stored.item_of:
@@ -87,14 +88,14 @@ def _meant(lives: list[_Changes], created: float) -> _Changes:
 def _in_order(life: TaskRecords) -> Iterator[Violation]:
     """Between two retries a task is judged at most once, and assigned only after that."""
     judged: Entry | None = None
+    stops, begun = life.stored and life.stored.group and life.stored.group.stop_after, False
     for entry in life.entries:
+        begun = begun or entry.opens or entry.more.get("reason") in CHARGED
         if entry.verb is Verb.RETRY:
-            judged = None
+            judged, begun = None, False
         elif entry.verb is Verb.JUDGE:
             # A stop skips the tasks of a group that have a place, or takes the place back from a returned attempt.
-            if judged and not (
-                life.stored and life.stored.group and (entry.after.final or entry.attempt > judged.attempt)
-            ):
+            if judged and not (stops and not begun and (entry.after.final or entry.attempt > judged.attempt)):
                 yield Violation(I17, life.task_id, "it was judged twice", (judged.raw, entry.raw))
             judged = entry
         elif (entry.verb is Verb.ASSIGN or entry.opens) and judged is None:

@@ -4,7 +4,7 @@ It reads the keys of jobs itself, so that a mistake in the code that builds runs
 """
 
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Set
 from functools import lru_cache, partial
 from typing import Any
 
@@ -12,6 +12,7 @@ from redis import Redis
 
 from common.domain.schedules.runs import SCHEDULED_AT
 from common.domain.stage5.parameter_values import as_text
+from common.domain.stage5.references import ITEM, BadValue, reference_in
 from common.domain.workflows.expansion import SHARD, SHARDS
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
@@ -48,7 +49,7 @@ def job_run_check(redis: Redis, keys: Keys) -> Callable[[str, Fields], Iterator[
     def check(task_id: str, task: Fields) -> Iterator[Violation]:
         try:
             wrong = list(_differences(task_id, task, revision_of(task["job"], int(task["jobRevision"]))))
-        except (ValueError, KeyError, TypeError, AttributeError) as error:
+        except (BadValue, ValueError, KeyError, TypeError, AttributeError) as error:
             wrong = [f"it can't be read: {error!r}"]
         for seen in wrong:
             yield Violation(I22, task_id, f"job {task['job']}, revision {task.get('jobRevision')}: {seen}")
@@ -88,10 +89,9 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
     if not revision["since"] <= task["createdAt"] <= (revision["until"] or task["createdAt"]):
         yield f"that was not the newest revision at {task['createdAt']}, when the run was created"
     params, plan = json.loads(task["jobParams"]), json.loads(task.get("step") or "{}")
-    if plan.get("named") and (plan.get("kind") or "unresolved" in task or task["attempt"] == "0"):
-        # Some of its values are not filled in.
-        return
-    yield from _wrong_params(params, job.get("params", {}))
+    filled = not (plan.get("kind") or "unresolved" in task or task.get("attempt") == "0")
+    late = _late_params(plan) if plan.get("named") and not filled else set()
+    yield from _wrong_params(params, job.get("params", {}), late)
     name = task_id.removeprefix(f"{task.get('workflow')}.").partition(".")[0]
     spec = job.get("task") or job["workflow"]["tasks"].get(name)
     if spec is None:
@@ -100,23 +100,46 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
     # I25 checks only tasks that record an approval.
     if (job.get("approval") is not None or spec.get("approval") is not None) and "approval" not in task:
         yield "the run lacks the job's approval"
-    yield from () if spec.get("job") else _other_fields(task, spec, job)
+    if spec.get("job") != plan.get("job"):
+        yield "the step starts another job"
+    elif not spec.get("job"):
+        yield from _other_fields(task, spec, job, late)
+        yield from _other_constants(_actual(task), spec, params) if filled else ()
 
 
-def _other_fields(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any]) -> Iterator[str]:
-    actual, expected = _actual(task), _expected(spec, json.loads(task["jobParams"]))
+def _late_params(plan: Mapping[str, Any]) -> set[str]:
+    """Return the parameters of a named job that come from other steps, or from an item."""
+    references = {name: found for name, value in plan.get("params", {}).items() if (found := reference_in(value))}
+    gets_item = "forEach" in plan and all(reference.param != ITEM for reference in references.values())
+    return {*references, *([ITEM] if gets_item else ())}
+
+
+def _other_constants(actual: Mapping[str, Any], spec: Mapping[str, Any], params: Mapping[str, Any]) -> Iterator[str]:
+    """Compare the parameters of a step that are known when its run is created. I33 and I34 have the others."""
+    kwargs = actual["kwargs"] or {}
+    for name, written in spec.get("params", {}).items():
+        reference = reference_in(written)
+        if reference and (reference.task or (reference.param == ITEM and "forEach" in spec)):
+            continue
+        value = reference.select(params[reference.param]) if reference else written
+        if kwargs[name] != value if name in kwargs else actual["env"].get(f"PARAM_{name.upper()}") != as_text(value):
+            yield f"the step has another value for its parameter {name}"
+
+
+def _other_fields(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any], late: Set[str]) -> Iterator[str]:
+    actual, expected = _actual(task), _expected(spec, json.loads(task["jobParams"]) | dict.fromkeys(late))
     for fields in (actual, expected):
-        _drop_step_params(fields, spec)
+        _drop_step_params(fields, spec, late)
     expected["files"] = spec.get("files") or job.get("workflow", {}).get("files") or job.get("files")
     # Only names, because the values may be long or private.
     if names := [name for name in expected if (expected[name] or None) != (actual[name] or None)]:
         yield f"the run has another {' and '.join(_WORDS.get(name, name) for name in names)}"
 
 
-def _wrong_params(params: Mapping[str, Any], declared: Mapping[str, Any]) -> Iterator[str]:
-    for name in sorted(params.keys() ^ declared.keys()):
+def _wrong_params(params: Mapping[str, Any], declared: Mapping[str, Any], late: Set[str]) -> Iterator[str]:
+    for name in sorted((params.keys() ^ declared.keys()) - late):
         yield f"the parameter {name} is {'not declared' if name in params else 'missing'}"
-    for name in sorted(params.keys() & declared.keys()):
+    for name in sorted((params.keys() & declared.keys()) - late):
         if not _takes(declared[name], params[name]):
             yield f"the parameter {name} has a value that it does not take"
 
@@ -134,12 +157,17 @@ def _takes(rules: Mapping[str, Any], value: Any) -> bool:
     )
 
 
-def _drop_step_params(fields: dict[str, Any], spec: Mapping[str, Any]) -> None:
-    """Remove the parameters that a step has beside those of its job; see step_values.py."""
-    own = {name.upper() for name in (*spec.get("params", ()), *(["item"] if "forEach" in spec else ()))}
+def _drop_step_params(fields: dict[str, Any], spec: Mapping[str, Any], late: Set[str]) -> None:
+    """Remove the parameters that a step has beside those of its job, and the places of the `late` ones."""
+    own = {name.upper() for name in (*late, *spec.get("params", ()), *([ITEM] if "forEach" in spec else ()))}
     fields["kwargs"] = {name: value for name, value in (fields["kwargs"] or {}).items() if name.upper() not in own}
     for name in own:
         fields["env"].pop(f"PARAM_{name}", None)
+    places = [{"from": name} for name in late]
+    fields["env"] = {name: text for name, text in fields["env"].items() if spec.get("env", {}).get(name) not in places}
+    if isinstance(words := spec.get("content"), list) and any(word in places for word in words):
+        # A list parameter can become any number of words, so only those before it have a known position.
+        fields["content"] = fields["content"][: next(at for at, word in enumerate(words) if isinstance(word, dict))]
 
 
 def _actual(task: Fields) -> dict[str, Any]:

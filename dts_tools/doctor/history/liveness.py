@@ -57,6 +57,7 @@ def _stuck(stored: StoredTask, agents: AvailableAgents) -> str:
     if stored.status is not Status.PENDING:
         return f"{stored.agent} has not started it, and it was not taken back"
     if stored.held or stored.unresolved == OPEN:
+        # That depends on other tasks: see step_waits.py.
         return ""
     if stored.unresolved and not stored.waits_for:
         return "no task-manager has resolved it"

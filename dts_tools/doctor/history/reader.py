@@ -42,6 +42,7 @@ _FIELDS = (
     *("job", "jobStartedBy", "jobRequest", "approval", "lateAfter", "lateAt"),
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
     *("createdAt", "step", "unresolved", "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
+    *("child", "childRound", "stepRound"),
 )
 _TEXTS = {
     "request_id": "requestId",
@@ -189,6 +190,8 @@ def _stored(fields: Sequence[str | None] | Exception) -> StoredTask | None:
         trusted=found["trusted"] == "1",
         created=created,
         is_step=bool(found["step"]),
+        on_server=found["step"].startswith('{"kind":'),
+        child=found["child"] if found["childRound"] == (found["stepRound"] or "0") else "",
         held=bool(found["held"]),
         **values,
     )

@@ -131,6 +131,10 @@ class StoredTask:
     """Its `createdAt`. For an item, that is the time of its workflow, and earlier than its history."""
     is_step: bool = False
     """Whether a task-manager resolves it."""
+    on_server: bool = False
+    """Whether it is a server step: one with `forEach`, or with a child run."""
+    child: str = ""
+    """The child run that it waits for."""
     unresolved: str = ""
     group: Group | None = None
     held: bool = False

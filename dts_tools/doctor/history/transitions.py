@@ -6,7 +6,7 @@ from itertools import pairwise
 from common.domain.status import Status, Verb, is_legal_transition
 from dts_tools.doctor.history.holds import HoldPeriod, restores_before
 from dts_tools.doctor.history.invariants import I3, I4, I5, I12, Invariant, Violation
-from dts_tools.doctor.history.records import Entry, TaskRecords
+from dts_tools.doctor.history.records import Entry, StoredTask, TaskRecords
 
 
 def check_transitions(life: TaskRecords, holds: Sequence[HoldPeriod] = ()) -> Iterator[Violation]:
@@ -18,6 +18,12 @@ def check_transitions(life: TaskRecords, holds: Sequence[HoldPeriod] = ()) -> It
         yield Violation(invariant, life.task_id, seen, tuple(entry.raw for entry in entries))
     if seen := final_state_mismatch(life):
         yield Violation(I3, life.task_id, seen, tuple(entry.raw for entry in life.entries[-1:]))
+
+
+def check_step_transitions(life: TaskRecords) -> Iterator[Violation]:
+    """Yield the changes that are allowed only for another kind of task. Internal."""
+    for seen, entry in _wrong_for_kind(life.stored, life.entries) if life.stored else ():
+        yield Violation(I3, life.task_id, seen, (entry.raw,))
 
 
 def final_state_mismatch(life: TaskRecords) -> str:
@@ -40,6 +46,20 @@ def _broken(entries: Sequence[Entry], holds: Sequence[HoldPeriod]) -> Iterator[t
     for earlier, later in pairwise(terms):
         if epoch(later) < epoch(earlier) and restores_before(later.at, holds) == restores_before(earlier.at, holds):
             yield I12, f"epoch {epoch(later)} acts after epoch {epoch(earlier)}", [earlier, later]
+
+
+def _wrong_for_kind(stored: StoredTask, entries: Sequence[Entry]) -> Iterator[tuple[str, Entry]]:
+    is_open = False
+    for entry in entries:
+        if entry.verb is Verb.RESOLVE and not (stored.on_server if entry.opens else stored.is_step):
+            yield "a task-manager resolved it, but it is not such a step", entry
+        elif entry.verb is Verb.ASSIGN and stored.on_server:
+            yield "a server step was assigned to an agent", entry
+        elif entry.verb is Verb.RESOLVE and entry.after is Status.SUCCESS and not is_open:
+            yield "it succeeded without having started", entry
+        elif entry.flags and entry.before is Status.PENDING and not is_open:
+            yield "cancel took it from PENDING to PENDING", entry
+        is_open = (is_open or entry.opens) and not entry.after.final
 
 
 def _wrong(entry: Entry, status: Status | None, attempt: int) -> Iterator[tuple[Invariant, str]]:
