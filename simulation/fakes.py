@@ -16,6 +16,7 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry
 
+from common.domain.versions import PARAM_FILES, RETURNS
 from common.executors.containment.auto import AutoEnclosures
 from common.executors.containment.orphans import kill_marked
 from common.executors.lookup import load_executors
@@ -44,6 +45,7 @@ from stage5_ops.agents.secrets.files import remove_abandoned_files
 from stage5_ops.agents.unreachable.agent.boots import KEPT, BootRecords
 from stage5_ops.agents.unreachable.agent.machine import machine_identity, seconds_suspended
 from stage5_ops.agents.users.task_users import task_users
+from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.system.metrics.endpoint import process_metrics
 
 
@@ -173,6 +175,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         support_dependencies: lambda *_: _NoService(),
         support_bundles: lambda *_: None,
         support_sandbox: lambda *_: None,
+        support_values: lambda agent, _: agent.fields.extend([RETURNS, PARAM_FILES]),
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
         kill_marked: lambda mark, spare=0: machine().kill_marked(mark, spare),

@@ -14,6 +14,7 @@ from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
 from dts_client.status import Submitted
 from dts_tools.doctor.history.records import ClientCall
+from simulation.lists import list_workflow
 from simulation.plan import TaskKind
 from simulation.threads import WALL, now
 
@@ -45,6 +46,8 @@ RETRY_WITHIN = 2.0
 """Seconds after its submission within which a client retries the failed tasks of a workflow."""
 NEEDS = {"a": "", "b": "", "c": "a", "d": "a b", "e": "c d"}
 """The tasks of each workflow -> the tasks that they need."""
+LIST_RETRIES, LIST_PAUSE = 8, 5.0
+"""How often a client retries tasks of a workflow with `forEach`, and the most seconds between two retries."""
 
 
 class TaskClient(Protocol):
@@ -93,6 +96,21 @@ class Load:
             names = [f"{workflow_id}.{name}" for name in NEEDS]
             self._request("workflow", names, partial(self._started, workflow_id, self._workflow(), names))
             self._retry(names)
+        self.busy -= 1
+
+    def run_list(self, workflow_id: str) -> None:
+        """Run a client that submits a workflow with `forEach`, and retries or cancels some of its tasks. Internal."""
+        self.busy += 1
+        random, workflow = self._random, list_workflow(self._random)
+        names = [f"{workflow_id}.{name}" for name in workflow.tasks]
+        self._request("workflow", names, partial(self._started, workflow_id, workflow, names))
+        step = f"{workflow_id}.each"
+        for _ in range(LIST_RETRIES):
+            now.loop.sleep(random.random() * LIST_PAUSE)
+            if random.random() < CANCELLED:
+                self._request("cancel", [step], partial(self._cancelled, [step]))
+            with suppress(DtsError):
+                self._client.retry(random.choice((names, names, [step], [f"{step}.{random.randrange(3)}"])), "client")
         self.busy -= 1
 
     def _retry(self, task_ids: Sequence[str]) -> None:

@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -11,6 +12,7 @@ from common.contracts import Output
 from common.domain.result import Reason, Result, TerminationProof, failure, stopped_result, success
 from common.domain.task import Task
 from dts_tools.doctor.history.records import JournalLine
+from simulation.lists import item_fails, returned_by
 from simulation.threads import WALL, Event, now, process
 from stage1_mvp.agent.running_tasks import CancelToken
 from stage1_mvp.agent.safety.fence import BY, KillResult
@@ -122,6 +124,8 @@ class SimulatedExecutor:
             # The runner catches the exception that kills its thread, and takes the next task.
             raise GreenletExit
         seconds, code, *tries = str(task.spec.content).split()[1:]
+        if item_fails(task):
+            code = "1"
         succeeds = bool(tries) and task.attempt > int(tries[0])
         command = SimulatedCommand(self._machine, task, float(seconds), 0 if succeeds else int(code))
         self._machine.commands.append(command)
@@ -133,7 +137,9 @@ class SimulatedExecutor:
             return stopped_result(reason, -15, task.spec.timeout)
         if command.code < 0:
             return failure(Reason.SIGNAL, "ended by SIGKILL", exit_code=137)
-        return success() if command.code == 0 else failure(Reason.EXIT_CODE, "exit code 1", exit_code=command.code)
+        if command.code:
+            return failure(Reason.EXIT_CODE, "exit code 1", exit_code=command.code)
+        return replace(success(), returned_json=returned_by(task))
 
     def _watch(self, command: SimulatedCommand, cancelled: WakingCancelToken, limit: float) -> Reason | None:
         """Wait until the command ends, or stop it. Returns why it was stopped, or None."""

@@ -22,6 +22,10 @@ OUTAGE_SECONDS = (2.0, 3.0, 5.0, 10.0, 20.0, 40.0)
 """About how long they last. A lease lasts 2 s, and the store gives up a `wait` attempt after about 35 s."""
 GOES_ON_WITHIN = 60.0
 """How many seconds after the correction of a clock the schedule must run again."""
+LISTS, LISTS_EVERY = 3, 3
+"""In stage 5, every third seed has three workflows with `forEach`."""
+RESOLVER = ("step-decided", "items-admitted", "items-created", "items-collected")
+"""The crash points of a task-manager that resolves such a step."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +108,8 @@ class Plan:
     """The slots of each agent. With few of them, tasks wait at agents, and are taken back."""
     kinds: Sequence[TaskKind] = ()
     """If there are any, clients submit these in turn, instead of random tasks."""
+    lists: int = 0
+    """How many workflows with `forEach` the clients submit."""
 
     @classmethod
     def over_years(cls, seed: int, leaps: int = 60) -> "Plan":
@@ -131,8 +137,8 @@ class Plan:
         return cls(seed, stage, sizes, [wrong, *kills, step], times)
 
     @classmethod
-    def of(cls, seed: int, stage: int = 4, sizes: ClusterSize = ClusterSize()) -> "Plan":
-        """Return the plan for a seed."""
+    def of(cls, seed: int, stage: int = 4, sizes: ClusterSize = ClusterSize(), *, lists: bool = True) -> "Plan":
+        """Return the plan for a seed. Without `lists`, no seed has workflows with `forEach`."""
         random = Random(f"plan {seed}")
         members = [name for name, _ in sizes.members(stage)]
         count = random.choice((0, 1, 2, 3, 4, 6, 8))
@@ -140,7 +146,10 @@ class Plan:
         if stage == 5:
             agents = [name for name in members if _role(name) == "agent"]
             faults = sorted([*faults, *(_outage(random, agents) for _ in range(random.choice((1, 1, 2))))])
-        return cls(seed, stage, sizes, faults, slots=random.choice((8, 16)))
+        plan = cls(seed, stage, sizes, faults, slots=random.choice((8, 16)))
+        if lists and stage == 5 and seed % LISTS_EVERY == 0:
+            return replace(plan, lists=LISTS, faults=sorted([*faults, *(_crash(random, point) for point in RESOLVER)]))
+        return plan
 
     def without(self, fault: Fault) -> "Plan":
         """Return the same plan without this fault."""
@@ -188,6 +197,11 @@ def _outage(random: Random, agents: Sequence[str]) -> Fault:
     kind = random.choice(OUTAGES)
     targets = [name for name in agents if kind != "revoke" or name != DIRECT]
     return Fault(at, kind, "" if kind == "outage" else random.choice(targets), seconds)
+
+
+def _crash(random: Random, point: str) -> Fault:
+    # After 5 s another task-manager takes the step, so a frozen one can wake up with an outdated decision.
+    return Fault(0.0, random.choice(("kill", "freeze", "freeze", "lose")), seconds=random.uniform(0.1, 8), point=point)
 
 
 def _role(name: str) -> str:

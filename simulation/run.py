@@ -5,8 +5,10 @@ import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from importlib import import_module
 from random import Random
+from unittest.mock import patch
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
@@ -15,6 +17,7 @@ from common.store.tasks import TaskStore
 from simulation.clients import ApiClient, StoreClient
 from simulation.cluster import Cluster, OnEvent, RedisClientFactory
 from simulation.fakes import own_plugins, replacements
+from simulation.lists import BATCH
 from simulation.load import CLIENTS, Load, TaskClient
 from simulation.loop import TooManyTurns
 from simulation.patching import patched
@@ -22,6 +25,7 @@ from simulation.plan import Plan
 from simulation.roles import PACKAGES
 from simulation.threads import now
 from simulation.verdict import SimulationResult, all_checked_for_lateness, all_tasks_ended, check_run
+from stage5_ops.automation.flows import item_list
 
 LATE = (
     *("common.registries.redis_lease", "common.messaging.redis.bus", "stage4_api.api.process"),
@@ -55,7 +59,7 @@ def simulation() -> Iterator[None]:
     logging.disable(logging.CRITICAL)
     gc.disable()
     try:
-        with patched(replacements(lambda: now.exchange)):
+        with patched(replacements(lambda: now.exchange)), patch.object(item_list, "BATCH", BATCH):
             # What is loaded now stays, so the collector need not look at it again between runs.
             gc.freeze()
             yield
@@ -139,6 +143,8 @@ def _load(cluster: Cluster) -> Load:
     for _ in range(CLIENTS):
         loop.start(process, load.run)
     loop.start(process, load.run_workflows)
+    for number in range(plan.lists):
+        loop.start(process, partial(load.run_list, f"list-{number}"))
     if plan.stage > 1:
         loop.start(process, lambda: load.keep_schedule(plan.times, max(load.over, plan.healed)))
     return load

@@ -11,6 +11,7 @@ from simulation.plan import ClusterSize, Fault, Plan, TaskKind
 
 SCRIPTS = "common/store/scripts"
 OUTAGE = "stage5_ops/agents/unreachable/agent"
+FLOWS = "stage5_ops/automation/flows"
 SIZES = ClusterSize(tasks=12)
 OTHER_FAULTS = 2
 """How many random faults a run has at most, besides those of the guard."""
@@ -36,12 +37,14 @@ class Guard:
     tasks: Sequence[TaskKind]
     faults: Sequence[Fault] = ()
     slots: int = 8
+    lists: int = 0
 
     def plan(self, seed: int) -> Plan:
         """Return a plan with the guard's tasks and faults. The seed shifts these faults, and adds others."""
-        random, usual = Random(f"guard {seed}"), Plan.of(seed, self.stage, SIZES)
+        random, usual = Random(f"guard {seed}"), Plan.of(seed, self.stage, SIZES, lists=False)
         own = [replace(fault, at=fault.at * random.uniform(0.8, 1.2)) for fault in self.faults]
-        return replace(usual, faults=sorted([*own, *usual.faults[:OTHER_FAULTS]]), kinds=self.tasks, slots=self.slots)
+        faults = sorted([*own, *usual.faults[:OTHER_FAULTS]])
+        return replace(usual, faults=faults, kinds=self.tasks, slots=self.slots, lists=self.lists)
 
 
 LONG = TaskKind(5.0)
@@ -156,5 +159,24 @@ GUARDS: Mapping[str, Guard] = {
         edits=[Edit(OUTAGE, "return not self._outage and self._asked[1] == self._losses", "return True")],
         tasks=[WAITING, TaskKind(0.05, failures=6)],
         faults=[Fault(0.5, "freeze", "api-1", 1.4)],
+    ),
+    # The script checks the step and the id of each item. Either is enough, so both are removed.
+    "items": Guard(
+        stage=5,
+        prevents="I4",
+        edits=[
+            Edit(FLOWS, "not step_is(step, 'open', ARGV[5]) or tonumber(cursor or 0) ~= made", "false"),
+            Edit(FLOWS, "elseif redis.call('EXISTS', space .. 'task:' .. id) == 1 then", "elseif false then"),
+        ],
+        tasks=[TaskKind(0.1)],
+        faults=[Fault(0.0, "freeze", seconds=7.0, point="items-admitted")],
+        lists=1,
+    ),
+    "list": Guard(
+        stage=5,
+        prevents="I33",
+        edits=[Edit(FLOWS, "step.fields[DIGEST] != self._digest", "False")],
+        tasks=[TaskKind(0.1)],
+        lists=3,
     ),
 }

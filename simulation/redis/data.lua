@@ -672,6 +672,14 @@ return function()
   function commands.ZRANGEBYSCORE(key, first, last, ...)
     return commands.ZRANGE(key, first, last, 'BYSCORE', ...)
   end
+  function commands.ZREVRANGE(key, first, last)
+    return commands.ZRANGE(key, first, last, 'REV')
+  end
+  function commands.ZRANK(key, member)
+    local set = find(key, 'zset')
+    local score = set and set.scores[member]
+    return score and place_of(set, score, member) - 1 or false
+  end
   function commands.ZPOPMIN(key, count)
     local set = find(key, 'zset')
     if not set then

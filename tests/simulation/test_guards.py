@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import sys
 
 import pytest
 from click.testing import CliRunner
@@ -66,3 +67,18 @@ def test_random_tasks_and_faults_find_a_missing_guard_too(name: str, first: int)
         found = any(json.loads(line)["violations"] for line in worker.stdout or ())
         worker.kill()
     assert found
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(("name", "seen"), [("items", "submit after SUCCESS"), ("list", "is not from its list")])
+def test_a_doubled_item_and_a_mixed_list_are_found(name: str, seen: str) -> None:
+    program = f"""
+from simulation.guards.catalogue import GUARDS
+from simulation.run import run_plan, simulation
+
+with simulation():
+    assert any({seen!r} in str(run_plan(GUARDS[{name!r}].plan(seed)).violations) for seed in range(1, 20))
+"""
+    with environment_without(GUARDS[name]) as environ:
+        subprocess.run([sys.executable, "-P", "-c", program], env=environ, check=True)

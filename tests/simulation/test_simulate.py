@@ -26,8 +26,9 @@ def test_seeds_are_divided_among_processes() -> None:
 
 
 # Stage 3 has no start gate. With seed 8, its leader must stop a command that started while its task was cancelled.
+# Seed 3 of stage 5 has workflows with `forEach`.
 @pytest.mark.long
-@pytest.mark.parametrize(("stage", "first"), [(2, 1), (3, 7), (5, 1)])
+@pytest.mark.parametrize(("stage", "first"), [(2, 1), (3, 7), (5, 2)])
 def test_no_seed_breaks_an_invariant(stage: int, first: int) -> None:
     simulated(stage, first, seeds=2)
 
