@@ -99,7 +99,8 @@ def returned_json(value: Any, most: int) -> str:
     except UnicodeEncodeError:
         raise ValueError("it has text that is not valid Unicode. Decode bytes with errors='replace'") from None
     if size > most:
-        advice = "Save it, and return where" + (", or set `returns: json` (stage 5)" if size <= WITH_RETURNS else "")
+        larger = ', or set `returns: json` (stage 5), in Python returns="json"' if size <= WITH_RETURNS else ""
+        advice = f"Save it, and return where{larger}"
         raise ValueError(f"it is {size:,} bytes of JSON, and at most {most:,} are taken. {advice}")
     return text
 
@@ -131,6 +132,10 @@ def _items(value: Any, path: tuple[Any, ...]) -> Any:
     advice = "Return text, numbers, booleans, None, and lists and dicts of them"
     if hasattr(value, "isoformat"):
         advice = "Return its isoformat()"
+    elif isinstance(value, (set, frozenset)):
+        advice = "Return sorted(value)"
+    elif hasattr(value, "__dataclass_fields__"):
+        advice = "Return dataclasses.asdict(value)"
     elif type(value).__name__ in ("generator", "async_generator"):
         advice = "Its code has not run. Return a list instead"
     raise _error(path, f"Object of type {type(value).__name__} is not JSON serializable. {advice}")

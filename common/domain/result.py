@@ -110,6 +110,8 @@ class Result:
     """Internal. What an agent reports with `warn`. Readers find it in `Task.warnings`."""
     exception: Raised | None = None
     """What a function raised."""
+    decorator_options: tuple[tuple[str, str], ...] = ()
+    """Internal. The options of a function's `submittable`. They don't leave the agent."""
 
     @property
     def returned(self) -> Any:
@@ -134,7 +136,7 @@ class Result:
         return Result(
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,
             self.proof, self.background_ended, self.whole, self.returned_json, self.retryable, self.has_artifacts,
-            self.warnings, self.exception,
+            self.warnings, self.exception, self.decorator_options,
         )  # fmt: skip
 
 

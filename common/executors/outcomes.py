@@ -42,6 +42,8 @@ def explained(result: Result, outcome: Mapping[str, Any]) -> Result:
         # The interpreter died before it could collect the exit code. The call itself knew it.
         known = exit_result(outcome["code"])
         result = replace(known, proof=result.proof, background_ended=result.background_ended)
+    if isinstance(options := outcome.get("options"), dict):
+        result = replace(result, decorator_options=tuple((name, str(value)) for name, value in options.items()))
     if result.status is Status.SUCCESS and not outcome.get("done"):
         return replace(result, returned_json=str(outcome.get("returned", "")))
     if error := _failure_after_return(result, outcome):

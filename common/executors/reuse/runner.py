@@ -149,7 +149,8 @@ class WorkerRunner:
             self._retire(worker, call, why or "the agent keeps no more")
         if failed:
             return explained(replace(failed, proof=proof), outcome)
-        return Result(Status.SUCCESS, None, 0, proof=proof, returned_json=answer.returned)
+        result = Result(Status.SUCCESS, None, 0, proof=proof, returned_json=answer.returned)
+        return explained(result, outcome) if answer.report else result
 
     def _why_not_kept(self, worker: StartedWorker, call: _Call, answer: Answer) -> str:
         if answer.state != READY:

@@ -90,8 +90,11 @@ def outcome_of(
 ) -> tuple[int, dict[str, Any]]:
     """Call the function that `find` returns for its name. Returns the exit code, and what to report to the agent."""
     name = request["function"]
+    options: dict[str, Any] = {}
     try:
-        value = _called(find(name), request)
+        function = find(name)
+        options = _decorator_options(function)
+        value = _called(function, request)
         if isinstance(value, types.CoroutineType):
             value = run_async(value)
     except _Refused as error:
@@ -100,9 +103,23 @@ def outcome_of(
         return code_of(error), {}
     except BaseException as error:
         print_error(error)
-        return 1, raised(name, error, request.get("retry_on", ()))
+        return 1, raised(name, error, request.get("retry_on", ())) | options
     outcome = returned(name, value, request["most"])
-    return int("error" in outcome), outcome
+    return int("error" in outcome), outcome | options
+
+
+def _decorator_options(function: Any) -> dict[str, Any]:
+    """Return the part of the outcome that has the options of `submittable`. Only simple values are included."""
+    # Any version of dts_client.Function has these attributes, and functools.wraps copies them to outer decorators.
+    attributes = getattr(function, "__dict__", {}) if "dts_client" in sys.modules else {}
+    if "_function" not in attributes or not isinstance(attributes.get("_fields"), dict):
+        return {}
+    options = {}
+    for name, value in attributes["_fields"].items():
+        plain = value.total_seconds() if hasattr(value, "total_seconds") else value
+        if plain:
+            options[name] = str(plain)[:100] if isinstance(plain, (str, int, float)) else "..."
+    return {"options": options} if options else {}
 
 
 def _called(function: Any, request: dict[str, Any]) -> Any:

@@ -82,7 +82,8 @@ class Worker:
             self._threads = other_threads()
         flushed = self._descriptors.flush()
         returned = outcome.pop("returned", "")
-        report = "" if returned else to_json({**outcome, "code": self._exit_code})
+        about = outcome if returned else {**outcome, "code": self._exit_code}
+        report = to_json(about) if about else ""
         if why := left or ("" if returned or outcome else "the function called sys.exit"):
             self._answer(ENDING, why, report=report, returned=returned)
             end_call(self._exit_code)

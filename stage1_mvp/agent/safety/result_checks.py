@@ -8,6 +8,7 @@ from common.contracts import Cancellation
 from common.domain.result import Reason, Result, TerminationProof, failure, stopped_result, success
 from common.domain.status import Status
 from common.domain.task import Task
+from common.executors.lost_options import with_lost_options
 
 LONGEST_ERROR = 4096
 """The longest error to store, in characters."""
@@ -20,6 +21,8 @@ SHORT.maxother = LONGEST_ERROR
 
 def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Result:
     """Return a result that the store accepts, with the right reason if the attempt was stopped."""
+    if type(returned) is Result and returned.decorator_options:
+        returned = with_lost_options(returned, task.spec)
     if _is_plain_success(returned):
         return returned
     result = _checked(returned, task)

@@ -1,0 +1,189 @@
+"""A backend for Django's tasks framework; see docs/django.md. Before Django 6.0 it needs the package django-tasks."""
+
+from __future__ import annotations
+
+import math
+import os
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+from traceback import format_exception
+from typing import TYPE_CHECKING, Any
+
+import django
+from django.apps import apps
+from django.conf import settings
+from django.db import connections
+from django.utils import timezone
+from django.utils.module_loading import import_string
+
+from dts_client.arguments import check_arguments
+from dts_client.errors import InvalidTask
+from dts_client.options import Options, check_options, merged
+from dts_client.signatures import check_signature
+from dts_client.status import Status
+
+if TYPE_CHECKING or django.VERSION < (6, 0):
+    from django_tasks import base, exceptions, signals
+    from django_tasks.backends.base import BaseTaskBackend
+else:
+    from django.tasks import base, exceptions, signals
+    from django.tasks.backends.base import BaseTaskBackend
+
+if TYPE_CHECKING:
+    from dts_client.client import Client
+    from dts_client.task import Task
+
+_RUN = f"{__name__}:run"
+_SETTINGS = "DJANGO_SETTINGS_MODULE"
+_STATUSES = {
+    Status.RUNNING: "RUNNING",
+    Status.SUCCESS: "SUCCESSFUL",
+    Status.FAILED: "FAILED",
+    Status.CANCELLED: "FAILED",
+}
+
+
+class Backend(BaseTaskBackend):
+    """Runs Django's tasks on agents. Its OPTIONS are those of `submittable`."""
+
+    supports_defer = supports_async_task = supports_get_result = supports_priority = True
+
+    def __init__(self, alias: str, params: dict[str, Any]) -> None:
+        super().__init__(alias, params)
+        self._fields = {name: value for name, value in self.options.items() if name != "client"}
+        check_options(self._fields, Options.__optional_keys__, f"TASKS[{alias!r}]")
+
+    def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:
+        """Submit the task at once, even inside a transaction. Raises the errors of `Function.submit`."""
+        self.validate_task(task)
+        name = task.module_path
+        if name.startswith("__main__.") or not (found := _find(name)) or found.func is not task.func:
+            raise InvalidTask(f"agents can't import {name}: put @task of {base.__package__} above it, in a module")
+        check_signature(task.func, name, [None, *args] if task.takes_context else args, kwargs)
+        check_arguments(args, kwargs, f"{name}: ")
+        about = {"task": name, "backend": self.alias, "queue": task.queue_name, "priority": task.priority}
+        fields = {"name": name[:200], **self._fields_of(task), "type": "CALL", "args": [about, *args], "kwargs": kwargs}
+        result = _stored_result(task, self._client().submit(_RUN, **fields))
+        signals.task_enqueued.send(type(self), task_result=result)
+        return result
+
+    def get_result(self, result_id: str) -> base.TaskResult[Any]:
+        """Return the current state of a task. Raises TaskResultDoesNotExist, also for tasks that are not Django's."""
+        # An id often comes from a URL, and the API refuses a malformed one with another error.
+        stored = self._client().get(str(result_id)) if re.fullmatch(r"\w[\w.:-]{0,200}", str(result_id)) else None
+        if stored is None or stored.spec.content != _RUN:
+            raise exceptions.TaskResultDoesNotExist(result_id)
+        return _stored_result(_task_of(stored.spec.args[0]).using(run_after=_time(stored.spec.start_at)), stored)
+
+    def _client(self) -> Client:
+        # Agents load this module too, and need no HTTP library.
+        from dts_client.function_task import default_client
+
+        return self.options.get("client") or default_client()
+
+    def _fields_of(self, task: base.Task[..., Any]) -> dict[str, Any]:
+        own: dict[str, Any] = {}
+        if module := os.environ.get(_SETTINGS):
+            own["env"] = {_SETTINGS: module, **(self._fields.get("env") or {})}
+        if task.queue_name != base.DEFAULT_TASK_QUEUE_NAME:
+            own["labels"] = {**(self._fields.get("labels") or {}), "queue": task.queue_name}
+        if task.priority:
+            # From -100 ... 100 to 0 ... 9. Only Django's default becomes 4, the default of dts.
+            own["priority"] = 4 + (math.ceil(task.priority / 20) if task.priority > 0 else int(task.priority // 25))
+        if start := task.run_after:
+            own["start_at"] = start if timezone.is_aware(start) else start.astimezone()
+        return merged(self._fields, own)
+
+
+def run(about: Mapping[str, Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Set up Django on an agent, and call the task that `about` describes. Internal."""
+    if not apps.ready:
+        django.setup()
+    task = _task_of(about)
+    workers = _workers(os.environ.get("DTS_AGENT", ""), int(os.environ["TASK_ATTEMPT"]))
+    result = _result(task, os.environ["TASK_ID"], args, kwargs, Status.RUNNING)
+    result = replace(result, started_at=timezone.now(), last_attempted_at=timezone.now(), worker_ids=workers)
+    sender = type(task.get_backend())
+    context = [base.TaskContext(task_result=result)] if task.takes_context else []
+    _close_old_connections()
+    signals.task_started.send(sender, task_result=result)
+    try:
+        value = task.call(*context, *args, **kwargs)
+    except BaseException as error:
+        path = f"{type(error).__module__}.{type(error).__qualname__}"
+        result.errors.append(base.TaskError(exception_class_path=path, traceback="".join(format_exception(error))))
+        signals.task_finished.send_robust(sender, task_result=_ended(result, "FAILED", timezone.now(), None))
+        raise
+    else:
+        # A receiver that fails must not cause a retry of finished work. Django logs its exception.
+        signals.task_finished.send_robust(sender, task_result=_ended(result, "SUCCESSFUL", timezone.now(), value))
+        return value
+    finally:
+        _close_old_connections()
+
+
+def _find(name: str) -> base.Task[..., Any] | None:
+    found = import_string(name)
+    return found if isinstance(found, base.Task) else None
+
+
+def _task_of(about: Mapping[str, Any]) -> base.Task[..., Any]:
+    if not (task := _find(about["task"])):
+        raise InvalidTask(f"{about['task']} is not a task in this version of the project: put @task above it")
+    return task.using(backend=about["backend"], queue_name=about["queue"], priority=about["priority"])
+
+
+def _stored_result(task: base.Task[..., Any], stored: Task) -> base.TaskResult[Any]:
+    ended, started = stored.result, _time(stored.started_at)
+    result = replace(
+        _result(task, stored.task_id, stored.spec.args[1:], stored.spec.kwargs, stored.status),
+        enqueued_at=_time(stored.created_at),
+        started_at=started,
+        last_attempted_at=started,
+        worker_ids=_workers(stored.agent, stored.attempt),
+    )
+    if ended and (raised := ended.exception):
+        path = raised.type if "." in raised.type else f"builtins.{raised.type}"
+        result.errors.append(base.TaskError(exception_class_path=path, traceback=raised.traceback))
+    elif stored.status in (Status.FAILED, Status.CANCELLED):
+        why = f"{task.module_path} is {stored.status}" + (f": {ended.error}" if ended and ended.error else "")
+        result.errors.append(base.TaskError(exception_class_path="dts_client.TaskFailed", traceback=why))
+    return _ended(result, result.status, _time(stored.finished_at), ended and ended.returned)
+
+
+def _result(
+    task: base.Task[..., Any], task_id: str, args: Sequence[Any], kwargs: dict[str, Any], status: Status
+) -> base.TaskResult[Any]:
+    return base.TaskResult(
+        task=task, id=task_id, status=base.TaskResultStatus(_STATUSES.get(status, "READY")), backend=task.backend,
+        args=list(args), kwargs=kwargs, errors=[], worker_ids=[],
+        enqueued_at=None, started_at=None, last_attempted_at=None, finished_at=None,
+    )  # fmt: skip
+
+
+def _ended(result: base.TaskResult[Any], status: str, at: datetime | None, value: Any) -> base.TaskResult[Any]:
+    result = replace(result, status=base.TaskResultStatus(status), finished_at=at)
+    # Django's own backends set it this way too.
+    object.__setattr__(result, "_return_value", value)
+    return result
+
+
+def _workers(agent: str, attempts: int) -> list[str]:
+    """Django counts attempts by this list. The agents of earlier ones are only in the task's history."""
+    return [*[""] * (attempts - 1), agent] if attempts else []
+
+
+def _time(text: str | None) -> datetime | None:
+    if not text:
+        return None
+    time = datetime.fromisoformat(text)
+    return time if settings.USE_TZ else time.astimezone().replace(tzinfo=None)
+
+
+def _close_old_connections() -> None:
+    """Do what Django does around each request, for `reuse`. In the test mode, the test's transaction stays open."""
+    for connection in connections.all(initialized_only=True):
+        if not connection.in_atomic_block:
+            connection.close_if_unusable_or_obsolete()
