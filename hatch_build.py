@@ -4,6 +4,7 @@ In a checkout, these are the files that git tracks. Without git (an sdist, an ar
 those that Dockerfile.dockerignore allows.
 """
 
+import shutil
 import subprocess
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -16,6 +17,8 @@ ALLOWED = "stage5_ops/deploy/Dockerfile.dockerignore"
 TEMPLATES = ("stage5_ops/deploy/*", "stage5_ops/monitoring/*.yml", "stage5_ops/monitoring/*.yaml")
 """Files into which operators may have written secrets. They are packed as they were at the last `git add`."""
 CLIENT_ONLY = {"dts_client/pyproject.toml", "dts_client/README.md"}
+PACKED_TWICE = {"common/executors/warm/values.py": "dts_client/outcomes.py"}
+"""Links and their targets, by name because a ZIP file or Windows may lose links. Hatch packs each source only once."""
 
 
 class TrackedFiles(BuildHookInterface):
@@ -34,6 +37,8 @@ class TrackedFiles(BuildHookInterface):
                 continue
             if tracked and any(fnmatchcase(name, pattern) for pattern in TEMPLATES):
                 source = self._unedited(root, name)
+            if name in PACKED_TWICE:
+                source = Path(shutil.copy(root / PACKED_TWICE[name], self._originals.name))
             build_data["force_include"][str(source)] = name
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:

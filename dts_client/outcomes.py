@@ -129,16 +129,19 @@ def _items(value: Any, path: tuple[Any, ...]) -> Any:
         raise _error(path, "a named tuple would lose its names. Return its _asdict()")
     if isinstance(value, (list, tuple)):
         return enumerate(value)
-    advice = "Return text, numbers, booleans, None, and lists and dicts of them"
+    raise _error(path, f"Object of type {type(value).__name__} is not JSON serializable. {_advice(value)}")
+
+
+def _advice(value: Any) -> str:
     if hasattr(value, "isoformat"):
-        advice = "Return its isoformat()"
-    elif isinstance(value, (set, frozenset)):
-        advice = "Return sorted(value)"
-    elif hasattr(value, "__dataclass_fields__"):
-        advice = "Return dataclasses.asdict(value)"
-    elif type(value).__name__ in ("generator", "async_generator"):
-        advice = "Its code has not run. Return a list instead"
-    raise _error(path, f"Object of type {type(value).__name__} is not JSON serializable. {advice}")
+        return "Return its isoformat()"
+    if isinstance(value, (set, frozenset)):
+        return "Return sorted(value)"
+    if hasattr(value, "__dataclass_fields__"):
+        return "Return dataclasses.asdict(value)"
+    if type(value).__name__ in ("generator", "async_generator"):
+        return "Its code has not run. Return a list instead"
+    return "Return text, numbers, booleans, None, and lists and dicts of them"
 
 
 def _error(path: tuple[Any, ...], problem: str) -> ValueError:

@@ -20,6 +20,7 @@ from common.domain.workflows.workflow import Workflow
 from common.process.settings import Settings
 from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
+from dts_client.status import Raised
 from dts_tools.lab.until import until
 from stage4_api.api.app import create_app
 from stage5_ops.automation.jobs.operations import StoreJobs
@@ -30,7 +31,7 @@ from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.system.pages.blueprint import add_to
 from tests.runners.world import World
 
-BROKE = failure(Reason.EXIT_CODE, "exit code 3", exit_code=3)
+BROKE = replace(failure(Reason.EXIT_CODE, "exit code 3", exit_code=3), exception=Raised("KeyError", "3", "Traceback"))
 NOISE = b"".join(hashlib.sha256(b"%d" % at).hexdigest().encode() + "行\n".encode() for at in range(2500))
 """Too large for a row, so it becomes an object."""
 AT_ONCE = Timing(output=0, retention=0, stubs=0, audit_entries=3)
