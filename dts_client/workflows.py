@@ -16,6 +16,8 @@ from dts_client.times import Duration, seconds
 
 PATH = "/api/v1/workflows"
 PAGE = 100
+LARGE = 1000
+"""A workflow with more tasks takes seconds to read completely. Internal."""
 LOOK_EVERY = 0.5
 """The fewest seconds between two requests that wait. An API that is old or busy answers them at once."""
 LONGEST_WAIT = 30
@@ -64,14 +66,18 @@ class Workflows:
         return read_all(self._http, PATH, PAGE)
 
     def wait_for_workflow(self, workflow_id: str, timeout: Duration | None = None) -> Document:
-        """Return the workflow when it has ended, or as it is after `timeout` seconds. Raises Refused if unknown."""
+        """Return the workflow when it has ended, or as it is after `timeout` seconds. Raises Refused if unknown.
+
+        If `forEach` gives it more than 1,000 tasks, `tasks` is empty; `workflow` reads them all.
+        """
         clock = self._http.clock
         end = float("inf") if timeout is None else clock.monotonic() + seconds(timeout)
         while True:
             asked = clock.monotonic()
             found = self._http.ask("GET", item_path(PATH, workflow_id), headers=prefer_wait(end - asked, minimal=True))
             if Status(found["status"]).final or clock.monotonic() >= end:
-                return found if found.get("tasks") != [] else self._http.ask("GET", item_path(PATH, workflow_id))
+                enough = found.get("tasks") != [] or sum(found["counts"].values()) > LARGE
+                return found if enough else self._http.ask("GET", item_path(PATH, workflow_id))
             rest_until(clock, min(asked + LOOK_EVERY, end))
 
     def cancel_workflow(self, workflow_id: str, *, always: bool = False) -> Document:

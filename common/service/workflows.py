@@ -171,7 +171,10 @@ class StoreWorkflows(Operations):
 
 def retry_failed(store: TaskStore, stored: StoredWorkflow, by: str, step_round: int = 0) -> Answer:
     """See StoreWorkflows.retry_workflow, and TaskStore.retry_together for `step_round`. Internal."""
-    tasks = store.members(stored)
+    tasks = store.members(stored.only_steps())
+    if "steps" in stored.fields and not all(task.status.final for task in tasks):
+        # A step that has not ended may have failed items.
+        tasks = store.members(stored)
     again = without_items([task for task in tasks if task.status.final and task.how in RETRIED])
     if not again:
         return Answer.TERMINAL if workflow_status(tasks) is Status.SUCCESS else Answer.STALE_STATE

@@ -9,6 +9,7 @@ from typing import Any
 from pydantic_core import to_json
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, corrupt_task_result
+from common.domain.batches import batches
 from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes
 from common.domain.phrases import encode_phrases, values_of
@@ -37,6 +38,8 @@ Agents of version 0.2.0 write these to $TASK_NEEDS. Newer ones read the whole ou
 """
 MAX_BATCH_BYTES = 64 * 1_048_576
 """How many bytes tasks get that start with one call."""
+VALUES_AT_ONCE = 2 * 1_048_576
+"""After so many bytes of steps with values, the start gate answers FULL, and the agent asks again for the rest."""
 EVICTED_FOR = 86_400
 """Seconds for which an evicted boot is remembered. No process should be suspended for longer."""
 Grant = tuple[Answer, dict[str, str]]
@@ -212,7 +215,10 @@ class AttemptOperations(TaskWriter):
 
     def grants(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Grant]:
         """Like `start`, but returns the fields of the task's hash (codec.decode_task), to be forwarded."""
-        granted = self._ask_gate(attempts, agent, boot)
+        granted: list[Grant] = []
+        for batch in batches(attempts, BATCH):
+            full = any(answer is Answer.FULL for answer, _ in granted[-BATCH:])
+            granted += self._ask_gate(batch, agent, boot, 0 if full else VALUES_AT_ONCE)
         self.add_ended(fields for _, fields in granted)
         for one, (_, fields) in zip(attempts, granted, strict=True):
             if traceparent := fields.get("traceparent"):
@@ -225,10 +231,10 @@ class AttemptOperations(TaskWriter):
         """Ask the start gate again for attempts that run already. They need neither their tasks nor their secrets."""
         return [answer for answer, _ in self._ask_gate(attempts, agent, boot)]
 
-    def _ask_gate(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Grant]:
+    def _ask_gate(self, attempts: Sequence[Attempt], agent: str, boot: str, room: int | str = "") -> list[Grant]:
         items = ((self.keys.own(a.task_id), [a.task_id, a.attempt]) for a in attempts)
         answers = self._batch(
-            "start", agent, [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot], items
+            "start", agent, [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot, room], items
         )
         return [(ANSWERS[answer], _fields(flat)) for answer, flat in answers]
 

@@ -20,7 +20,7 @@ PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
 AT_ONCE = 50
 """How many tasks to read with one request. Each may have returned 64 KiB."""
-_FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted")
+_FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes")
 
 
 class NeededResults:
@@ -59,7 +59,7 @@ class NeededResults:
     def _result(
         self, workflow_id: str, wanted: str, task_id: str, fields: list[str | None], returned: str | None
     ) -> NeededResult:
-        status, exit_code, attempt, reason, stub, trusted = fields
+        status, exit_code, attempt, reason, stub, trusted, printed, late = fields
         name = name_of(task_id, workflow_id)
         # What the archive still has was brought back before the task became ready.
         if not status or stub:
@@ -69,5 +69,8 @@ class NeededResults:
             return NeededResult(name, Status(status), code)
         # A task that was skipped after a retry still has the log of its earlier run.
         ran = Status(status).final and reason != Reason.SKIPPED
-        read = partial(self._logs.read, task_id, int(attempt or 0), limit=PAGE) if ran else None
+        # Each of 10,000 items would ask for the empty output of their listing.
+        with redis_errors():
+            silent = printed == "0" and not late and not self._redis.exists(self._keys.log(task_id, int(attempt or 0)))
+        read = partial(self._logs.read, task_id, int(attempt or 0), limit=PAGE) if ran and not silent else None
         return NeededResult(name, Status(status), code, returned or "", read, large_value=returned is None)

@@ -97,6 +97,10 @@ class StoredWorkflow:
         """What was submitted. Raises InvalidWorkflow if this version can't read it."""
         return Workflow.parse(self.fields.get("spec", ""))
 
+    def only_steps(self) -> "StoredWorkflow":
+        """Return it without the items of `forEach`. A step ends after its items, and fails with them. Internal."""
+        return StoredWorkflow(self.fields | {"tasks": self.fields["steps"]}) if "steps" in self.fields else self
+
     def warnings(self, tasks: Sequence[WorkflowTaskState]) -> Warnings:
         """Return its own warnings, and those of its tasks. Internal."""
         return workflow_warnings(self.fields.get("warnings"), ((task.name, task.warnings) for task in tasks))

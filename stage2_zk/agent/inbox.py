@@ -82,17 +82,17 @@ class AssignedAttempts:
             self._requested = [self._waiting.popitem(last=False)[0] for _ in range(min(limit, len(self._waiting)))]
             return self._requested
 
-    def answered(self, started: Iterable[Attempt]) -> None:
-        """Note which of the taken attempts may start. The others are forgotten."""
+    def answered(self, started: Iterable[Attempt], postponed: Sequence[Attempt] = ()) -> None:
+        """Note which of the taken attempts may start, and which are taken again next. The others are forgotten."""
         with self._changed:
+            if postponed:
+                self._waiting = OrderedDict.fromkeys([*postponed, *self._waiting])
             self._requested = ()
             _remember(self._started, started)
 
     def unanswered(self) -> None:
         """Let the taken attempts wait again, because no answer came."""
-        with self._changed:
-            self._waiting = OrderedDict.fromkeys([*self._requested, *self._waiting])
-            self._requested = ()
+        self.answered((), self._requested)
 
     def give_back(self) -> list[Attempt]:
         """Remove all waiting attempts, to return them. None of them starts here any more."""
@@ -175,8 +175,12 @@ class AssignedInbox:
             raise
         granted: list[Task] = []
         failed: list[FinishedAttempt] = []
+        postponed: list[Attempt] = []
         for attempt, (answer, fields) in zip(requested, answers, strict=True):
             about = {"task_id": attempt.task_id, "attempt": attempt.attempt}
+            if answer is Answer.FULL:
+                postponed.append(attempt)
+                continue
             if not answer.done:
                 log.info("not started: %s", answer, extra=about)
                 continue
@@ -185,7 +189,8 @@ class AssignedInbox:
             except CorruptTask as error:
                 log.warning("failed, because its data is invalid: %s", error, extra=about)
                 failed.append(corrupt_task_result(attempt, error))
-        self._assigned.answered(attempt for attempt, (answer, _) in zip(requested, answers, strict=True) if answer.done)
+        started = (attempt for attempt, (answer, _) in zip(requested, answers, strict=True) if answer.done)
+        self._assigned.answered(started, postponed)
         if failed:
             self._report.finished(failed)
         return granted

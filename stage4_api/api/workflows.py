@@ -47,7 +47,7 @@ def submit_workflow(context: Context, request: Request) -> Reply:
     document: Document = {"workflowId": workflow_id, "status": Status.PENDING}
     if not new or any(task.on_each for task in workflow.tasks.values()):
         try:
-            shown = _shown(context, workflow_id)
+            shown = _summary(context, workflow_id)
         except Unavailable as error:
             # The workflow is stored, so the answer must not be "nothing was done".
             raise _unanswered(error, workflow_id) from error
@@ -67,10 +67,8 @@ def get_workflow(context: Context, request: Request) -> Reply:
     if "return=minimal" not in request.headers.get("Prefer", ""):
         return Reply(wait_for_workflow(context, workflow_id, waited), headers=headers)
     workflow = wait_for_steps(context, workflow_id, waited)
-    if Status(workflow["status"]).final and sum(workflow["counts"].values()) <= MAX_TASKS:
-        return Reply(_shown(context, workflow_id), headers=headers)
-    summary = {name: value for name, value in workflow.items() if name != "steps"} | {"tasks": []}
-    return Reply(summary, headers=headers)
+    whole = Status(workflow["status"]).final and not _is_large(workflow)
+    return Reply(_shown(context, workflow_id) if whole else _without_tasks(workflow), headers=headers)
 
 
 def get_workflow_steps(context: Context, request: Request) -> Reply:
@@ -114,16 +112,18 @@ def wait_for_steps(context: Context, workflow_id: str, seconds: float) -> Docume
 
 def cancel_workflow(context: Context, request: Request) -> Reply:
     """Cancel a workflow: its waiting tasks at once, running ones through their agents. Tasks with `when: always` still
-    run; cancelling again ends those too.
+    run; cancelling again ends those too. In the answer, `tasks` is empty if there are more than 1,000.
     """
     workflow_id, always = request.path["workflowId"], request.query.always
     # Decided once: if the request to the store is repeated, it must not count as cancelling again.
-    everything = _shown(context, workflow_id)["cancelled"] if always is None else always == "true"
+    everything = _summary(context, workflow_id)["cancelled"] if always is None else always == "true"
     spared = "" if everything else "always"
     answer = retry_once(lambda: context.service.cancel_workflow(workflow_id, request.by, spared))
     if answer is Answer.NOT_FOUND:
         raise _none(workflow_id)
-    return Reply(_shown(context, workflow_id), 202 if answer is Answer.REQUESTED else 200)
+    summary = _summary(context, workflow_id)
+    shown = summary if _is_large(summary) else _shown(context, workflow_id)
+    return Reply(shown, 202 if answer is Answer.REQUESTED else 200)
 
 
 def retry_workflow(context: Context, request: Request) -> Reply:
@@ -148,10 +148,23 @@ def retry_workflow(context: Context, request: Request) -> Reply:
             "none of its tasks has failed or was cancelled so far, or a task that needs one is ready or running",
         )
     try:
-        return Reply({"workflowId": workflow_id, "status": _shown(context, workflow_id)["status"]})
+        return Reply({"workflowId": workflow_id, "status": _summary(context, workflow_id)["status"]})
     except Unavailable:
         # The retry is stored, so the answer must not be "nothing was done".
         return Reply({"workflowId": workflow_id, "status": Status.PENDING})
+
+
+def _summary(context: Context, workflow_id: str) -> Document:
+    """Unlike `_shown`, this is quick with 10,000 items."""
+    return _without_tasks(read_steps(context, workflow_id, models.StepListing()))
+
+
+def _without_tasks(workflow: Document) -> Document:
+    return {name: value for name, value in workflow.items() if name != "steps"} | {"tasks": []}
+
+
+def _is_large(workflow: Document) -> bool:
+    return bool(sum(workflow["counts"].values()) > MAX_TASKS)
 
 
 def _shown(context: Context, workflow_id: str) -> Document:

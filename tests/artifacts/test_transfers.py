@@ -225,6 +225,7 @@ def test_a_joined_agent_gets_no_output_value_or_file_that_is_withheld(
     for need in ("his", "hers"):
         machine.ran(need, files(a=b"1"))
         system.redis.hset(f"task:{need}", "returned", "1")
+        system.redis.append(system.store.keys.log(need, 1), "printed")
     machine.upload()
     system.redis.hdel("task:hers", "trusted")
     attempt = agent.running("ship")

@@ -27,6 +27,19 @@ def test_a_program_submits_waits_for_cancels_and_repeats_workflows(backend: ApiB
             dts.submit_workflow({**TASKS, "more": {"content": "x", "needs": ["biuld"]}})
 
 
+def test_waiting_cancelling_and_retrying_never_read_all_tasks_of_a_large_workflow(
+    backend: ApiBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage4_api.api.workflows.MAX_TASKS", 1)
+    monkeypatch.setattr("dts_client.workflows.LARGE", 1)
+    monkeypatch.delattr("stage4_api.api.workflows._shown")
+    with Client(backend.url) as dts:
+        dts.submit_workflow(TASKS, "w")
+        for answer in (dts.cancel_workflow("w"), dts.wait_for_workflow("w")):
+            assert (answer["tasks"], answer["counts"]) == ([], {"CANCELLED": 2})
+        dts.retry_workflow("w")
+
+
 def test_polls_leave_out_the_tasks_but_the_result_has_them(backend: ApiBackend) -> None:
     with Client(backend.url) as dts:
         dts.submit_workflow(TASKS, "w")

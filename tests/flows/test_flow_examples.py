@@ -1,5 +1,6 @@
 """The jobs in examples/flows, with the commands of their README, a real server and five joined agents."""
 
+import os
 import shlex
 import shutil
 from collections.abc import Iterator
@@ -18,6 +19,9 @@ APPLY, ROLLOUT, COUNT, LOAD, HISTORY = (
     line for line in (FOLDER / "README.md").read_text().splitlines() if line.startswith("dts ")
 )
 HOSTS = [f"web{number}" for number in range(1, 6)]
+BLOCKS = int(os.environ.get("PRIME_BLOCKS", "250"))
+"""By default, just more items than one script creates and one answer lists. 10,000 take minutes."""
+PRIMES = {250: 2762, 1000: 9592, 10_000: 78_498}
 INSTALL = """#!/bin/sh
 cd "$(dirname "$0")"
 echo "start $DTS_AGENT $1" >> installs
@@ -90,10 +94,22 @@ def test_a_release_stops_at_the_first_failure_and_goes_on_after_a_retry(shop: Sh
 def test_a_listing_fans_out_and_its_results_are_added_up(shop: Shop) -> None:
     shop.type(COUNT)
     with shop.site.client() as client:
-        (run,) = client.job_runs("count-primes")
+        run = next(iter(client.job_runs("count-primes")))
         assert client.result_of(f"{run.run_id}.total") == {"below": 1000, "primes": 168}
         empty = client.wait_for_run(client.run_job("count-primes", {"blocks": 0}), 60)
         assert client.result_of(f"{empty.run_id}.total") == {"below": 0, "primes": 0}
+
+
+@pytest.mark.timeout(300 + BLOCKS)
+def test_a_long_listing_counts_each_item_once(shop: Shop) -> None:
+    with shop.site.client() as client:
+        run, counts = client.run_job("count-primes", {"blocks": BLOCKS}).run_id, None
+        # A busy machine takes many times as long, so only a standstill is a failure.
+        while not (workflow := client.wait_for_workflow(run, 60))["finishedAt"]:
+            assert workflow["counts"] != counts
+            counts = workflow["counts"]
+        assert workflow["counts"] == {"SUCCESS": BLOCKS + 3}
+        assert client.result_of(f"{run}.total") == {"below": 100 * BLOCKS, "primes": PRIMES[BLOCKS]}
 
 
 def test_a_report_follows_each_successful_load(shop: Shop) -> None:

@@ -13,6 +13,7 @@ from common.domain.status import Answer, Status
 from common.domain.task import Submission
 from common.store.tasks import TaskStore
 from stage5_ops.automation.flows import item_list, items
+from stage5_ops.history.archive.moving import restorer
 from stage5_ops.history.archive.moving.mover import Mover, Timing
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
@@ -266,6 +267,31 @@ def test_items_go_through_the_archive_and_back(flows: Flows, archive: Archive, t
     assert store.retry([f"{run}.{retried}"], ANN) == [Answer.OK]
     flows.finish(f"{run}.check.1", "B")
     assert flows.task(f"{run}.check").result.returned_json == '["A","B"]'
+
+
+@pytest.mark.parametrize("timing", [HASH_LEAVES, STUB_LEAVES])
+def test_a_retry_fetches_the_items_that_an_interrupted_one_left_in_the_archive(
+    flows: Flows, archive: Archive, timing: Timing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store = ArchivedStore(flows.redis, flows.keys, archive=archive)
+    flows.submit({"check": {"forEach": ["a", "b"], "returns": "json"}})
+    flows.finish("w.check.0", ok=False)
+    flows.finish("w.check.1", "B")
+    Mover(store, archive, "m1", timing).settle()
+
+    def crash_after_the_failed_item(_point: str) -> None:
+        if flows.redis.hexists(flows.keys.task("w.check.0"), "content"):
+            monkeypatch.undo()
+            raise Unanswered("crashed")
+
+    monkeypatch.setattr(restorer, "BATCH", 1)
+    monkeypatch.setattr(restorer, "failpoint", crash_after_the_failed_item)
+    with pytest.raises(Unanswered):
+        store.retry(["w.check"], ANN)
+    assert not flows.redis.hexists(flows.keys.task("w.check.1"), "content")
+    assert store.retry(["w.check"], ANN) == [Answer.OK]
+    flows.finish("w.check.0", "A")
+    assert flows.task("w.check").result.returned_json == '["A","B"]'
 
 
 def test_nothing_is_left_after_the_retention(flows: Flows) -> None:

@@ -42,7 +42,12 @@ GUARDS = (
         ),
         ("the store waits until the bound", WAIT, "elseif bound <= now then", "elseif true then"),
         ("the bound has a margin", WAIT, "math.ceil(limit * 1001) + 15000", "math.ceil(limit * 1000)"),
-        ("a repeated grant counts anew", "common/store/scripts/start.lua", "return 'SAME', found[7]", "return 'SAME'"),
+        (
+            "a repeated grant counts anew",
+            "common/store/scripts/start.lua",
+            "return 'SAME', found[7]",
+            "return 'SAME', nil",
+        ),
         ("the store accepts only a certain proof", WAIT, " and proof.certain ~= false", ""),
         ("a result on disk is awaited", WAIT, "if other == id then", "if false then"),
     ),

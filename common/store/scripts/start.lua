@@ -2,13 +2,13 @@
 -- SCHEDULED, DISPATCHED -> RUNNING.
 -- KEYS    8 the agent's lease  9 the agent's list of tasks
 --         then per task: hash, history
--- ARGV    3 agent  4 boot
+-- ARGV    3 agent  4 boot  5 about how many bytes of steps with values to return; '' for answers without hashes
 --         then per task: id, attempt
 -- Returns per task {answer, hash as a flat list}; the hash only with OK and SAME
 --         OK; SAME: granted to this boot before; FENCED: another boot has the lease or the task; STALE_ATTEMPT;
 --         STALE_STATE: also while stage 5 holds it back; TERMINAL: it has ended, or has just missed its start deadline;
---         NOT_FOUND
-local agent, boot = ARGV[3], ARGV[4]
+--         NOT_FOUND; FULL: this answer has no room for it, so ask again
+local agent, boot, room = ARGV[3], ARGV[4], tonumber(ARGV[5])
 local leased = redis.call('HGET', KEYS[8], 'boot') == boot
 local stopped = stage5.on_hold()
 local answers = {}
@@ -16,7 +16,7 @@ local k = 10
 
 local function start(task, history, id, attempt)
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost', 'watches',
-    'unapproved')
+    'unapproved', 'workflow')
   local status = found[1]
   if not status then
     return 'NOT_FOUND'
@@ -26,8 +26,10 @@ local function start(task, history, id, attempt)
     return 'STALE_ATTEMPT'
   elseif found[3] ~= agent or found[4] ~= boot or not leased then
     return 'FENCED'
+  elseif room and room <= 0 then
+    return 'FULL'
   elseif status == 'RUNNING' then
-    return 'SAME', found[7]
+    return 'SAME', found[7], found[10]
   elseif stopped or found[9] or status ~= 'SCHEDULED' and status ~= 'DISPATCHED' then
     return 'STALE_STATE'
   elseif too_late(found[5], found[6]) then
@@ -43,14 +45,17 @@ local function start(task, history, id, attempt)
   if found[8] then
     wake(id, task, found[8])
   end
-  return 'OK', found[7]
+  return 'OK', found[7], found[10]
 end
 
-for at = 5, #ARGV, 2 do
-  local answer, on_lost = start(KEYS[k], KEYS[k + 1], ARGV[at], ARGV[at + 1])
-  local granted = answer == 'OK' or answer == 'SAME'
+for at = 6, #ARGV, 2 do
+  local answer, on_lost, workflow = start(KEYS[k], KEYS[k + 1], ARGV[at], ARGV[at + 1])
+  local with_hash = room and (answer == 'OK' or answer == 'SAME')
   stage5.on_start(KEYS[k], agent, on_lost)
-  answers[#answers + 1] = { answer, granted and redis.call('HGETALL', KEYS[k]) or {} }
+  answers[#answers + 1] = { answer, with_hash and redis.call('HGETALL', KEYS[k]) or {} }
+  if with_hash and workflow then
+    room = room - stage5.size_with_values(answers[#answers][2])
+  end
   k = k + 2
 end
 return answers

@@ -6,6 +6,7 @@ from typing import Any
 
 from common.domain.batches import batches
 from common.domain.formatting import compact_json
+from common.domain.phrases import phrase
 from common.domain.result import LARGEST_RETURN
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import BadValue
@@ -18,7 +19,7 @@ LARGEST_VARIABLE, ALL_VARIABLES = 65_536, 524_288
 """In bytes. Linux starts no program with a variable of 128 KiB, or usually with 2 MiB in all of them."""
 ALL_PARAMS = 2 * LARGEST_RETURN
 AT_ONCE = 1000
-_ADVICE = "Return less, and pass large data as files in $TASK_ARTIFACTS"
+_ADVICE = phrase("large-advice", "Return less, and pass large data as files in $TASK_ARTIFACTS")
 
 
 def read_values(store: TaskStore, task_ids: Sequence[str]) -> list[Any]:
@@ -28,7 +29,8 @@ def read_values(store: TaskStore, task_ids: Sequence[str]) -> list[Any]:
     """
     size = sum(_ask_each(store, "hstrlen", task_ids))
     if size > LARGEST_RETURN:
-        raise BadValue(f"the values are {size:,} bytes together; at most {LARGEST_RETURN:,} are taken. {_ADVICE}")
+        english = "the values are {:,} bytes together; at most {:,} are taken. {}"
+        raise BadValue(phrase("large-values", english, size, LARGEST_RETURN, _ADVICE))
     return [json.loads(text) if text else None for text in _ask_each(store, "hget", task_ids)]
 
 
@@ -50,7 +52,8 @@ def delivery_fields(fields: Mapping[str, str], values: Mapping[str, Any]) -> dic
     if not values:
         return {}
     if (size := len(compact_json(values).encode())) > ALL_PARAMS:
-        raise BadValue(f"its parameters are {size:,} bytes together; at most {ALL_PARAMS:,} are taken. {_ADVICE}")
+        english = "its parameters are {:,} bytes together; at most {:,} are taken. {}"
+        raise BadValue(phrase("large-params", english, size, ALL_PARAMS, _ADVICE))
     kwargs = json.loads(fields.get("kwargs") or "{}") | dict(values)
     if fields["type"] == CALL:
         return {"kwargs": compact_json(kwargs)}

@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from common.domain.errors import InvalidWorkflow, Rejected
 from common.domain.formatting import compact_json
+from common.domain.phrases import phrase
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import ITEM, BadValue, Reference, reference_in
 from common.domain.stage5.steps import JOB, StepPlan
@@ -56,10 +57,11 @@ class ItemList:
         self._shared = _shared_fields(step)
         self._digest = hashlib.sha256(json.dumps([self._items, params], sort_keys=True).encode()).hexdigest()[:24]
         if MADE in step.fields and step.fields[DIGEST] != self._digest:
-            raise InvalidWorkflow(
+            english = (
                 "forEach: the list or a parameter has changed since the items were created. "
-                f"Start a new run: dts workflow retry {step.workflow_id} --all"
+                "Start a new run: dts workflow retry {} --all"
             )
+            raise InvalidWorkflow(phrase("items-changed", english, step.workflow_id))
 
     def pin(self) -> dict[str, str]:
         """Check all new items, so that none runs if one is invalid. Returns the fields that pin the list."""
@@ -67,10 +69,11 @@ class ItemList:
         for batch in self.batches(int(self._step.fields.get(MADE, 0))):
             size += sum(item.size for item in batch)
             if size > LARGEST:
-                raise InvalidWorkflow(
+                english = (
                     "forEach: the items need more than 64 MiB, because each has a copy of the command and the "
                     "parameters. Pass large scripts as `files`, and large values as artifacts"
                 )
+                raise InvalidWorkflow(phrase("items-large", english))
         return {COUNT: str(len(self._items)), DIGEST: self._digest}
 
     def batches(self, first: int) -> Iterator[list[Item]]:
@@ -80,7 +83,7 @@ class ItemList:
             try:
                 batch.append(self._item(number))
             except (Rejected, BadValue) as error:
-                raise InvalidWorkflow(f"forEach: item {number}: {error}") from None
+                raise InvalidWorkflow(phrase("items-invalid", "forEach: item {}: {}", number, str(error))) from None
             size += batch[-1].size
             if len(batch) == BATCH or size >= BATCH_SIZE or number == len(self._items) - 1:
                 admit(self._store, [item.task for item in batch], Way.TIME)
@@ -108,11 +111,11 @@ def _read_list(step: Step, values: Values) -> list[Any]:
     source = step.plan.for_each
     items = values.read(step, source) if isinstance(source, Reference) else source
     if not isinstance(items, list):
-        raise InvalidWorkflow(f"forEach: {source} is not a list; return a JSON list, or use `returns: lines`")
+        english = "forEach: {} is not a list; return a JSON list, or use `returns: lines`"
+        raise InvalidWorkflow(phrase("items-no-list", english, str(source)))
     if len(items) > MAX_ITEMS:
-        raise InvalidWorkflow(
-            f"forEach: the list has {len(items):,} items, and the limit is {MAX_ITEMS:,}; put more work into each item"
-        )
+        english = "forEach: the list has {:,} items, and the limit is {:,}; put more work into each item"
+        raise InvalidWorkflow(phrase("items-many", english, len(items), MAX_ITEMS))
     return items
 
 

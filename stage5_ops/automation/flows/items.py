@@ -65,7 +65,8 @@ class ForEach:
             failpoint("items-created")
             if progress.answer is Answer.CONFLICT:
                 taken = f"{step.task_id}.{progress.made}"
-                raise InvalidWorkflow(f"forEach: another task has the id {taken}; start a new run")
+                english = "forEach: another task has the id {}; start a new run"
+                raise InvalidWorkflow(phrase("items-id-taken", english, taken))
             if progress.answer is not Answer.OK:
                 break
         return progress
@@ -90,13 +91,16 @@ class ForEach:
         count = int(step.fields[COUNT])
         # The stub of an archived item has no title, and no value.
         if any(title is None for _, _, title, _ in rows):
-            return End(Status.FAILED, "some of its items were removed after their retention; start a new run")
+            english = "some of its items were removed after their retention; start a new run"
+            return End(Status.FAILED, phrase("items-removed", english))
         if failed := [title for status, _, title, _ in rows if status == Status.FAILED]:
             named = ", ".join(failed[:3]) + (", ..." if failed[3:] else "")
-            return End(Status.FAILED, f"{len(failed):,} of {count:,} items failed: {named}")
+            return End(
+                Status.FAILED, phrase("items-failed", "{:,} of {:,} items failed: {}", len(failed), count, named)
+            )
         if left := count - sum(status == Status.SUCCESS for status, *_ in rows):
             after_failure = any((cause or "").startswith("failure") for _, cause, *_ in rows)
-            why = f"{left:,} of {count:,} items were cancelled or skipped"
+            why = phrase("items-cancelled", "{:,} of {:,} items were cancelled or skipped", left, count)
             return End(Status.FAILED if after_failure else Status.CANCELLED, why)
         # The child run of an item can have untrusted steps.
         tainted = step.task.trust.trusted and not all(trusted for *_, trusted in rows)

@@ -55,6 +55,8 @@ Labels = Annotated[dict[LabelName, _Label], Field(max_length=20)]
 
 def placeholders_of(task: TaskSpec) -> dict[tuple[str, str], Placeholder]:
     """Return the placeholders of a task by their places, like ("env", "REGION")."""
+    if not (task.env or task.labels or isinstance(task.content, list)):
+        return {}
     words = enumerate(task.content if isinstance(task.content, list) else ())
     fields: dict[str, Any] = {"content": words, "env": task.env.items(), "labels": task.labels.items()}
     texts = (((field, str(key)), text) for field, items in fields.items() for key, text in items)

@@ -25,6 +25,7 @@ from stage5_ops.automation.jobs.model import Job, JobWorkflowTask
 from stage5_ops.automation.jobs.parameter_uses import filled_fields, referred_by_functions
 from stage5_ops.automation.jobs.values import agent_labels, resolve_values, variable_of, without_late
 
+_NO_NAME = TaskSpec.model_fields["name"].default
 AnyRun = TypeVar("AnyRun", bound=Submission | Workflow)
 
 
@@ -79,10 +80,13 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
         request.digest,
         agent_labels=agent_labels(known),
     )
+    variables = {variable_of(name): as_text(value) for name, value in values.items()}
     if job.workflow:
         referred = referred_by_functions(job.workflow.tasks.values())
         tasks = {
-            name: WorkflowTaskSpec.trusted(_fields(task, name, run, referred)).as_run(_in_workflow(run, job, task))
+            name: WorkflowTaskSpec.trusted(_fields(task, name, run, variables, referred)).as_run(
+                _in_workflow(run, job, task)
+            )
             for name, task in job.workflow.tasks.items()
         }
         whole = Workflow.model_construct(
@@ -93,7 +97,7 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
             files=job.workflow.files or job.files,
         )
         return whole.as_run(run).with_trust(revision.trust)
-    fields = _fields(job.tasks["task"], revision.job_id, run)
+    fields = _fields(job.tasks["task"], revision.job_id, run, variables)
     fields["files"] = nearest_files(job.tasks["task"], job)
     if job.approval:
         run = replace(run, approval=job.approval.rule("task"))
@@ -120,17 +124,22 @@ def _in_workflow(run: JobRun, job: Job, task: JobWorkflowTask) -> JobRun:
     return replace(run, approval=rule) if rule else run
 
 
-def _fields(task: TaskSpec, default_name: str, run: JobRun, referred: Collection[str] = ()) -> dict[str, Any]:
+def _fields(
+    task: TaskSpec, default_name: str, run: JobRun, variables: dict[str, str], referred: Collection[str] = ()
+) -> dict[str, Any]:
     """Return all fields of a task with the parameters. Both were validated before."""
     filled = filled_fields(task, run.params)
     fields = task.__dict__ | filled
     fields.pop("approval", None)
-    if task.name == TaskSpec.model_fields["name"].default:
+    if task.name == _NO_NAME:
         fields["name"] = default_name
-    # A step's own parameter hides that of the job.
-    own = {variable_of(name) for name in fields.get("params", ())}
-    values = {name: value for name, value in run.params.items() if variable_of(name) not in own}
-    fields["env"] = fields["env"] | {variable_of(name): as_text(value) for name, value in values.items()}
+    values = run.params
+    if own := fields.get("params"):
+        # A step's own parameter hides that of the job.
+        hidden = set(map(variable_of, own))
+        values = {name: value for name, value in values.items() if variable_of(name) not in hidden}
+        variables = {name: text for name, text in variables.items() if name not in hidden}
+    fields["env"] = fields["env"] | variables
     if task.type == CALL:
         fields["kwargs"] = task.kwargs | {name: value for name, value in values.items() if name not in referred}
     if filled or own:

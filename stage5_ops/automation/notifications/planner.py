@@ -233,10 +233,12 @@ class NotificationPlanner(Service):
         if stored is None:
             return
         receivers = self._of_workflow(stored)
+        if not receivers:
+            return
         tasks = self._store.members(stored)
         status = workflow_status(tasks)
         ended = max((task.finished_at for task in tasks), default="")
-        if not receivers or not status.final or stored.fields.get(NOTICED) == ended:
+        if not status.final or stored.fields.get(NOTICED) == ended:
             return
         failed = failed_steps(task_documents(stored, tasks))
         data = {"workflowId": workflow_id, "status": status, "error": f"failed: {', '.join(failed[:10])}"}

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import cache
 from typing import Any
 
-from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow
+from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow, UnknownMethod
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.stage5.job_patterns import matches
@@ -50,7 +50,7 @@ class RunnerService(ServiceProxy):
         self._files = StoreArtifacts.on(service)
         self._own: dict[tuple[Kind, str], bool] = {}
         """The runs that were checked, so that a stream does not ask again for each part."""
-        self._job_of = cache(lambda workflow_id: (service.workflow(workflow_id) or {}).get("job"))
+        self._job_of = cache(self._read_job)
         """Cached, because a page of tasks can have many items of one large workflow."""
 
     def _method(self, _operation: Operation) -> Callable[..., Any]:
@@ -182,6 +182,14 @@ class RunnerService(ServiceProxy):
             log.warning("the runner %s can't use the job %s: %s", self._name, job_id, error)
             why = f"the job {job_id!r} can't be used now; ask an operator, who finds the reason in the log of the API"
             raise type(error)(why) from None
+
+    def _read_job(self, workflow_id: str) -> Any:
+        try:
+            workflow = self._service.workflow_steps(workflow_id)
+        except UnknownMethod:
+            # Task-managers before 0.7.0.
+            workflow = self._service.workflow(workflow_id)
+        return (workflow or {}).get("job")
 
     def _view(self, task: Task) -> Task:
         own_job = bool(task.job and matches(self._patterns, task.job.job_id))

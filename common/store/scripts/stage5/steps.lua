@@ -83,3 +83,12 @@ local function cancel_step(id, task)
   end
   return 'REQUESTED'
 end
+
+-- Returns the bytes in the hash of a step or an item, whose values can have megabytes; 0 for any other task.
+local function size_with_values(hash)
+  local size, has_values = 0, false
+  for at = 1, #hash, 2 do
+    size, has_values = size + #hash[at + 1], has_values or hash[at] == 'step' or hash[at] == 'itemOf'
+  end
+  return has_values and size or 0
+end

@@ -119,8 +119,8 @@ def _grant(answer: Answer, task: Task | None) -> protocol.Grant:
 
 
 def _told(answer: Answer) -> str:
-    # The start gate answers STALE_STATE only to the attempt's own boot.
-    return (answer if answer.done or answer is Answer.STALE_STATE else Answer.FENCED).value
+    # The start gate answers STALE_STATE and FULL only to the attempt's own boot.
+    return (answer if answer.done or answer in (Answer.STALE_STATE, Answer.FULL) else Answer.FENCED).value
 
 
 def _checked(end: protocol.End, number: int, agent: str) -> FinishedAttempt:

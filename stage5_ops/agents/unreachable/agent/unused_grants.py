@@ -21,7 +21,7 @@ EVERY = 1.0
 """Seconds between two steps."""
 PATIENCE = 3.0
 """Seconds from the last request until an attempt is given back. By then the leader has sent its order again."""
-IN_DOUBT = (Answer.FENCED, Answer.STALE_STATE)
+IN_DOUBT = (Answer.FENCED, Answer.STALE_STATE, Answer.FULL)
 """The refusals after which the gate may still grant the attempt, or may have granted it."""
 NOT_STARTED = failure(Reason.FENCED, "it did not start, because the permission did not reach its agent")
 

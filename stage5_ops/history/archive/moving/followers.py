@@ -84,6 +84,8 @@ class TaskGraph:
             level = [task for task_id, task in followers.items() if task_id not in again]
         # A stub says how a task ended, but one that is missing would make those that need it skip.
         needed = self.find(need for task in again.values() for need in task.needs)
+        # A step also needs the values of the items that don't run again.
+        again |= {task.task_id: task for task in self._known.values() if task and task.fields.get("itemOf") in again}
         return [*again.values(), *(task for task in needed if not task.in_redis)]
 
     def _new_members(self, task: Found) -> list[str]:

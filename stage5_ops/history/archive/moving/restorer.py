@@ -2,13 +2,16 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from common.domain.batches import batches
 from common.domain.errors import Unavailable
 from common.domain.status import Answer
+from common.domain.timestamps import to_ms_or_zero
 from common.process.failpoints import failpoint
+from common.transports.redis.client import redis_errors
 from stage5_ops.base.runs import RunRef
 from stage5_ops.history.archive.keys import NEEDED_BY
 from stage5_ops.history.archive.moving.followers import Found, TaskGraph
-from stage5_ops.history.archive.moving.link import Link
+from stage5_ops.history.archive.moving.link import BATCH, Link
 from stage5_ops.history.archive.sql.records import ArchivedTask, ArchivedWorkflow, TaskKey
 
 TRIES = 5
@@ -23,6 +26,7 @@ class Restorer:
     def bring_back(self, task_ids: Sequence[str], *, for_retry: bool = False) -> bool:
         """Make these tasks whole in Redis, in one step, each with its whole workflow. They stay ended and archived.
 
+        Only the items of `forEach` follow in batches. If that is interrupted, the next retry fetches the rest.
         With `for_retry`, only those that can be retried come back, but with their followers and the tasks that
         they need. Returns False, and changes nothing, if a newer task or workflow has the id of one of them.
         """
@@ -57,7 +61,27 @@ class Restorer:
             # Their retention in the archive ended just now.
             return Answer.STALE_STATE
         deleted = " ".join(task.task_id for task in tasks if task.key not in rows)
-        answer = self._link.call("bring_back", deleted, *_arguments(workflows.values(), rows.values()))
+        items = [row for row in rows.values() if "itemOf" in row.fields]
+        if any(map(self._ids_are_taken, batches(items, BATCH))):
+            return Answer.CONFLICT
+        # Steps come first, because items stay in Redis as long as their step does.
+        answer = self._write(deleted, workflows.values(), (row for row in rows.values() if "itemOf" not in row.fields))
+        for batch in batches(items, BATCH):
+            if answer is Answer.OK:
+                answer = self._write("", (), batch)
+        return answer
+
+    def _ids_are_taken(self, tasks: Sequence[ArchivedTask]) -> bool:
+        """Return whether another task in Redis has the id of one of these."""
+        store = self._link.store
+        with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
+            for task in tasks:
+                pipe.hget(store.keys.task(task.task_id), "createdAt")
+            times = pipe.execute(raise_on_error=False)
+        return any(at and to_ms_or_zero(str(at)) != task.created_ms for task, at in zip(tasks, times, strict=True))
+
+    def _write(self, deleted: str, workflows: Iterable[ArchivedWorkflow], tasks: Iterable[ArchivedTask]) -> Answer:
+        answer = self._link.call("bring_back", deleted, *_arguments(workflows, tasks))
         if answer is None:
             raise Unavailable("the store does not use the archive in DTS_ARCHIVE_URL; `dts doctor` says more")
         failpoint("archive-restored")
