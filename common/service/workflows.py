@@ -8,6 +8,7 @@ from common.domain.errors import InvalidWorkflow, QueueFull
 from common.domain.notify import NotifyValue, is_hidden, list_receivers
 from common.domain.notify_headers import HIDDEN_URL
 from common.domain.phrases import Phrase
+from common.domain.stage5.approval import WAITING
 from common.domain.status import Answer, Status
 from common.domain.work import Way
 from common.domain.workflows.dependencies import RETRIED, WorkflowTaskState, without_items, workflow_status
@@ -199,6 +200,7 @@ def workflow_document(kept: StoredWorkflow, tasks: Sequence[WorkflowTaskState], 
         "finishedAt": max(ended, default=None) if len(ended) == len(tasks) else None,
         "lateAt": kept.fields.get("lateAt"),
         "late": "late" in kept.fields,
+        "waitsForApproval": any(task.approval == WAITING for task in tasks),
         "warnings": warning_documents(kept.warnings(tasks)),
         **({"each": kept.each} if whole and kept.each else {}),
         "counts": {status: count for status, count in counts.items() if count},

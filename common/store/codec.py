@@ -81,7 +81,8 @@ def decode_job(fields: Mapping[str, str]) -> JobRun:
     """Read what `encode_job` wrote. Raises KeyError, ValueError and TypeError."""
     params = dict(json.loads(fields["jobParams"]))
     approval = decode_approval(fields["approval"], fields["status"]) if "approval" in fields else None
-    return JobRun(fields["job"], int(fields["jobRevision"]), params, fields["jobStartedBy"], approval=approval)
+    revision, number = int(fields["jobRevision"]), int(fields.get("jobNumber") or 0)
+    return JobRun(fields["job"], revision, params, fields["jobStartedBy"], approval=approval, number=number)
 
 
 def _unusual(values: Sequence[Any]) -> list[str]:
@@ -228,7 +229,7 @@ _NEEDED = (
     *("timeout", "retries", "retryDelay", "outputLimit", "onAgentLost"),
 )
 _KINDS: dict[str, Callable[[str], object]] = {
-    **dict.fromkeys(("attempt", "failures", "lost", "retries", "outputLimit", "priority", "maxLost"), int),
+    **dict.fromkeys(("attempt", "failures", "lost", "retries", "outputLimit", "priority", "maxLost", "jobNumber"), int),
     **dict.fromkeys(("memory", "processes", "exitCode", "outputBytes", "backgroundEnded", "jobRevision"), int),
     **dict.fromkeys(("timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter"), float),
     **dict.fromkeys(("args", "kwargs", "env", "labels", "tags", "needs", "limits", "notify", "returned"), json.loads),

@@ -85,6 +85,8 @@ class JobRun(ApiModel):
     """The job that a task or workflow is a run of. Only the server sets it."""
 
     job_id: str
+    number: int | None = None
+    """Counts the runs of the job from 1. Null for runs from before 0.7.0."""
     revision: int
     params: dict[str, Any]
     started_by: str

@@ -130,6 +130,7 @@ class WorkflowSummary(ApiModel):
     """With `lateAfter`: when it is late unless it has ended."""
     late: bool = False
     warnings: list[RunWarning] = Field(default_factory=list)
+    waits_for_approval: bool = False
     counts: dict[Status, int]
     parent: str | None = None
     """The id of the task that started it as a step of another workflow."""

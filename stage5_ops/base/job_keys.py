@@ -12,6 +12,7 @@ class JobKeys:
         self._prefix = f"{keys.namespace}job:"
         self.all = f"{keys.namespace}jobs:all"
         self.deleted = f"{keys.namespace}jobs:deleted"
+        self.numbers = f"{keys.namespace}jobs:numbers"
         self.keep = f"{keys.namespace}jobs:keep"
         self.approvals = f"{keys.namespace}jobs:approvals"
         self.after_due = f"{keys.namespace}after:due"

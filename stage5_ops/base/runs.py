@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, Self, TypedDict
 
+from common.domain.stage5.approval import WAITING
 from common.domain.stage5.parameter_values import Value
 from common.domain.stage5.run_warnings import Warnings
 from common.domain.status import Status
@@ -31,7 +32,10 @@ class RunId(TypedDict, total=False):
 class BriefRunDocument(RunId):
     """A run in the list of jobs."""
 
+    jobId: str | None
+    number: int | None
     status: Status
+    waitsForApproval: bool
     createdAt: str | None
     startedAt: str | None
     finishedAt: str | None
@@ -118,11 +122,20 @@ class Run:
     """For a workflow, this and `exit_code` are those of a task that failed."""
     exit_code: int | None = None
     job_id: str = ""
+    number: int = field(default=0, kw_only=True)
+    """Counts the runs of its job from 1."""
+    name: str = field(default="", kw_only=True)
+    waits_for_approval: bool = field(default=False, kw_only=True)
     revision: int = 0
     params: Mapping[str, Value] = field(default_factory=dict)
     started_by: str = ""
     tasks: Mapping[str, WorkflowTaskState] = field(default_factory=dict)
     """Its tasks by their ids, from `RunReader.get`. They are not sent."""
+
+    @property
+    def title(self) -> str:
+        """What people call it: `release #42`, or else its name or id."""
+        return f"{self.job_id} #{self.number}" if self.job_id and self.number else self.name or self.ref.id
 
     @property
     def seconds(self) -> float | None:
@@ -145,6 +158,9 @@ class Run:
             reason=document.get("reason") or "",
             exit_code=document.get("exitCode"),
             job_id=job.get("jobId") or "",
+            number=job.get("number") or 0,
+            name=document.get("name") or "",
+            waits_for_approval=_waits_for_approval(document),
             revision=job.get("revision") or 0,
             params=job.get("params") or {},
             started_by=job.get("startedBy") or "",
@@ -154,7 +170,10 @@ class Run:
         """Return it as REST and RPC send it in the list of jobs."""
         return {
             **self.ref.document(),
+            "jobId": self.job_id or None,
+            "number": self.number or None,
             "status": self.status,
+            "waitsForApproval": self.waits_for_approval,
             "createdAt": self.created_at or None,
             "startedAt": self.started_at or None,
             "finishedAt": self.finished_at or None,
@@ -173,3 +192,22 @@ class Run:
             "params": self.params,
             "startedBy": self.started_by or None,
         }
+
+
+def shown_state(run: Run | Mapping[str, Any]) -> str:
+    """Return the state that people see: the status, APPROVAL (waits for one) or WARNINGS (a success with some).
+
+    It also takes the document of a run, task, workflow or step.
+    """
+    if isinstance(run, Run):
+        status, waits, warned = run.status, run.waits_for_approval, bool(run.warnings)
+    else:
+        status, waits, warned = run["status"], _waits_for_approval(run), bool(run.get("warnings"))
+    if waits:
+        return "APPROVAL"
+    return "WARNINGS" if warned and status == Status.SUCCESS else str(status)
+
+
+def _waits_for_approval(document: Mapping[str, Any]) -> bool:
+    of_task = (document.get("job") or {}).get("approval") or {}
+    return bool(document.get("waitsForApproval")) or WAITING in (of_task.get("state"), document.get("approval"))

@@ -7,14 +7,10 @@ from markupsafe import Markup
 
 from common.domain.terminal import LineRenderer
 from common.domain.timestamps import seconds_between, to_seconds_or_none
+from stage5_ops.base.runs import shown_state
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.formats import escape_character, format_duration, format_elapsed, show_invisible
 from stage5_ops.console.translation import translated
-
-
-def shown_with(status: str, warnings: Sequence[object] | bool | None) -> str:
-    """Return the name of a status in texts and styles, where a success with warnings has its own."""
-    return "WARNINGS" if warnings and status == "SUCCESS" else status
 
 
 def headline(task: Mapping[str, Any], attempts: Sequence[Mapping[str, Any]], now: float, words: Catalogue) -> Markup:
@@ -25,7 +21,7 @@ def headline(task: Mapping[str, Any], attempts: Sequence[Mapping[str, Any]], now
         return text.format_map({name: show_invisible(one) for name, one in values.items()})
 
     last = attempts[-1] if attempts else {}
-    shown = shown_with(task["status"], task.get("warnings"))
+    shown = shown_state(task)
     how = say(f"headline.{shown}", reason=reason(task, words), agent=task["agent"] or "–")
     if task["status"] == "PENDING":
         after = say("headline.after", reason=reason(task, words)) if task["reason"] else ""

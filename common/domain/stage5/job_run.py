@@ -30,10 +30,13 @@ class JobRun:
     """For a new child run: how many runs are around it. Not stored."""
     agent_labels: Mapping[str, Mapping[str, str]] = field(default_factory=dict, compare=False)
     """For the admission: the labels that each parameter demands of its agents. Not stored."""
+    number: int = field(default=0, compare=False)
+    """Counts the job's runs from 1; the store sets it. A step has that of its run. 0 for runs from before 0.7.0."""
 
     def document(self) -> dict[str, Any]:
         return {
             "jobId": self.job_id,
+            "number": self.number or None,
             "revision": self.revision,
             "params": dict(self.params),
             "startedBy": self.started_by,
@@ -44,7 +47,8 @@ class JobRun:
     def of(cls, document: Mapping[str, Any]) -> Self:
         """Read what `document` returned."""
         job_id, revision, params = document["jobId"], document["revision"], document["params"]
-        return cls(job_id, revision, params, document["startedBy"], approval=document.get("approval"))
+        approval, number = document.get("approval"), document.get("number") or 0
+        return cls(job_id, revision, params, document["startedBy"], approval=approval, number=number)
 
 
 class MayBeRun(BaseModel):

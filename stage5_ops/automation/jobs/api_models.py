@@ -89,7 +89,10 @@ class JobRunBrief(ApiModel):
 
     task_id: TaskId | None = None
     workflow_id: WorkflowId | None = None
+    job_id: str | None = None
+    number: int | None = None
     status: Status
+    waits_for_approval: bool = False
     created_at: str | None
     started_at: str | None
     finished_at: str | None

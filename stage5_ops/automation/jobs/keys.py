@@ -15,6 +15,7 @@ KEYS = {
     "jobs:all": ("set", "ids of all jobs"),
     "jobs:approvals": ("hash", "id of a deleted job -> its last approval (JSON), which its earlier runs still need"),
     "jobs:deleted": ("hash", "id of a deleted job -> its last revision, so that no number is used twice"),
+    "jobs:numbers": ("hash", "id of a job, also of a deleted one -> the number of its newest run"),
     "jobs:keep": ("hash", "id of a deleted job -> its last `keep` (s), which still applies to its runs"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""

@@ -133,7 +133,7 @@ class RunReader:
                 found += json.loads(self._script(keys=self._store.keys.indexes, args=[*args, *batch]))
         return {
             job_id: RunPage(
-                [_run(run) for run in page["runs"]],
+                [_run({**run, "job": job_id}) for run in page["runs"]],
                 page["more"],
                 page["trouble"],
                 page["hadWarnings"],

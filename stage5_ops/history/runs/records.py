@@ -46,7 +46,7 @@ class RunPage:
 
 
 def decode_run(ref: RunRef, status: Status, fields: Mapping[str, Any]) -> Run:
-    """Return a run, given fields with the names of its hash, and `warnedTasks` as in read_runs.lua."""
+    """Return a run, given fields with the names of its hash, and those that read_runs.lua adds."""
     own = fields.get("warnings") if ref.kind == "workflow" or status is Status.SUCCESS else ""
     of_tasks = [(name, decode_warnings(text)) for name, text in fields.get("warnedTasks", ())]
     return Run(
@@ -61,6 +61,9 @@ def decode_run(ref: RunRef, status: Status, fields: Mapping[str, Any]) -> Run:
         reason=fields.get("reason") or "",
         exit_code=int(fields["exitCode"]) if fields.get("exitCode") else None,
         job_id=fields.get("job") or "",
+        number=int(fields.get("jobNumber") or 0),
+        name=fields.get("name") or "",
+        waits_for_approval=bool(fields.get("waitsForApproval")),
         revision=int(fields.get("jobRevision") or 0),
         params=json.loads(fields["jobParams"]) if fields.get("jobParams") else {},
         started_by=fields.get("jobStartedBy") or "",

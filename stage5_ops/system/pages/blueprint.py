@@ -35,7 +35,7 @@ from stage4_api.api.routes import problem_response
 from stage4_api.api.task_watcher import TaskWatcher
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
 from stage5_ops.automation.late_runs.overview import NAMED
-from stage5_ops.base.runs import RunRef
+from stage5_ops.base.runs import Run, RunRef, shown_state
 from stage5_ops.console import assets
 from stage5_ops.console.alarms import Alarm, is_lost, late
 from stage5_ops.console.alerts import alert_poller
@@ -69,7 +69,7 @@ from stage5_ops.console.security import (
     submitted_fields,
 )
 from stage5_ops.console.sessions import Signer, new_session
-from stage5_ops.console.task_summary import reason, shown_with
+from stage5_ops.console.task_summary import reason
 from stage5_ops.console.translation import translated
 from stage5_ops.system.pages import (
     agents,
@@ -186,7 +186,8 @@ def _templates() -> Environment:
         "moment": format_relative_time,
         "number": format_number,
         "run_ref": RunRef.find,
-        "shown_with": shown_with,
+        "run_title": lambda document: Run.of(document).title,
+        "shown_state": shown_state,
         "size": format_bytes,
         "span": format_duration,
         "with_code": format_code,

@@ -47,16 +47,25 @@ local function watch_lateness(name, late_after, start_at, delay)
   redis.call('ZADD', space .. 'late:watched', at, name)
 end
 
+-- Gives a new run the next number of its job, and adds it to the job's runs.
+local function number_run(job, name)
+  local number = redis.call('HINCRBY', space .. 'jobs:numbers', job, 1)
+  redis.call('HSET', space .. name, 'jobNumber', number)
+  add_run(job, name)
+end
+
 -- Called with a new task, whose fields begin at ARGV[from]. Returns whether it needs an approval.
 local function on_create(task, id, from, asked)
   local job, workflow = ARGV[from] == 'job' and ARGV[from + 1], asked.workflow
-  local whole = job and workflow and fields(space .. 'workflow:' .. workflow, 'job', 'followers', 'parent') or {}
+  local whole = job and workflow and fields(space .. 'workflow:' .. workflow, 'job', 'followers', 'parent', 'jobNumber') or {}
   if whole[2] or whole[3] or job and not workflow and link_run(task, id, from) then
     redis.call('HSET', task, 'linked', 1, 'followed', 1)
   end
   -- It is one of the job's runs, unless its whole workflow is that run.
   if job and whole[1] ~= job then
-    add_run(job, 'task:' .. id)
+    number_run(job, 'task:' .. id)
+  elseif whole[4] then
+    redis.call('HSET', task, 'jobNumber', whole[4])
   end
   if asked.lateAfter then
     watch_lateness('task:' .. id, asked.lateAfter, asked.startAt and instant(asked.startAt), asked.delay)
@@ -87,7 +96,7 @@ local function on_create_workflow(id, from, at)
     watch_lateness('workflow:' .. id, ARGV[at - 1])
   end
   if from < at and ARGV[from] == 'job' then
-    add_run(ARGV[from + 1], 'workflow:' .. id)
+    number_run(ARGV[from + 1], 'workflow:' .. id)
     link_run(run, id, from)
     if fields(run, 'warnings')[1] then
       mark_job_of(run)

@@ -11,14 +11,17 @@
 local count, after_time, after, detail = tonumber(ARGV[3]), ARGV[4], ARGV[5], ARGV[6]
 
 local function add_task(run, key, seen, member)
-  local status, attempt, cause, started, finished, reason, code, warnings =
-    unpack(fields(key, 'status', 'attempt', 'cause', 'startedAt', 'finishedAt', 'reason', 'exitCode', 'warnings'), 1, 8)
+  local status, attempt, cause, started, finished, reason, code, warnings, approval = unpack(fields(key,
+    'status', 'attempt', 'cause', 'startedAt', 'finishedAt', 'reason', 'exitCode', 'warnings', 'approval'), 1, 9)
   if not (status and index[status]) then
     return
   end
   if member and warnings and status == 'SUCCESS' then
     run.warnedTasks = run.warnedTasks or {}
     table.insert(run.warnedTasks, { member, warnings })
+  end
+  if approval and status == 'PENDING' and string.find(approval, '"state":"waiting"', 1, true) then
+    run.waitsForApproval = true
   end
   local how, begun = string.match(cause or '', '^%a*'), attempt ~= '0' or (started or '') ~= ''
   local state = status .. how .. tostring(begun)
@@ -41,7 +44,8 @@ end
 
 local function read(name)
   local key, run = space .. name, { run = name, tasks = {} }
-  local created, warned, late, warnings = unpack(fields(key, 'createdAt', 'hadWarnings', 'late', 'warnings'), 1, 4)
+  local created, warned, late, warnings, number =
+    unpack(fields(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber'), 1, 5)
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
     -- A step stands for its items, except for their warnings.
@@ -51,7 +55,7 @@ local function read(name)
   else
     add_task(run, key, seen)
   end
-  run.createdAt, run.late, run.warnings = created or nil, late or nil, warnings or nil
+  run.createdAt, run.late, run.warnings, run.jobNumber = created or nil, late or nil, warnings or nil, number or nil
   if detail == 'whole' then
     run.jobRevision, run.jobParams, run.jobStartedBy =
       unpack(fields(key, 'jobRevision', 'jobParams', 'jobStartedBy'), 1, 3)
