@@ -21,7 +21,7 @@ def headline(task: Mapping[str, Any], attempts: Sequence[Mapping[str, Any]], now
         return text.format_map({name: show_invisible(one) for name, one in values.items()})
 
     last = attempts[-1] if attempts else {}
-    shown = shown_state(task)
+    shown = "PENDING" if task["status"] == "PENDING" else shown_state(task)
     how = say(f"headline.{shown}", reason=reason(task, words), agent=task["agent"] or "–")
     if task["status"] == "PENDING":
         after = say("headline.after", reason=reason(task, words)) if task["reason"] else ""
