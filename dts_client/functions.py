@@ -1,5 +1,8 @@
 """submittable: a decorator for functions that also run as tasks."""
 
+# mypy objects to the `self` of the overloads for async functions, but applies them correctly.
+# mypy: disable-error-code="misc"
+
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
