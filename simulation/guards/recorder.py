@@ -1,6 +1,7 @@
 """Selects the events of a run that explain a violation: the faults, and what happened to its tasks. Internal."""
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from string import ascii_uppercase
 
@@ -22,13 +23,18 @@ def tasks_of(violation: str, plan: Plan) -> dict[str, str]:
     run_cluster(cluster := Cluster(plan))
     call, keys = cluster.servers["redis"].call, cluster.keys
     histories = {task: call("LRANGE", keys.history(task), 0, -1) for task in call("ZRANGE", keys.all, 0, -1)}
-    found = [task for task in histories if task in violation]
+    found = [task for task in histories if _mentions(violation, task)]
     for line in map(str.strip, violation.splitlines()):
         # Tasks of one batch have equal entries. One of them is enough.
         owners = [task for task, history in histories.items() if line in history]
         if sum(task in found for task in owners) < violation.count(line):
             found += [task for task in owners if task not in found][:1]
     return dict(zip((task for task in histories if task in found), ascii_uppercase, strict=False))
+
+
+def _mentions(text: str, task: str) -> bool:
+    """The id of a step is also the beginning of its items' ids."""
+    return bool(re.search(rf"{re.escape(task)}(?!\.\d)", text))
 
 
 class Recorder:
@@ -107,7 +113,7 @@ class Recorder:
         if event.what == "take" and not event.fate:
             taken = self._queued(self._cluster.servers[event.target].last_script[1], task)
             return [Step(event.at, event.target, event.source, "step.deliver", values) for values in taken]
-        if task not in repr(event.about) or event.what == "dispatched":
+        if not _mentions(repr(event.about), task) or event.what == "dispatched":
             return []
         values = {"verb": event.what, "task": self._tasks[task]}
         if refusal := self._refusal(task):
