@@ -14,7 +14,7 @@ from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.flows.keys import DUE
 from stage5_ops.automation.flows.steps import End, Resolved, Step, Wait
 
-_REASONS = {Status.FAILED: Reason.EXECUTOR_ERROR, Status.CANCELLED: Reason.CANCELLED}
+_REASONS: dict[Status, str] = {Status.FAILED: Reason.EXECUTOR_ERROR, Status.CANCELLED: Reason.CANCELLED}
 
 
 class StepStore:
@@ -50,7 +50,8 @@ class StepStore:
                 if why:
                     fields |= {"waiting": compact_json({"because": why}), "waitingIds": encode_phrases([why])}
             case End(status=status):
-                decision = [status, outcome.reason or _REASONS.get(status, ""), outcome.error]
+                usual = _REASONS.get(status, "")
+                decision = [status, outcome.reason or usual, outcome.error]
                 if ids := encode_phrases([outcome.error]):
                     fields["errorIds"] = ids
                 if outcome.returned:
