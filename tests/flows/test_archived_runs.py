@@ -89,5 +89,5 @@ def test_a_child_run_of_a_changed_job_with_a_secret_does_not_continue(office: Ne
     office.settle()
     office.flow("release", {"a": MENDED})
     office.post("root", "workflows/w/retry")
-    assert office.now("w.go")["error"].endswith("has changed since; start a new run")
+    assert office.now("w.go")["error"].endswith("was changed or removed since; start a new run")
     assert office.now(f"{child}.a")["status"] == "FAILED"

@@ -85,7 +85,9 @@ class ChildRuns:
             with acting_as(admin=False):
                 retry_failed(self._store, child, step.fields.get("retriedBy", self._by), step.round)
         except NeedsAdmin:
-            english = "its child run {} can't continue, because a job with secrets has changed since; start a new run"
+            english = (
+                "its child run {} can't continue: a job with secrets was changed or removed since; start a new run"
+            )
             raise InvalidWorkflow(phrase("nested.outdated", english, child.workflow_id)) from None
         return _waiting(child.workflow_id)
 
