@@ -17,7 +17,7 @@ from dts_client.audit import Audit
 from dts_client.calendars import Calendars
 from dts_client.clock import Clock, SystemClock
 from dts_client.environment import api_ca, api_token, api_url
-from dts_client.errors import InvalidTask, Rejected, Unanswered, Unavailable
+from dts_client.errors import InvalidTask, Rejected, TaskFailed, Unanswered, Unavailable
 from dts_client.fields import Composed, TaskLike, with_options
 from dts_client.http import Document, Http, repeat_with, rest_of
 from dts_client.jobs import Jobs
@@ -31,8 +31,8 @@ from dts_client.schedules import Schedules
 from dts_client.secrets import Secrets
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.sessions import Sessions
-from dts_client.status import Answer, Status, Submitted
-from dts_client.task import Task, document_of, task_of, value_of
+from dts_client.status import Answer, Raised, Status, Submitted
+from dts_client.task import Task, document_of, task_of
 from dts_client.times import Duration, seconds
 from dts_client.tokens import Tokens
 from dts_client.webhooks import Webhooks
@@ -49,6 +49,8 @@ class AnyResult(Protocol):
     def error(self) -> str: ...
     @property
     def returned(self) -> Any: ...
+    @property
+    def exception(self) -> Raised | None: ...
 
 
 class AnyTask(Protocol):
@@ -160,7 +162,15 @@ class Tasks(Api[T]):
     def _value_of(self, task: T, timeout: Duration | None) -> Any:
         if not task.status.final:
             raise TimeoutError(f"task {task.task_id} is still {task.status} after {seconds(timeout or 0):g} s")
-        return value_of(task)
+        result = task.result
+        if task.status is Status.SUCCESS:
+            return result.returned if result else None
+        error = TaskFailed(f"task {task.task_id} is {task.status}: {result.error if result else ''}")
+        error.task_id = task.task_id
+        if result and (raised := result.exception):
+            error.type, error.message, error.traceback = raised.type, raised.message, raised.traceback
+            error.add_note(f"\nIn the task:\n{raised.traceback.rstrip()}")
+        raise error
 
     def follow(self, task_id: TaskOrId) -> Iterator[str]:
         """Yield the task's output as it is printed, through all attempts, until the task has ended.

@@ -7,7 +7,7 @@ from functools import lru_cache
 from types import SimpleNamespace
 from typing import Any
 
-from dts_client.errors import TaskFailed, Unanswered
+from dts_client.errors import Unanswered
 from dts_client.fields import task_document
 from dts_client.status import Raised, RunWarning, Status, exception_of, warnings_of
 
@@ -144,19 +144,6 @@ def task_of(document: Mapping[str, Any]) -> Task:
         return Task(status=status, result=result, spec=SimpleNamespace(**fields), **state)
     except (KeyError, ValueError, TypeError) as error:
         raise Unanswered(f"the answer is not a task: {error!r}") from error
-
-
-def value_of(task: Task) -> Any:
-    """Return what a task that has ended returned. Raises TaskFailed unless it has succeeded. Internal."""
-    result = task.result
-    if task.status is Status.SUCCESS:
-        return result.returned if result else None
-    error = TaskFailed(f"task {task.task_id} is {task.status}: {result.error if result else ''}")
-    error.task_id = task.task_id
-    if result and (raised := result.exception):
-        error.type, error.message, error.traceback = raised.type, raised.message, raised.traceback
-        error.add_note(f"\nIn the task:\n{raised.traceback.rstrip()}")
-    raise error
 
 
 def document_of(fields: Mapping[str, Any]) -> dict[str, Any]:
