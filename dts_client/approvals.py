@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from dts_client.api import TaskOrId, path_of
 from dts_client.http import Document, Http
-from dts_client.resources import read_all
+from dts_client.resources import read_all, run_id_for
 
 PATH = "/api/v1/approvals"
 PAGE = 100
@@ -13,8 +13,9 @@ PAGE = 100
 class Approvals:
     """The requests of the REST API for approvals, which are returned as dicts. Thread-safe.
 
-    `run_id` is the id of a task, or of a workflow with one open request. Raises NotAllowed if the caller's role is too
-    low or it has started the run, Refused if no request is open, Unavailable and Unanswered.
+    `run_id` names a task, or a workflow with one open request: by its id, or like `release#42`.
+    Raises NotAllowed if the caller's role is too low or it has started the run, Refused if no request is open,
+    Unavailable and Unanswered.
     """
 
     _http: Http
@@ -25,7 +26,7 @@ class Approvals:
 
     def approval(self, run_id: TaskOrId) -> Document:
         """Return the request of a run: its job, parameters and `tasks`, who started it, and its `state`."""
-        return self._http.ask("GET", f"{path_of(run_id)}/approval")
+        return self._http.ask("GET", f"{self._path_of_run(run_id)}/approval")
 
     def approve(self, run_id: TaskOrId, comment: str = "", *, asked_at: str = "") -> Document:
         """Approve a run, and return its request. With `asked_at`, a request of another time is refused."""
@@ -35,7 +36,10 @@ class Approvals:
         """Like `approve`, but the run is CANCELLED."""
         return self._decide("reject", run_id, comment, asked_at)
 
+    def _path_of_run(self, run: TaskOrId) -> str:
+        return path_of(run_id_for(self._http, run) if isinstance(run, str) else run)
+
     def _decide(self, verb: str, run_id: TaskOrId, comment: str, asked_at: str) -> Document:
         # Without `asked_at`, a second request could decide on the workflow's next approval.
         body = {"comment": comment, "askedAt": asked_at}
-        return self._http.ask("POST", f"{path_of(run_id)}/{verb}", body, again=bool(asked_at))
+        return self._http.ask("POST", f"{self._path_of_run(run_id)}/{verb}", body, again=bool(asked_at))

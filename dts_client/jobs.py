@@ -11,7 +11,7 @@ from dts_client.api import path_of
 from dts_client.errors import DtsError, Unanswered, Unavailable
 from dts_client.fields import job_document, params_document
 from dts_client.http import Document, Http, Refused, repeat_with, rest_of
-from dts_client.resources import item_path, read_all, read_item
+from dts_client.resources import item_path, read_all, read_item, run_id_for
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.status import RunWarning, Status, warnings_of
 from dts_client.times import Duration, seconds
@@ -50,6 +50,8 @@ class Run:
     """From `job_runs`: it had not ended within its `lateAfter`."""
     warnings: tuple[RunWarning, ...] = ()
     """What it has lost, like a machine that was left out."""
+    number: int = 0
+    """The 42 of `release#42`. 0 for runs from before 0.7.0."""
 
 
 class Jobs:
@@ -87,8 +89,12 @@ class Jobs:
         existed = bool(request_id and started.get("existed"))
         return replace(run, existed=existed, warning=started.get("warning") or "")
 
+    def job_run(self, run: str) -> Run:
+        """Return a run by its id or number: `job_run("release#42")`. Raises Refused if there is no such run."""
+        return self._find_run(run)
+
     def wait_for_run(self, run: Run | str, timeout: Duration | None = None) -> Run:
-        """Return a run, given as a Run or by its id, when it has ended, or as it is after `timeout` seconds.
+        """Return a run, given as a Run or as for `job_run`, when it has ended, or as it is after `timeout` seconds.
 
         If the API is away, this waits up to a minute for it. Raises Refused if there is no such run.
         """
@@ -146,6 +152,7 @@ class Jobs:
 
     def _find_run(self, run_id: str, wait: float = 0.0) -> Run:
         """Read a run that may be a task or a workflow. For `wait` see `_read_run`."""
+        run_id = run_id_for(self._http, run_id)
         for is_workflow in (False, True):
             try:
                 # Not with `wait` at once, because a task that is no run must be refused without delay.
@@ -181,6 +188,7 @@ def _run(state: Document, job: Document) -> Run:
         deleted=bool(state.get("deleted")),
         late=bool(state.get("late")),
         warnings=warnings_of(state),
+        number=job.get("number") or 0,
     )
 
 

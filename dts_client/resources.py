@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from urllib.parse import quote
 
 from dts_client.http import Document, Http, Misdirected, Refused
+from dts_client.run_names import RunName
 
 QueryString = Sequence[tuple[str, str]]
 
@@ -21,6 +22,14 @@ def read_item(http: Http, collection: str, item_id: str, query: QueryString = ()
         if refused.code != "NOT_FOUND":
             raise
         return None
+
+
+def run_id_for(http: Http, text: str) -> str:
+    """Return the id for a name like `release#42`, and any other text as it is. Raises Refused if there is no run."""
+    if not (name := RunName.parse(text)):
+        return text
+    found = http.ask("GET", name.api_path)
+    return f"{found.get('workflowId') or found['taskId']}{name.step}"
 
 
 def if_found(ask: Callable[[], Document], check_route: Callable[[], object]) -> Document | None:

@@ -10,6 +10,7 @@ import click
 from common.domain.status import Status
 from common.domain.task_limits import TASK_ID_PATTERN
 from common.domain.text import trimmed
+from dts_client.run_names import RunName
 from dts_tools.cli.context_keys import API_URL
 
 if TYPE_CHECKING:
@@ -37,7 +38,19 @@ class TaskIdType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
         return task_ids(ctx, incomplete)
 
 
+class RunType(TaskIdType):
+    """A task id, or a name like `release#42`. The command also needs `takes_runs`."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        if name := RunName.parse(trimmed(str(value))):
+            return str(name)
+        if "#" in str(value):
+            self.fail(f"{value!r} is not a valid run. Write its job and number, like release#42.", param, ctx)
+        return super().convert(value, param, ctx)
+
+
 TASK_ID = TaskIdType()
+RUN = RunType()
 
 
 class PairType(click.ParamType):  # type: ignore[type-arg]  # generic only since click 8.4

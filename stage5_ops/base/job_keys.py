@@ -12,7 +12,6 @@ class JobKeys:
         self._prefix = f"{keys.namespace}job:"
         self.all = f"{keys.namespace}jobs:all"
         self.deleted = f"{keys.namespace}jobs:deleted"
-        self.numbers = f"{keys.namespace}jobs:numbers"
         self.keep = f"{keys.namespace}jobs:keep"
         self.approvals = f"{keys.namespace}jobs:approvals"
         self.after_due = f"{keys.namespace}after:due"
@@ -27,6 +26,9 @@ class JobKeys:
 
     def followers(self, job_id: str) -> str:
         return f"{self._prefix}{job_id}:followers"
+
+    def numbers(self, job_id: str) -> str:
+        return f"{self._prefix}{job_id}:numbers"
 
     def runs(self, job_id: str) -> str:
         return f"{self._prefix}{job_id}:runs"

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, Self, TypedDict
 
-from common.domain.stage5.approval import WAITING
+from common.domain.stage5.approval import waits_for_approval
 from common.domain.stage5.parameter_values import Value
 from common.domain.stage5.run_warnings import Warnings
 from common.domain.status import Status
@@ -138,6 +138,11 @@ class Run:
         return f"{self.job_id} #{self.number}" if self.job_id and self.number else self.name or self.ref.id
 
     @property
+    def short_id(self) -> str:
+        """What people type in commands: `release#42`, or else its id."""
+        return f"{self.job_id}#{self.number}" if self.job_id and self.number else self.ref.id
+
+    @property
     def seconds(self) -> float | None:
         """The time from its start to its end."""
         return seconds_between(self.started_at, self.finished_at)
@@ -160,7 +165,7 @@ class Run:
             job_id=job.get("jobId") or "",
             number=job.get("number") or 0,
             name=document.get("name") or "",
-            waits_for_approval=_waits_for_approval(document),
+            waits_for_approval=waits_for_approval(document),
             revision=job.get("revision") or 0,
             params=job.get("params") or {},
             started_by=job.get("startedBy") or "",
@@ -202,12 +207,7 @@ def shown_state(run: Run | Mapping[str, Any]) -> str:
     if isinstance(run, Run):
         status, waits, warned = run.status, run.waits_for_approval, bool(run.warnings)
     else:
-        status, waits, warned = run["status"], _waits_for_approval(run), bool(run.get("warnings"))
+        status, waits, warned = run["status"], waits_for_approval(run), bool(run.get("warnings"))
     if waits:
         return "APPROVAL"
     return "WARNINGS" if warned and status == Status.SUCCESS else str(status)
-
-
-def _waits_for_approval(document: Mapping[str, Any]) -> bool:
-    of_task = (document.get("job") or {}).get("approval") or {}
-    return bool(document.get("waitsForApproval")) or WAITING in (of_task.get("state"), document.get("approval"))

@@ -56,7 +56,13 @@ def test_a_run_records_its_job_also_after_a_retry(api: ApiClient, backend: ApiBa
     put(api, "job", {"task": {"content": "something else"}})
     assert api("POST", f"/api/v1/tasks/{task_id}/retry").status == 200
     task = api("GET", answer.headers["Location"]).json
-    assert task["job"] == {"jobId": "job", "revision": 1, "params": DAY | {"region": "eu"}, "startedBy": "api-1"}
+    assert task["job"] == {
+        "jobId": "job",
+        "number": 1,
+        "revision": 1,
+        "params": DAY | {"region": "eu"},
+        "startedBy": "api-1",
+    }
     assert (task["name"], task["content"], task["onAgentLost"]) == ("job", REPORT["task"]["content"], "wait")
     assert [(run["status"], run["finishedAt"], run["reason"]) for run in _runs(api)] == [("PENDING", None, None)]
 
@@ -73,7 +79,7 @@ def test_a_workflow_is_one_run_and_its_copy_is_another(api: ApiClient, backend: 
     backend.store.promote("leader")
     copy = api("POST", f"/api/v1/workflows/{run_id}/retry", {"all": True}).json["workflowId"]
     for path in (f"workflows/{copy}", f"tasks/{copy}.ship"):
-        assert api("GET", f"/api/v1/{path}").json["job"] == job
+        assert api("GET", f"/api/v1/{path}").json["job"] == job | {"number": 2}
     runs = {run["workflowId"]: (run["status"], run["exitCode"]) for run in _runs(api)}
     assert runs == {run_id: ("FAILED", 3), copy: ("PENDING", None)}
 

@@ -44,7 +44,7 @@ class Endpoint:
         return [(self.path_of(one), one) for one in ids.get(found[1], ())] if found else []
 
     def path_of(self, object_id: str) -> str:
-        return _PARAMETER.sub(object_id, self.path)
+        return _PARAMETER.sub(object_id, self.path.replace("/runs/<number>", "/runs/1"))
 
     def ask(self, visitor: Visitor, path: str) -> Seen:
         if path.endswith(":search"):
@@ -139,7 +139,7 @@ def test_a_runner_reads_all_its_own_objects_and_finds_no_dead_link(world: World,
         if endpoint.method == "GET" and "runner" in listed[str(endpoint)] and "<path:" not in endpoint.path:
             for path, _ in endpoint.paths(world.own) if "<" in endpoint.path else [(endpoint.path, "")]:
                 seen = endpoint.ask(runner, path)
-                assert seen.status == 200, path
+                assert seen.status == (303 if endpoint.path == "/jobs/<job_id>/runs/<number>" else 200), path
                 links |= set(re.findall(r'href="(/[^"#]*)', seen.text))
                 forms |= set(re.findall(r'method="post" action="([^"]+)"', seen.text))
     assert {f"/tasks/{world.own['task'][0]}", "/jobs/report"} <= links

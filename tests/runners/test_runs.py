@@ -28,7 +28,13 @@ def test_a_runner_starts_reads_and_cancels_a_run(world: World, runner: Visitor) 
     task_id = runner.call(RUNS, "POST", {"params": {"who": "me"}}).json["taskId"]
     world.prints(world.run(task_id), "working")
     task = runner.call(f"/api/v1/tasks/{task_id}?logs=100").json
-    assert task["job"] == {"jobId": "report", "revision": 1, "params": {"who": "me"}, "startedBy": "api-1/runner"}
+    assert task["job"] == {
+        "jobId": "report",
+        "number": 6,
+        "revision": 1,
+        "params": {"who": "me"},
+        "startedBy": "api-1/runner",
+    }
     assert (task["status"], task["logs"]["text"], task["content"], task["env"]) == ("RUNNING", "working", "", {})
     assert runner.call(f"/api/v1/tasks/{task_id}", "DELETE").status == 202
 

@@ -22,6 +22,12 @@ def decode_approval(text: str, status: str) -> dict[str, Any]:
     return found
 
 
+def waits_for_approval(document: Mapping[str, Any]) -> bool:
+    """Return whether the run, task, workflow or step with this document has an open request."""
+    of_task = (document.get("job") or {}).get("approval") or {}
+    return bool(document.get("waitsForApproval")) or WAITING in (of_task.get("state"), document.get("approval"))
+
+
 def waiting_text(role: str) -> str:
     """Return why a task waits that is not approved."""
     if role == "operator":

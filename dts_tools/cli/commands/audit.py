@@ -11,6 +11,7 @@ import click
 
 from common.domain.timestamps import from_datetime
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.cli.run_names import takes_runs
 from dts_tools.output.console import on_terminal, print_json, print_note, print_table
 
 if TYPE_CHECKING:
@@ -54,6 +55,7 @@ MOMENT = MomentType()
 @click.option("-f", "--follow", is_flag=True, help="Then print new entries as they come, until Ctrl-C.")
 @json_option
 @tasks_option
+@takes_runs("about")
 @click.pass_context
 def audit(
     ctx: click.Context,

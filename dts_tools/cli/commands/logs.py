@@ -5,7 +5,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from dts_tools.cli.errors import NotFound
-from dts_tools.cli.options import TASK_ID, json_option, tasks_option
+from dts_tools.cli.options import RUN, json_option, tasks_option
+from dts_tools.cli.run_names import takes_runs
 from dts_tools.output.console import print_json, print_note
 
 if TYPE_CHECKING:
@@ -13,13 +14,14 @@ if TYPE_CHECKING:
 
 
 @click.command(short_help="Print a task's output; -f follows it live.")
-@click.argument("task_id", metavar="ID", type=TASK_ID)
+@click.argument("task_id", metavar="ID", type=RUN)
 @click.option("-f", "--follow", is_flag=True, help="Print new output until the task has ended, retries included.")
 @click.option("--attempt", type=click.IntRange(min=1), metavar="N", help="Which attempt.  [default: the latest]")
 @click.option("--raw", is_flag=True, help="Print control characters unchanged, even on a terminal.")
 @click.option("--encoding", metavar="NAME", help="Convert the output from this encoding, like gbk, to UTF-8.")
 @json_option
 @tasks_option
+@takes_runs("task_id")
 @click.pass_context
 def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     """Print a task's output: its standard output and standard error together.
@@ -33,6 +35,7 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
     \b
     Examples:
       dts logs -f 01JC5W3N8Q0000000000000000
+      dts logs release#42.build
       dts logs 01JC5W3N8Q0000000000000000 --attempt 1 | less
       dts logs 01JC5W3N8Q0000000000000000 --encoding gbk > report.txt
 

@@ -10,7 +10,8 @@ from common.domain.errors import DtsError
 from common.domain.status import Answer, Status
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.notify_options import notify_options
-from dts_tools.cli.options import SECONDS, TASK_ID, PairType, include_option, json_option, only_once, tasks_option
+from dts_tools.cli.options import RUN, SECONDS, TASK_ID, PairType, include_option, json_option, only_once, tasks_option
+from dts_tools.cli.run_names import takes_runs
 from dts_tools.output.console import print_json, print_line, print_note
 
 if TYPE_CHECKING:
@@ -129,9 +130,7 @@ if TYPE_CHECKING:
     multiple=True,
     help="KEY=N: run at most N tasks with this key at once (repeatable).",
 )
-@click.option(
-    "--needs", type=TASK_ID, metavar="ID", multiple=True, help="Start it after this task has ended (repeatable)."
-)
+@click.option("--needs", type=RUN, metavar="ID", multiple=True, help="Start it after this task has ended (repeatable).")
 @click.option(
     "--when",
     type=click.Choice(["success", "failure", "always"], case_sensitive=False),
@@ -144,6 +143,7 @@ if TYPE_CHECKING:
 @click.option("--follow", is_flag=True, help="Print its output as it comes, until it has ended.")
 @json_option
 @tasks_option
+@takes_runs("needs")
 @click.pass_context
 def submit(ctx: click.Context, /, **options: Any) -> None:
     """Submit CONTENT as a task: a shell command, a script (--file), or standard input (-).

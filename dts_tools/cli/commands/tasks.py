@@ -10,7 +10,8 @@ from common.domain.errors import DtsError, Unavailable
 from common.domain.status import Status
 from dts_tools.cli.commands.audit import MOMENT
 from dts_tools.cli.errors import NotFound
-from dts_tools.cli.options import STATUS, TASK_ID, PairType, json_option, tasks_option
+from dts_tools.cli.options import RUN, STATUS, PairType, json_option, tasks_option
+from dts_tools.cli.run_names import WorkflowRun, takes_runs
 from dts_tools.output.console import on_terminal, print_details, print_json, print_line, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
@@ -42,12 +43,13 @@ _RETRIED = {
 
 
 @click.command(short_help="Show a task's status, result and history.")
-@click.argument("task_id", metavar="ID", type=TASK_ID)
+@click.argument("task_id", metavar="ID", type=RUN)
 @click.option("--history", is_flag=True, help="Also show every change of its status.")
 @click.option("--explain", is_flag=True, help="Show why it runs on this agent, or why it waits.")
 @click.option("--tree", is_flag=True, help="ID is a workflow: show all its tasks.")
 @json_option
 @tasks_option
+@takes_runs("task_id")
 @click.pass_context
 def get(
     ctx: click.Context,
@@ -69,14 +71,15 @@ def get(
       dts get nightly-backup --json | jq -r .status
       dts get nightly-backup --explain
       dts get nightly --tree                        a workflow
+      dts get release#42                            a run of a job
 
     \b
     Exit codes: 0 shown, whatever its status · 3 there is no such task · 5 no server
     """
-    if tree:
+    if tree or (isinstance(task_id, WorkflowRun) and not (history or explain)):
         from dts_tools.cli.commands.workflow import show
 
-        ctx.invoke(show, workflow_id=task_id, as_json=as_json, redis_url=redis_url)
+        _invoke(ctx, show, workflow_id=task_id, as_json=as_json)
         return
     from dts_tools.cli.api_task import json_of
     from dts_tools.cli.connection import open_tasks
@@ -218,9 +221,10 @@ def _list_page(
 
 
 @click.command(short_help="Cancel waiting or running tasks.")
-@click.argument("task_ids", metavar="ID...", nargs=-1, required=True, type=TASK_ID)
+@click.argument("task_ids", metavar="ID...", nargs=-1, required=True, type=RUN)
 @json_option
 @tasks_option
+@takes_runs("task_ids")
 @click.pass_context
 def cancel(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url: str | None) -> None:
     """Cancel tasks. A waiting task is cancelled at once; a running one is stopped by its agent shortly after.
@@ -228,19 +232,22 @@ def cancel(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url
     \b
     Examples:
       dts cancel 01JC5W3N8Q0000000000000000
+      dts cancel release#42
       dts list --status PENDING | cut -f1 | xargs dts cancel
 
     \b
     Exit codes: 0 cancelled or requested · 3 not found · 4 it had ended already · 5 no server
       With several ids, the highest code.
     """
+    _leave_to_workflow(ctx, task_ids, as_json=as_json)
     _each(ctx, redis_url, task_ids, lambda place: place.tasks.cancel(task_ids, BY), _CANCELLED, as_json=as_json)
 
 
 @click.command(short_help="Run failed or cancelled tasks again.")
-@click.argument("task_ids", metavar="ID...", nargs=-1, required=True, type=TASK_ID)
+@click.argument("task_ids", metavar="ID...", nargs=-1, required=True, type=RUN)
 @json_option
 @tasks_option
+@takes_runs("task_ids")
 @click.pass_context
 def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url: str | None) -> None:
     """Run failed or cancelled tasks again, with all their retries. The history keeps the earlier results.
@@ -251,12 +258,14 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
     \b
     Examples:
       dts retry 01JC5W3N8Q0000000000000000
+      dts retry release#42
       dts list --status FAILED | cut -f1 | xargs dts retry
 
     \b
     Exit codes: 0 it waits to run · 3 not found · 4 it or its clean-up has not ended, or it succeeded · 5 no server
       With several ids, the highest code.
     """
+    _leave_to_workflow(ctx, task_ids, as_json=as_json)
     reasons: dict[str, str] = {}
 
     def ask(place: "TaskConnection") -> Sequence["Answer"]:
@@ -267,6 +276,24 @@ def retry(ctx: click.Context, task_ids: Sequence[str], as_json: bool, redis_url:
         return answers
 
     _each(ctx, redis_url, task_ids, ask, _RETRIED, as_json=as_json, reasons=reasons)
+
+
+def _leave_to_workflow(ctx: click.Context, ids: Sequence[str], *, as_json: bool) -> None:
+    """If a run like `release#42` is a workflow, run the command of this name in `dts workflow`, and exit."""
+    from dts_tools.cli.commands.workflow import workflow
+
+    if runs := [run for run in ids if isinstance(run, WorkflowRun)]:
+        if as_json or len(ids) > 1:
+            raise click.UsageError(f"nothing was changed: {runs[0]} is a workflow. Name it alone, and without --json.")
+        _invoke(ctx, workflow.commands[str(ctx.command.name)], workflow_id=runs[0])
+        ctx.exit()
+
+
+def _invoke(ctx: click.Context, command: click.Command, **values: Any) -> None:
+    """Run another command on the same server. In a context of its own, a login would win over --redis-url."""
+    defaults = {str(option.name): False for option in command.params if getattr(option, "is_flag", False)}
+    if command.callback:
+        command.callback(**defaults | values, redis_url=ctx.params["redis_url"])
 
 
 def _held_back(place: "TaskConnection", task_ids: Sequence[str]) -> dict[str, str]:

@@ -9,7 +9,8 @@ import click
 from common.domain.errors import Unavailable
 from common.domain.text import as_utf8
 from dts_tools.cli.errors import NotFound
-from dts_tools.cli.options import TASK_ID, json_option, tasks_option
+from dts_tools.cli.options import RUN, json_option, tasks_option
+from dts_tools.cli.run_names import takes_runs
 from dts_tools.output.console import print_json, print_note
 
 if TYPE_CHECKING:
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
 
 
 @click.command(short_help="Show one task's way through all processes, by history and logs.")
-@click.argument("task_id", metavar="ID", type=TASK_ID)
+@click.argument("task_id", metavar="ID", type=RUN)
 @click.option(
     "--log",
     "paths",
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 )
 @json_option
 @tasks_option
+@takes_runs("task_id")
 @click.pass_context
 def trace(ctx: click.Context, task_id: str, paths: Sequence[str], as_json: bool, redis_url: str | None) -> None:
     """Show what happened to a task in all processes: its stored history and all log lines with its id, sorted by time.

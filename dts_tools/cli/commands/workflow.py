@@ -9,6 +9,7 @@ import click
 from common.domain.status import Answer, Status
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.cli.run_names import takes_runs
 from dts_tools.output.console import on_terminal, print_json, print_line, print_note, print_table, status_cell, waiting
 from dts_tools.output.exit_codes import ExitCode
 
@@ -156,6 +157,7 @@ def list_workflows(ctx: click.Context, limit: int, as_json: bool, redis_url: str
 @click.option("--page", type=click.IntRange(1, 1_000_000), metavar="N", help="A page of that step; each has 50 tasks.")
 @json_option
 @tasks_option
+@takes_runs("workflow_id", workflow=True)
 @click.pass_context
 def show(
     ctx: click.Context, workflow_id: str, as_json: bool, redis_url: str | None, step: str = "", page: int | None = None
@@ -185,6 +187,7 @@ def show(
 @click.argument("workflow_id", metavar="ID")
 @json_option
 @tasks_option
+@takes_runs("workflow_id", workflow=True)
 @click.pass_context
 def wait_for_end(ctx: click.Context, workflow_id: str, as_json: bool, redis_url: str | None) -> None:
     """Wait until all tasks of a workflow have ended, then show it.
@@ -206,6 +209,7 @@ def wait_for_end(ctx: click.Context, workflow_id: str, as_json: bool, redis_url:
 @click.argument("workflow_id", metavar="ID")
 @click.option("--always", is_flag=True, help="Also cancel the tasks with `when: always`.")
 @tasks_option
+@takes_runs("workflow_id", workflow=True)
 @click.pass_context
 def cancel(ctx: click.Context, workflow_id: str, always: bool, redis_url: str | None) -> None:
     """Cancel a workflow. Tasks with `when: always`, like a clean-up, still run; cancelling again ends those too.
@@ -233,6 +237,7 @@ def cancel(ctx: click.Context, workflow_id: str, always: bool, redis_url: str | 
 @click.argument("workflow_id", metavar="ID")
 @click.option("--all", "everything", is_flag=True, help="Submit the same workflow again, under a new id.")
 @tasks_option
+@takes_runs("workflow_id", workflow=True)
 @click.pass_context
 def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str | None) -> None:
     """Run again what failed or was cancelled, and what was skipped because of that.

@@ -6,6 +6,7 @@ from typing import Any
 
 from common.domain.formatting import shorten_value
 from common.domain.output import EXCERPT_HEAD, EXCERPT_TAIL
+from common.domain.stage5.approval import waits_for_approval
 from common.domain.task_limits import UNPLACEABLE
 from common.domain.terminal import render_plain
 from common.domain.timestamps import seconds_between, to_seconds_or_none
@@ -17,11 +18,18 @@ ROW = ("task id", "status", "name", "type", "attempt", "agent", "created", "took
 TIMELINE = ("when", "act", "from", "to", "attempt", "by", "more")
 
 
+def state_cell(run: Mapping[str, Any]) -> Cell:
+    """Return the state of a run, task or workflow for people. A pipe gets its status."""
+    if waits_for_approval(run):
+        return Cell("WAITING for approval", "yellow", plain=run["status"])
+    return status_cell(run["status"], run.get("warnings"))
+
+
 def task_row(task: AnyTask, now: float) -> Sequence[Cell | str]:
     """Return the task as a row for the columns in `ROW`."""
     return (
         task.task_id,
-        status_cell(task.status, task.warnings),
+        state_cell(json_of(task)),
         task.spec.name,
         task.spec.type,
         str(task.attempt),
@@ -45,7 +53,7 @@ def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
         elif name == "kwargs" and value:
             yield name, shorten_value(_text(value))
         elif name == "status":
-            yield name, status_cell(value, task.warnings)
+            yield name, state_cell(document)
             yield from (("warning", warning.message) for warning in task.warnings)
         elif name == "job" and value:
             yield from job_details(value)
@@ -56,6 +64,8 @@ def task_details(task: AnyTask, now: float) -> Iterator[tuple[str, Cell | str]]:
 def job_details(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the names and values of the `job` of a task or workflow."""
     yield "job", job["jobId"]
+    if job.get("number"):
+        yield "run", f"{job['jobId']}#{job['number']}"
     yield "revision", str(job["revision"])
     if job["params"]:
         yield "params", _text(job["params"])

@@ -5,7 +5,8 @@ from typing import Any
 
 from common.domain.timestamps import seconds_between, to_seconds_or_none
 from common.domain.workflows.steps import counts_text, visible_tasks, with_steps
-from dts_tools.cli.views.task import job_details
+from dts_client.run_names import RunName
+from dts_tools.cli.views.task import job_details, state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
 
@@ -20,7 +21,7 @@ def workflow_row(workflow: Mapping[str, Any], now: float) -> Sequence[Cell | str
     created = str(workflow["createdAt"])
     return (
         str(workflow["workflowId"]),
-        status_cell(workflow["status"], workflow.get("warnings")),
+        state_cell(workflow),
         str(ended),
         str(all_tasks),
         Cell(ago(created, now), plain=created),
@@ -44,7 +45,7 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
     seconds = took.text if isinstance(took, Cell) else took
     print_note(
         str(workflow["workflowId"]),
-        status_cell(workflow["status"], workflow.get("warnings")),
+        state_cell(workflow),
         seconds,
         f"({progress_of(workflow)})",
     )
@@ -59,7 +60,8 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
     # The tree shows what each task needs; the message has the reason why it did not run.
     shown = [at for at, column in enumerate(TREE) if column != "needs"]
     print_table([TREE[at] for at in shown], ([row[at] for at in shown] for row in rows), elastic=["message"])
-    _print_next_commands(workflow["workflowId"], steps, opened)
+    name = RunName(job["jobId"], job["number"]) if job and job.get("number") else workflow["workflowId"]
+    _print_next_commands(str(name), steps, opened)
     print_run_warnings(workflow)
 
 
@@ -85,7 +87,7 @@ def _print_next_commands(workflow_id: str, steps: Sequence[Mapping[str, Any]], o
     elif step["page"] < step["pages"]:
         print_note(f"Page {step['page']} of {step['pages']}. Next: {command} --page {step['page'] + 1}")
     if (failed := visible_tasks(step)) and not failed[0].get("child"):
-        print_note(f"Output of the first failure: dts logs {failed[0]['taskId']}")
+        print_note(f"Output of the first failure: dts logs {workflow_id}.{failed[0]['name']}")
 
 
 def print_run_warnings(workflow: Mapping[str, Any]) -> None:

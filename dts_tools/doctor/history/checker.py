@@ -30,6 +30,7 @@ from dts_tools.doctor.history.reader import archived_records
 from dts_tools.doctor.history.records import JournalLine, TaskRecords
 from dts_tools.doctor.history.results import check_results
 from dts_tools.doctor.history.revocations import Revocations, check_revocations
+from dts_tools.doctor.history.run_numbers import check_run_numbers
 from dts_tools.doctor.history.runs import check_runs
 from dts_tools.doctor.history.schedule_times import ScheduleHistory, check_schedule_times
 from dts_tools.doctor.history.secret_uses import check_secret_uses
@@ -164,6 +165,7 @@ class HistoryChecker:
     def look_at_jobs(self, redis: Redis, keys: Keys, archive: ArchiveRecords | None = None) -> None:
         """Check the runs of jobs and the uses of secrets in a store. Raises Unavailable."""
         self._note(check_job_runs(redis, keys))
+        self._note(check_run_numbers(redis, keys))
         self._note(check_secret_uses(redis, keys, archive))
 
     @property

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from dts_tools.cli.options import api_option, json_option
+from dts_tools.cli.run_names import takes_runs
 from dts_tools.output.console import print_json, print_note
 from stage5_ops.base.confirmation import confirm
 
@@ -22,6 +23,7 @@ _yes = click.option("-y", "--yes", is_flag=True, help="Don't ask.")
 @click.option("--dry-run", is_flag=True, help="Only show what would be approved.")
 @json_option
 @api_option
+@takes_runs("run_id")
 @click.pass_context
 def approve(ctx: click.Context, /, run_id: str | None, **options: Any) -> None:
     """Approve the task or workflow ID. It shows the job, its parameters and commands, and asks first.
@@ -32,7 +34,7 @@ def approve(ctx: click.Context, /, run_id: str | None, **options: Any) -> None:
     \b
     Examples:
       dts approve
-      dts approve 01JB8ZK3Q4 -m 'agreed with the shop team'
+      dts approve release#42 -m 'agreed with the shop team'
       dts approve --json | jq -r '.approvals[] | select(.refusal == null) | .taskId'
 
     \b
@@ -56,6 +58,7 @@ def approve(ctx: click.Context, /, run_id: str | None, **options: Any) -> None:
 @_yes
 @json_option
 @api_option
+@takes_runs("run_id")
 @click.pass_context
 def reject(ctx: click.Context, /, run_id: str, **options: Any) -> None:
     """Reject the task or workflow ID, which is then CANCELLED. It shows what would have run, and asks first.
@@ -64,7 +67,7 @@ def reject(ctx: click.Context, /, run_id: str, **options: Any) -> None:
 
     \b
     Examples:
-      dts reject 01JB8ZK3Q4 -m 'not before the backup has ended'
+      dts reject release#42 -m 'not before the backup has ended'
 
     \b
     Exit codes: 0 rejected · 2 not confirmed · 3 no such task · 5 no server

@@ -124,6 +124,7 @@ class RequestReader:
             "workflowId": task.workflow or None,
             "name": run.job_id if approval["scope"] == "workflow" else _name(task),
             "jobId": run.job_id,
+            "number": run.number or None,
             "revision": run.revision,
             "params": dict(run.params),
             "startedBy": run.started_by,

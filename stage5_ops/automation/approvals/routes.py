@@ -36,6 +36,7 @@ class ApprovalSummary(TaskApproval):
     workflow_id: str | None
     name: str
     job_id: str
+    number: int | None = None
     revision: int
     params: dict[str, Any]
     started_by: str

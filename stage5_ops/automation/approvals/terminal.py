@@ -72,11 +72,15 @@ def print_request(request: Mapping[str, Any], now: float) -> None:
         print_details(_task_details(task, request))
 
 
+def _name(request: Mapping[str, Any]) -> str:
+    return f"{request['jobId']}#{request['number']}" if request.get("number") else ""
+
+
 def _row(request: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
     refusal = request["refusal"]
     return (
         request["taskId"],
-        request["jobId"],
+        Cell(_name(request) or request["jobId"], plain=request["jobId"]),
         "(all)" if request["scope"] == "workflow" else request["name"] if request["workflowId"] else "",
         _pairs(request["params"]),
         request["startedBy"],
@@ -87,7 +91,7 @@ def _row(request: Mapping[str, Any], now: float) -> Sequence[Cell | str]:
 
 def _request_details(request: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:
     yield "job", f"{request['jobId']}, revision {request['revision']}"
-    yield "run", RunRef.of(request).id
+    yield "run", Cell(_name(request) or RunRef.of(request).id, plain=RunRef.of(request).id)
     yield from _parameters(request["params"])
     yield "started by", request["startedBy"]
     others = {"scheduled by": request["scheduledBy"], "retried by": [request["retriedBy"]]}

@@ -207,8 +207,9 @@ def _print_id(started: "Started", *, as_json: bool) -> None:
         return
     print_line(started.run_id)
     if sys.stderr.isatty():
-        follows = "" if started.is_workflow else f"`dts logs -f {started.run_id}` follows it, "
-        print_note(f"{follows}`{_as_run(started).ref.show_command}` shows it.")
+        name = _as_run(started).short_id
+        follows = "" if started.is_workflow else f"`dts logs -f {name}` follows it, "
+        print_note(f"{follows}`{replace(_as_run(started).ref, id=name).show_command}` shows it.")
 
 
 def _as_run(started: "Started") -> "Run":
@@ -224,6 +225,7 @@ def _as_run(started: "Started") -> "Run":
         late=started.late,
         warnings=started.warnings,
         job_id=started.job_id,
+        number=started.number,
         revision=started.revision,
         params=started.params,
         started_by=started.started_by,

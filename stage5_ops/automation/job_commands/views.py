@@ -7,8 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from common.domain.stage5.parameter_values import as_text
+from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration
-from dts_tools.output.console import Cell, on_terminal, print_table, status_cell
+from dts_tools.output.console import Cell, on_terminal, print_table
 from stage5_ops.base.runs import Run
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ REVISION_COLUMNS = ("revision", "when", "by")
 def job_row(job: Mapping[str, Any], now: float) -> Row:
     """Return a job as a row under JOB_COLUMNS."""
     last = job["runs"][0] if job["runs"] else {"status": "", "createdAt": ""}
-    status = status_cell(last["status"], last.get("warnings"))
+    status = state_cell(last)
     return (
         job["jobId"],
         Cell("stuck", "bold red", plain=last["status"]) if "stuck" in job else status,
@@ -93,10 +94,10 @@ def print_runs(runs: Sequence[Run], now: float) -> None:
 
 def _run_row(run: Run, now: float) -> Row:
     """Return a run as a row under RUN_COLUMNS."""
-    seconds, status = run.seconds, status_cell(run.status, run.warnings)
+    seconds, status = run.seconds, state_cell(run.brief())
     values = " ".join(f"{name}={shlex.quote(as_text(value))}" for name, value in run.params.items())
     return (
-        run.ref.id,
+        Cell(run.short_id, plain=run.ref.id),
         Cell(f"{status.text} (late)", "yellow", plain=run.status) if run.late else status,
         _time(run.created_at, now),
         "" if seconds is None else Cell(format_duration(seconds), plain=f"{seconds:.3f}"),
@@ -109,7 +110,12 @@ def _run_row(run: Run, now: float) -> Row:
 def run_document(run: Run) -> dict[str, Any]:
     """Return a run as JSON, with the names of the API. `runId` is there for tasks and workflows alike."""
     job = {"jobId": run.job_id, "revision": run.revision, "params": run.params, "startedBy": run.started_by}
-    head = {"runId": run.ref.id, **run.ref.document(), "status": run.status, "job": job}
+    head = {
+        "runId": run.ref.id,
+        **run.ref.document(),
+        "status": run.status,
+        "job": job | {"number": run.number or None},
+    }
     return {**head, **run.brief(), "createdAt": run.created_at}
 
 

@@ -3,6 +3,8 @@
 import re
 from contextlib import suppress
 
+from flask import Response
+
 from common.domain.phrases import phrase
 from common.domain.schedules.schedule import ID
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -10,7 +12,8 @@ from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
-from stage5_ops.console.page_request import PageRequest
+from stage5_ops.automation.jobs.run_routes import numbered_run
+from stage5_ops.console.page_request import PageRequest, redirect_to
 
 
 def jobs_of(visit: PageRequest) -> StoreJobs:
@@ -31,6 +34,11 @@ def find_job(visit: PageRequest) -> JobDocument:
     if found is None:
         raise unknown(id_of(visit))
     return found
+
+
+def open_run(visit: PageRequest) -> Response:
+    """Lead from the number of a run to its page."""
+    return redirect_to(numbered_run(visit.context, id_of(visit), visit.path["number"]).page)
 
 
 def unknown(job_id: str) -> Problem:

@@ -5,6 +5,7 @@ from stage5_ops.automation.job_pages import editor
 from stage5_ops.automation.job_pages.definition import show_definition
 from stage5_ops.automation.job_pages.job import run_job, show_job
 from stage5_ops.automation.job_pages.job_list import list_jobs
+from stage5_ops.automation.job_pages.lookup import open_run
 from stage5_ops.automation.job_pages.year import slowness
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.console.page_request import PageRoute
@@ -15,6 +16,7 @@ PAGES = [
     PageRoute("GET", "/jobs", role_of(StoreJobs.jobs), list_jobs),
     PageRoute("GET", "/jobs/<job_id>", role_of(StoreJobs.job), show_job),
     PageRoute("POST", "/jobs/<job_id>/run", role_of(StoreJobs.run_job), run_job, tall=True),
+    PageRoute("GET", "/jobs/<job_id>/runs/<number>", role_of(StoreJobs.job_run), open_run),
     PageRoute("GET", "/jobs/<job_id>/definition", role_of(StoreJobs.job_revisions), show_definition),
     # Not /jobs/new, because a job may be called "new".
     PageRoute("GET", "/new-job", role_of(StoreJobs.put_job), editor.new),

@@ -70,6 +70,13 @@ class JobRunRequest(ApiModel):
     request_id: RequestId | None = Field(None, description="makes it safe to repeat the request")
 
 
+class JobRunId(ApiModel):
+    """The id of a run, which is a task or a workflow."""
+
+    task_id: TaskId | None = None
+    workflow_id: WorkflowId | None = None
+
+
 class JobRunStarted(ApiModel):
     """A run that is stored: a task or a workflow."""
 

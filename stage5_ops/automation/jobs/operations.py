@@ -23,7 +23,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import check_job_change
 from stage5_ops.automation.jobs.starting import JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore, StoredJob, Writer, summary_of
-from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.base.runs import Run, RunId, RunRef
 from stage5_ops.history.runs.reader import RunReader
 
 PATH = "/api/v1/jobs/{jobId}"
@@ -159,6 +159,12 @@ class StoreJobs(Operations):
         page = self._runs.page(job_id, limit, cursor)
         runs = [run.document() for run in page.runs]
         return {"runs": runs, "cursor": page.cursor} if runs or self._jobs.summaries([job_id]) else None
+
+    @reads(Role.VIEWER, f"GET {PATH}/runs/{{number}}")
+    def job_run(self, job_id: str, number: int) -> RunId | None:
+        """Find a run by its number, also one of a deleted job."""
+        run = self._runs.numbered(job_id, number)
+        return run.document() if run else None
 
 
 OPERATIONS = [StoreJobs]

@@ -1,10 +1,13 @@
 """The runs of jobs in the REST API: start one, wait for it, and list them. Internal."""
 
+import re
 from contextlib import suppress
 
 from common.domain.errors import DtsError, InvalidTask, Unanswered, Unavailable
+from common.domain.phrases import phrase
 from common.domain.schedules.schedule import LARGEST
 from common.domain.status import Answer, Status
+from dts_client.run_names import NUMBER
 from stage4_api.api import problems
 from stage4_api.api.long_polling import preferred_wait
 from stage4_api.api.operation_routes import route_for
@@ -61,6 +64,20 @@ def list_job_runs(context: Context, request: Request) -> Reply:
     if page is None:
         raise no_job(job_id)
     return Reply({"runs": page["runs"], "nextCursor": page["cursor"] or None})
+
+
+def find_job_run(context: Context, request: Request) -> Reply:
+    """Find a run by its number: `release#42` is /api/v1/jobs/release/runs/42. The other routes take its id."""
+    run = numbered_run(context, request.path["jobId"], request.path["number"])
+    return Reply(dict(run.document()), 200, {"Location": run.api_path})
+
+
+def numbered_run(context: Context, job_id: str, number: str) -> RunRef:
+    """Return the run that a path names. Raises Problem if there is none."""
+    found = StoreJobs.on(context.service).job_run(job_id, int(number)) if re.fullmatch(NUMBER, number) else None
+    if found is None:
+        raise Problem(NOT_FOUND, phrase("page.no-run", "there is no run {}", f"{job_id}#{number[:100]}"))
+    return RunRef.of(found)
 
 
 def _run_of(started: Started, job_id: str) -> RunRef:
@@ -120,6 +137,14 @@ RUN_ROUTES = [
         query=models.JobRunListing,
         problems=(NOT_FOUND,),
         ids=IDS,
+        tag="jobs",
+    ),
+    route_for(
+        StoreJobs.job_run,
+        find_job_run,
+        {200: ResponseSpec("Its id.", models.JobRunId, headers=LOCATION)},
+        problems=(NOT_FOUND,),
+        ids=IDS | {"number": (f"^{NUMBER}$", "run")},
         tag="jobs",
     ),
 ]

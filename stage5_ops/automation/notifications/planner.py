@@ -37,6 +37,7 @@ from stage5_ops.automation.notifications.streaks import FailureStreak, update_st
 from stage5_ops.automation.notifications.warning_rows import WARNED, receiver_mark, update_row, warning_receivers
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Kind, RunRef
+from stage5_ops.history.runs.reader import RunReader
 
 log = logging.getLogger("dts.notifications")
 
@@ -82,7 +83,7 @@ class NotificationPlanner(Service):
     ) -> None:
         """`default` is for what has no `notify`."""
         self._store, self._by, self._ids = store, by, ids
-        self._notifications = NotificationStore(store)
+        self._notifications, self._runs = NotificationStore(store), RunReader(store)
         self._defaults = [default] if isinstance(default, Notify) else list(default or ())
 
     def step(self) -> float:
@@ -121,6 +122,7 @@ class NotificationPlanner(Service):
                     failures = row.failures or before.failures
                     data = {**end.data, "schedule": schedule, "failures": failures, "finishedAt": payload["at"]}
                     data["warnings"] = warning_documents(end.warnings) or None
+                    data["run"] = self._runs.name_of(end.ref)
                     body = webhook_body(end.kind, name, payload["at"], data)
                     job = self._notifications.job_of(end.ref.key(self._store.keys)) if secret_of(receiver.url) else ""
                     notifications |= self._notification(receiver, end.run, body, job)
@@ -176,7 +178,9 @@ class NotificationPlanner(Service):
     def _reported(self, payload: Mapping[str, Any]) -> Outcome:
         """Return what follows from an event that is not an end (stage5_ops.automation.notifications.audience)."""
         subject, event = find_subject(self._store, payload), payload["event"]
-        body = webhook_body(subject.kind, event, payload["at"], {**subject.data, **(payload.get("data") or {})})
+        data = {**subject.data, **(payload.get("data") or {})}
+        ref = RunRef("workflow", data.get("workflow", "")) if data.get("scope") == "workflow" else RunRef.find(payload)
+        body = webhook_body(subject.kind, event, payload["at"], data | {"run": ref and self._runs.name_of(ref)})
         receivers = subject.receivers(event, self._defaults)
         each = (self._notification(one, subject.id, body, subject.job_of(one)) for one in receivers)
         return Outcome((), {name: fields for one in each for name, fields in one.items()})

@@ -5,6 +5,7 @@ from pathlib import Path
 import click
 
 from dts_tools.cli.options import json_option, tasks_option
+from dts_tools.cli.run_names import takes_runs
 
 
 @click.command(short_help="List or download the files that a task has left.")
@@ -22,6 +23,7 @@ from dts_tools.cli.options import json_option, tasks_option
 @click.option("--overwrite", is_flag=True, help="Replace files in DIR that have other content.")
 @json_option
 @tasks_option
+@takes_runs("task_id")
 @click.pass_context
 def artifacts(ctx: click.Context, /, as_json: bool, redis_url: str | None, **given: object) -> None:
     """List or download the files that a task has left in $TASK_ARTIFACTS.

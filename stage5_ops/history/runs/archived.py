@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any
 
 from common.domain.status import Status
 from common.domain.timestamps import from_ms
-from common.domain.versions import LATE_AFTER
 from common.domain.workflows.expansion import name_of
 from common.store.search import IndexEntry, entry_of
 from common.store.workflows import StoredWorkflow
@@ -28,7 +27,6 @@ def with_archived(store: TaskReads, live: dict[str, RunPage], query: RunQuery) -
     if not lacking:
         return live
     whole, (time, member) = query.detail == "whole", query.after
-    with_details = whole or (query.detail == "brief" and LATE_AFTER in store.used_features())
 
     def read(database: "ArchiveDatabase") -> dict[str, RunPage]:
         before = (min(int(time[:20]), 2**62), member) if member else None
@@ -37,7 +35,7 @@ def with_archived(store: TaskReads, live: dict[str, RunPage], query: RunQuery) -
             job: _with_moved(database, job, live[job], query.count + 1, before) for job in lacking if live[job].moved
         }
         merged = {job: _merged(live[job], rows[job], query) for job in lacking}
-        detailed = [runs for job, (runs, _) in merged.items() if with_details or live[job].had_warnings]
+        detailed = [] if query.detail == "ended" else [runs for runs, _ in merged.values()]
         chosen = [run for runs in detailed for run in runs if isinstance(run, ArchivedRun)]
         details = _details(database, chosen, with_causes=whole) if chosen else {}
         return {

@@ -15,6 +15,7 @@ from common.domain.workflows.expansion import task_id_of
 from common.store.scripts import source
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.archive.reading.workflows import WorkflowReads
@@ -76,6 +77,29 @@ class RunReader:
             return RunRef("task", run_id)
         return RunRef("workflow", run_id) if self._store.workflows([run_id])[0] else None
 
+    def numbered(self, job_id: str, number: int) -> RunRef | None:
+        """Return the run of a job with this number. Raises CorruptTask."""
+        store = self._store
+        with redis_errors():
+            members = store.redis.zrangebyscore(JobKeys(store.keys).numbers(job_id), number, number)
+        ref = RunRef.parse(str(members[0])) if members else None
+        if ref is None and isinstance(store, WorkflowReads) and store.source.border():
+            ref = store.source.ask(lambda database: database.numbered_run(job_id, number))
+        if ref is None:
+            return None
+        # A later run can have taken its id.
+        found = store.get(ref.id) if ref.kind == "task" else store.workflows([ref.id])[0]
+        return ref if found and (job := found.job) and (job.job_id, job.number) == (job_id, number) else None
+
+    def name_of(self, ref: RunRef) -> str:
+        """Return `release#42`, or `release#42.build` for a step; '' if Redis has no number for it."""
+        (own,) = self.fields([ref], "job", "jobNumber", "workflow")
+        if "jobNumber" not in own:
+            return ""
+        name, workflow_id = f"{own['job']}#{own['jobNumber']}", own.get("workflow", "") if ref.kind == "task" else ""
+        is_step = workflow_id and self.name_of(RunRef("workflow", workflow_id)) == name
+        return name + ref.id.removeprefix(workflow_id) if is_step else name
+
     def fields(self, refs: Sequence[RunRef], *names: str, strict: bool = False) -> list[dict[str, str]]:
         """Return fields of each run's hash, in one round trip; none if Redis has no such hash.
 
@@ -136,7 +160,6 @@ class RunReader:
                 [_run({**run, "job": job_id}) for run in page["runs"]],
                 page["more"],
                 page["trouble"],
-                page["hadWarnings"],
                 json.loads(page["moved"]),
             )
             for job_id, page in zip(job_ids, found, strict=True)

@@ -31,8 +31,6 @@ class RunPage:
     cursor: str
     trouble: str = ""
     """Why the job's own schedule can't start runs."""
-    had_warnings: bool = False
-    """Whether any run of the job had warnings. Only read for "brief"."""
     moved: Mapping[str, Sequence[int]] = field(default_factory=dict)
     """The place and the creation (ms) of each run that was created before the clock went back."""
 

@@ -30,7 +30,7 @@ from stage5_ops.automation.jobs.documents import JobDocument, JobList, RunList, 
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.late_runs.model import LateList
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
-from stage5_ops.base.runs import Kind
+from stage5_ops.base.runs import Kind, RunId
 from stage5_ops.history.artifacts.documents import Artifacts, LocatedArtifact, ShortList
 from stage5_ops.history.artifacts.operations import StoreArtifacts
 from stage5_ops.history.log_search.operations import StoreSearch
@@ -73,6 +73,9 @@ class RunnerService(ServiceProxy):
     def job_runs(self, job_id: str, limit: int, cursor: str = "") -> RunList | None:
         page = self._jobs.job_runs(job_id, limit, cursor) if matches(self._patterns, job_id) else None
         return page and page | {"runs": [views.run_view(run) for run in page["runs"]]}
+
+    def job_run(self, job_id: str, number: int) -> RunId | None:
+        return self._jobs.job_run(job_id, number) if matches(self._patterns, job_id) else None
 
     def job_year(self, job_id: str) -> JobYear | None:
         with self._without_reasons(job_id):

@@ -193,7 +193,8 @@ def test_there_is_a_bad_history_for_each_invariant() -> None:
     # for I20 and I21 in tests/unreachable/test_history.py, for I22 and I23 in tests/jobs/references/,
     # for I24 in tests/archive/trouble/test_history_check.py, for I25 to I28 in test_team_features.py,
     # for I29 and I30 in test_trust.py, and for I31 to I36 in tests/flows/test_history_check.py.
-    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 37))}
+    # That for I37 is in tests/jobs/test_numbers.py.
+    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 38))}
     assert shown | elsewhere == {invariant.name for invariant in INVARIANTS}
 
 

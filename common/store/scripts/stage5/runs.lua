@@ -51,6 +51,7 @@ end
 local function number_run(job, name)
   local number = redis.call('HINCRBY', space .. 'jobs:numbers', job, 1)
   redis.call('HSET', space .. name, 'jobNumber', number)
+  redis.call('ZADD', space .. 'job:' .. job .. ':numbers', number, name)
   add_run(job, name)
 end
 
@@ -110,6 +111,7 @@ local function on_remove(task, id, workflow, job)
   if job and job ~= workflow_job then
     remember(space .. 'job:' .. job, 'task:' .. id, task)
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'task:' .. id)
+    redis.pcall('ZREM', space .. 'job:' .. job .. ':numbers', 'task:' .. id)
   end
   if workflow_job then
     remember(space .. 'job:' .. workflow_job, 'workflow:' .. workflow, task)
@@ -121,6 +123,7 @@ local function on_remove_workflow(id)
   local job = fields(space .. 'workflow:' .. id, 'job')[1]
   if job then
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'workflow:' .. id)
+    redis.pcall('ZREM', space .. 'job:' .. job .. ':numbers', 'workflow:' .. id)
   end
 end
 

@@ -1,6 +1,6 @@
 -- The warnings of runs (common/domain/stage5/run_warnings.py).
 
--- Marks the job of a task or workflow. Lists look for warnings in the archive only where `hadWarnings` is set.
+-- Marks the job of a task or workflow. From then on, its successes leave notes, which end a row of warnings.
 local function mark_job_of(run)
   local job = fields(run, 'job')[1]
   if job and redis.call('EXISTS', space .. 'job:' .. job) == 1 then

@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 
 from common.domain.text import UNSAFE
 from common.process.catalogue import read_catalogue
+from dts_client.run_names import RunName
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.translation import in_language
 
@@ -65,11 +66,14 @@ def message_lines(body: Mapping[str, Any], language: str = "en") -> list[str]:
 
 def _end_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]) -> list[str]:
     about = data.get(f"{kind}Id", "")
-    known = {kind: about} | {name: data.get(name) for name in ("name", "reason", "error", "agent")}
+    run = _run_title(data)
+    known = {"run": run, kind: about} | {name: data.get(name) for name in ("name", "reason", "error", "agent")}
     if known["error"] in [f"warning: {warning['message']}" for warning in data.get("warnings", ())]:
         del known["error"]
     if data.get("schedule"):
         kind, about = "schedule", data["schedule"]
+    elif run:
+        kind, about = "run", run
     rows = [words.row(name, value) for name, value in known.items() if value and value not in (about, "task")]
     if warnings := data.get("warnings"):
         rows += [words.row("warning", warning["message"]) for warning in warnings[:MOST_WARNINGS]]
@@ -86,11 +90,16 @@ def _request_lines(words: _Words, kind: str, event: str, data: Mapping[str, Any]
     if kind == "schedule":
         title = words.title("not-started", kind, _plain(about), data.get("count", 1))
     else:
-        title = words.title("ended-late" if event == "late" and data.get("finishedAt") else event, kind, _plain(about))
+        what, run = "ended-late" if event == "late" and data.get("finishedAt") else event, _run_title(data)
+        title = words.title(what, "run" if run else kind, _plain(run or about))
     show = f"dts get {about} --explain" if kind == "task" else f"dts {kind} show {about}"
     command = {"approval": f"dts approve {about}", "rejected": f"dts get {about}"}.get(event, show)
     shown = [name for name in _DETAILS[event] if data.get(name) and data[name] not in (about, "task")]
     return [title, *(words.row(name, data[name]) for name in shown), words.row("next", command)]
+
+
+def _run_title(data: Mapping[str, Any]) -> str:
+    return name.title if (name := RunName.parse(data.get("run", ""))) else ""
 
 
 def _problem_lines(words: _Words, data: Mapping[str, Any], ended_at: str) -> list[str]:

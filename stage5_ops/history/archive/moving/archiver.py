@@ -101,6 +101,8 @@ class Archiver(Service):
         self._mover.link.archive.tables.archive_id()
         keep_others_out(store.redis, store.keys)
         self._mover.attach()
+        if not self._attached:
+            self._mover.raise_numbers()
         # Another task-manager may have stored an error of its own meanwhile.
         self._attached, self._stored = True, None
         return False

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Self
 
+from common.domain.batches import batches
 from common.domain.timestamps import to_ms_or_zero
 from common.process.failpoints import failpoint
 from common.process.settings import Settings
@@ -70,6 +71,11 @@ class Mover:
     def attach(self) -> None:
         """Make this the store's archive. Raises BadSetting if it has another."""
         self.link.archive_id = bind(self.link.store.redis, self.link.store.keys, self.link.archive)
+
+    def raise_numbers(self) -> None:
+        """Make sure that no new run gets the number of an archived one."""
+        for batch in batches(list(self.link.archive.tables.highest_numbers().items()), BATCH):
+            self.link.call("raise_numbers", *(str(value) for pair in batch for value in pair))
 
     def lock(self, seconds: float) -> Lock | None:
         """Take or renew the lock, or give it back with 0. None if another task-manager has it."""

@@ -39,6 +39,10 @@ local function restore_run(job, item)
   local moved = decoded(fields(space .. 'job:' .. job, 'movedRuns')[1])[item.name] or {}
   redis.call('ZADD', space .. 'job:' .. job .. ':runs', moved[2] == tonumber(item.created) and moved[1] or item.created,
     item.name)
+  local number = tonumber(fields(item.key, 'jobNumber')[1] or '')
+  if number then
+    redis.call('ZADD', space .. 'job:' .. job .. ':numbers', number, item.name)
+  end
 end
 
 local function restore_workflow(item, id)

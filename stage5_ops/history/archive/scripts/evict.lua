@@ -15,7 +15,7 @@ local full = #due == tonumber(ARGV[5])
 local IN_STUB = {}
 for name in string.gmatch([[taskId workflowId tasks status digest requestId createdAt updatedAt startedAt finishedAt
   attempt agent boot reason exitCode cause workflow job jobRequest needs when linked revision archived outputLeft
-  trusted warnings steps itemOf itemsMade]], '%S+') do
+  trusted warnings steps itemOf itemsMade jobNumber]], '%S+') do
   IN_STUB[name] = true
 end
 
@@ -95,6 +95,7 @@ local function evict(ids, workflow, is_item)
   end
   if job then
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', name)
+    redis.pcall('ZREM', space .. 'job:' .. job .. ':numbers', name)
   end
   return true
 end

@@ -9,7 +9,8 @@ import sqlalchemy as sa
 from common.domain.audit import AuditQuery
 from common.domain.batches import batches
 from common.domain.query import Query, has_field_filters
-from stage5_ops.history.archive.sql import audit, counts, lookups, migrations, schema, writing
+from stage5_ops.base.runs import RunRef
+from stage5_ops.history.archive.sql import audit, counts, lookups, migrations, run_numbers, schema, writing
 from stage5_ops.history.archive.sql.connections import Connections
 from stage5_ops.history.archive.sql.lists import filters, finding, job_tasks
 from stage5_ops.history.archive.sql.records import (
@@ -189,6 +190,15 @@ class ArchiveDatabase:
         """
         with self.reading() as connection:
             return lookups.runs_of_jobs(connection, job_ids, limit, before)
+
+    def numbered_run(self, job_id: str, number: int) -> RunRef | None:
+        with self.reading() as connection:
+            return run_numbers.find(connection, job_id, number)
+
+    def highest_numbers(self) -> dict[str, int]:
+        """Return the highest number among the runs of each job."""
+        with self.reading() as connection:
+            return run_numbers.highest(connection)
 
     def store_audit(self, records: Sequence[AuditRecord]) -> None:
         with self.writing() as connection:

@@ -75,7 +75,7 @@ task_tags = Table(
     Index("task_tags_by_tag", "tag", "task"),
     sqlite_with_rowid=False,
 )
-"""The tags of each task, and the id of its bundle, which no tag can look like."""
+"""The tags of each task, and two things that no tag can look like: its bundle, and its run (run_numbers.py)."""
 
 outputs = Table(
     "outputs",

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 import sqlalchemy as sa
 
-from stage5_ops.history.archive.sql import counts, lookups, rows, schema
+from stage5_ops.history.archive.sql import counts, lookups, rows, run_numbers, schema
 from stage5_ops.history.archive.sql.records import ArchivedTask, ArchivedWorkflow, TaskKey
 from stage5_ops.history.archive.sql.search import text_index
 from stage5_ops.history.archive.sql.statements import delete_in, insert, upsert
@@ -36,10 +36,9 @@ def store(connection: sa.Connection, tasks: Mapping[TaskKey, Encoded], workflows
     known = lookups.task_rows(connection, tasks)
     changed = {key: one for key, one in tasks.items() if key not in known or known[key].revision < one.task.revision}
     _store_workflows(connection, workflows)
-    if changed:
-        _store_tasks(connection, changed, known)
+    by_id = _store_tasks(connection, changed, known) if changed else {}
     keys = {TaskKey(one.workflow_id, one.created_ms) for one in workflows}
-    _store_runs(connection, [one.task for one in changed.values()], keys)
+    _store_runs(connection, by_id, keys)
 
 
 def _store_workflows(connection: sa.Connection, workflows: Sequence[ArchivedWorkflow]) -> None:
@@ -58,7 +57,10 @@ def _store_workflows(connection: sa.Connection, workflows: Sequence[ArchivedWork
     upsert(connection, schema.workflows, values)
 
 
-def _store_tasks(connection: sa.Connection, tasks: Mapping[TaskKey, Encoded], known: Mapping[TaskKey, Any]) -> None:
+def _store_tasks(
+    connection: sa.Connection, tasks: Mapping[TaskKey, Encoded], known: Mapping[TaskKey, Any]
+) -> dict[int, ArchivedTask]:
+    """Return the tasks by the ids of their rows."""
     last = connection.scalar(sa.select(sa.func.max(schema.tasks.c.id))) or 0
     encoded = {known[key].id if key in known else (last := last + 1): one for key, one in tasks.items()}
     by_id = {row_id: one.task for row_id, one in encoded.items()}
@@ -85,21 +87,28 @@ def _store_tasks(connection: sa.Connection, tasks: Mapping[TaskKey, Encoded], kn
     changes = Counter(day for task in by_id.values() for day in counts.days_of(task))
     changes.subtract(day for row in replaced for day in counts.days_of(row))
     counts.add(connection, changes)
+    return by_id
 
 
-def _store_runs(connection: sa.Connection, tasks: Sequence[ArchivedTask], workflows: set[TaskKey]) -> None:
+def _store_runs(connection: sa.Connection, tasks: Mapping[int, ArchivedTask], workflows: set[TaskKey]) -> None:
     """Write the runs among these tasks and workflows, and those that the tasks are a part of."""
-    parents = {task.key: TaskKey(task.fields.get("workflow", ""), task.created_ms) for task in tasks}
+    parents = {task.key: TaskKey(task.fields.get("workflow", ""), task.created_ms) for task in tasks.values()}
     touched = workflows | {key for key in parents.values() if key.task_id}
     stored = lookups.workflow_rows(connection, (key.task_id for key in touched))
     jobs = {key: row.job for key, row in stored.items()}
-    runs = [run for task in tasks if (run := rows.task_run(task, jobs.get(parents[task.key])))]
+    runs = {at: run for at, task in tasks.items() if (run := rows.task_run(task, jobs.get(parents[task.key])))}
     whole = {
         key: lookups.load_workflow(stored[key])
         for key in touched & stored.keys()
         if rows.is_run(key.task_id, jobs[key])
     }
-    upsert(connection, schema.runs, [*runs, *_workflow_runs(connection, whole)])
+    upsert(connection, schema.runs, [*runs.values(), *_workflow_runs(connection, whole)])
+    numbers = [row for at in runs for row in run_numbers.tag_rows("task", tasks[at].fields, at)]
+    # Of those just stored, because storing a task again has deleted its tags.
+    a_task = {parents[task.key]: at for at, task in tasks.items()}
+    for key in whole.keys() & a_task.keys():
+        numbers += run_numbers.tag_rows("workflow", whole[key].fields, a_task[key])
+    upsert(connection, schema.task_tags, numbers)
 
 
 def _workflow_runs(connection: sa.Connection, workflows: Mapping[TaskKey, ArchivedWorkflow]) -> list[rows.Row]:
