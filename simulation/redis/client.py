@@ -61,6 +61,9 @@ class RedisCommands:
     def hstrlen(self, key: str, name: str) -> Any:
         return self._do(("HSTRLEN", key, name))
 
+    def hexists(self, key: str, name: str) -> Any:
+        return self._do(("HEXISTS", key, name))
+
     def hmget(self, key: str, first: str | Sequence[str], *names: str) -> Any:
         return self._do(("HMGET", key, *([first] if isinstance(first, str) else first), *names))
 
