@@ -18,7 +18,7 @@ importlib.reload(failpoints)
 
 for package in map(importlib.import_module, ("stage5_ops", "stage4_api.api", "dts_tools.cli", "dts_client")):
     for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-        if not re.search(r"\.(__main__|lesson|migrations\.)", module.name):
+        if not re.search(r"\.(__main__|lesson|pytest_plugin|migrations\.)", module.name):
             importlib.import_module(module.name)
 for name in ("stage5_ops.__main__", "alembic.command", "psycopg", "sqlalchemy.dialects.sqlite"):
     importlib.import_module(name)
