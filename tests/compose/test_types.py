@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.errors import MissingServer
+from tests.client.test_application import BLOCK, FLASK
 from tests.compose.manual import ROOT, write_programs
 from tests.conftest import skip_or_fail
 
@@ -24,6 +25,8 @@ def test_exactly_the_wrong_lines_are_refused(checker: list[str], tmp_path: Path)
     if checker[0] == "pyright" and not shutil.which("node"):
         skip_or_fail(MissingServer("pyright needs Node.js; run apt install nodejs"))
     write_programs(tmp_path)
+    for name in ("app.py", "test_app.py"):
+        (tmp_path / name).write_text("".join(code for file, code in BLOCK.findall(FLASK) if file == name))
     program = Path(shutil.copy(Path(__file__).with_name("typed_program.py"), tmp_path))
     (tmp_path / "pyrightconfig.json").write_text(json.dumps({"typeCheckingMode": "strict"}))
     # Without the second variable, pyright asks PyPI for a newer version.
