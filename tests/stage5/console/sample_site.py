@@ -20,7 +20,7 @@ from tests.stage5.console.login import log_in
 from tests.stage5.job_pages.sample_jobs import OTHERS, RELEASE, REPORT
 
 INSTALL = """seq -f "unpacking shop-$PARAM_VERSION, part %g of 60" 60
-if [ "$PARAM_VERSION $TASK_SHARD" = "1.4.2 1" ]; then echo "tar: /srv/shop: No space left on device" >&2; exit 2; fi
+if [ "$PARAM_VERSION ${TASK_ID##*.}" = "1.4.2 1" ]; then echo "tar: shop: No space left on device" >&2; exit 2; fi
 echo "shop $PARAM_VERSION is running"
 """
 BUILD = {"content": 'echo "built $PARAM_VERSION" | tee "$TASK_ARTIFACTS/build.txt"'}
