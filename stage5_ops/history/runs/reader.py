@@ -157,7 +157,7 @@ class RunReader:
                 found += json.loads(self._script(keys=self._store.keys.indexes, args=[*args, *batch]))
         return {
             job_id: RunPage(
-                [_run({**run, "job": job_id}) for run in page["runs"]],
+                [decode_found({**run, "job": job_id}) for run in page["runs"]],
                 page["more"],
                 page["trouble"],
                 json.loads(page["moved"]),
@@ -166,7 +166,7 @@ class RunReader:
         }
 
 
-def _run(found: Mapping[str, Any]) -> Run:
+def decode_found(found: Mapping[str, Any]) -> Run:
     """Decode a run in the answer of read_runs.lua."""
     ref = RunRef.parse(found["run"])
     if ref.kind == "task":

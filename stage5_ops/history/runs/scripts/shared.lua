@@ -1,0 +1,59 @@
+-- Included in the scripts of this folder.
+-- Defines read_run
+
+local function add_task(run, key, seen, member)
+  local status, attempt, cause, started, finished, reason, code, warnings, approval = unpack(fields(key,
+    'status', 'attempt', 'cause', 'startedAt', 'finishedAt', 'reason', 'exitCode', 'warnings', 'approval'), 1, 9)
+  if not (status and index[status]) then
+    return
+  end
+  if run.agents then
+    run.agents[fields(key, 'agent')[1] or ''] = true
+  end
+  if member and warnings and status == 'SUCCESS' then
+    run.warnedTasks = run.warnedTasks or {}
+    table.insert(run.warnedTasks, { member, warnings })
+  end
+  if approval and status == 'PENDING' and string.find(approval, '"state":"waiting"', 1, true) then
+    run.waitsForApproval = true
+  end
+  local how, begun = string.match(cause or '', '^%a*'), attempt ~= '0' or (started or '') ~= ''
+  local state = status .. how .. tostring(begun)
+  if not seen[state] then
+    seen[state] = true
+    run.tasks[#run.tasks + 1] = { status, how, begun }
+  end
+  if started and started ~= '' and (not run.startedAt or started < run.startedAt) then
+    run.startedAt = started
+  end
+  if not final[status] then
+    run.open = true
+  elseif finished and finished > (run.finishedAt or '') then
+    run.finishedAt = finished
+  end
+  if not run.failed and (status == 'FAILED' or key == space .. run.run) then
+    run.reason, run.exitCode, run.failed = reason or nil, code or nil, status == 'FAILED'
+  end
+end
+
+-- Returns a run as read_runs.lua describes it, or nil. With the detail 'agents' it also has `agents`: name -> true.
+local function read_run(name, detail)
+  local key, run = space .. name, { run = name, tasks = {}, agents = detail == 'agents' and {} or nil }
+  local created, warned, late, warnings, number =
+    unpack(fields(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber'), 1, 5)
+  local workflow, seen = string.match(name, '^workflow:(.*)'), {}
+  if workflow then
+    -- A step stands for its items, except for their warnings.
+    for member in string.gmatch(warned and fields(key, 'tasks')[1] or step_names(key), '%S+') do
+      add_task(run, space .. 'task:' .. workflow .. '.' .. member, seen, member)
+    end
+  else
+    add_task(run, key, seen)
+  end
+  run.createdAt, run.late, run.warnings, run.jobNumber = created or nil, late or nil, warnings or nil, number or nil
+  if detail == 'whole' then
+    run.jobRevision, run.jobParams, run.jobStartedBy =
+      unpack(fields(key, 'jobRevision', 'jobParams', 'jobStartedBy'), 1, 3)
+  end
+  return run.tasks[1] and run
+end
