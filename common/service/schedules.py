@@ -146,7 +146,7 @@ class StoreSchedules(Operations):
         each is its newest run that has ended, or a later time that was missed, or None.
         """
         ids = sorted(one for one in self._store.schedule_ids() if one > cursor)
-        found = self._listed([record for record in self._store.schedules(ids[:limit]) if record])
+        found = self.listed([record for record in self._store.schedules(ids[:limit]) if record])
         return found, ids[limit - 1] if len(ids) > limit else ""
 
     @reads(Role.VIEWER, fresh=2.0)
@@ -156,13 +156,9 @@ class StoreSchedules(Operations):
         `total` is how many match, and `failing` how many of those failed or missed their last run, can't start one, or
         are stuck. With the argument `failing`, only these are listed. `cursor` is that of the next page, or ''.
         """
-        stored = self._store.schedules(sorted(self._store.schedule_ids()))
-        found = [record for record in stored if record and _matches(record, search)]
-        results = self._store.last_results([record.fields for record in found])
-        stuck = self._store.stuck_ids("schedules")
-        bad = [record for record, result in zip(found, results, strict=True) if _is_failing(record, result, stuck)]
+        found, bad = self.matching(sorted(self._store.schedule_ids()), search)
         rest = [record for record in (bad if failing else found) if record.fields.get("scheduleId", "") > cursor]
-        page = self._listed(rest[:limit])
+        page = self.listed(rest[:limit])
         following = page[-1]["scheduleId"] if len(rest) > limit else ""
         return {"schedules": page, "cursor": following, "total": len(found), "failing": len(bad)}
 
@@ -278,7 +274,17 @@ class StoreSchedules(Operations):
             for record in stored
         ]
 
-    def _listed(self, stored: Sequence[StoredSchedule]) -> list[Document]:
+    def matching(self, ids: Sequence[str], search: str) -> tuple[list[StoredSchedule], list[StoredSchedule]]:
+        """Return those of the schedules that match the search, and those of them that are failing. Internal."""
+        stored = self._store.schedules(ids)
+        found = [record for record in stored if record and _matches(record, search)]
+        results = self._store.last_results([record.fields for record in found])
+        stuck = self._store.stuck_ids("schedules")
+        bad = [record for record, result in zip(found, results, strict=True) if _is_failing(record, result, stuck)]
+        return found, bad
+
+    def listed(self, stored: Sequence[StoredSchedule]) -> list[Document]:
+        """Return the documents of schedules, each with its `lastResult`. Internal."""
         results = self._store.last_results([record.fields for record in stored])
         return [
             document | {"lastResult": run_document(*result) if result else None}

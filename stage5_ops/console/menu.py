@@ -19,11 +19,8 @@ class MenuEntry:
 
 
 _FIRST = (
-    MenuEntry("/", "jobs", "daily", Role.RUNNER),
-    MenuEntry("/overview", "overview", "daily"),
-    MenuEntry("/tasks", "tasks", "daily"),
-    MenuEntry("/schedules", "schedules", "daily"),
-    MenuEntry("/workflows", "workflows", "daily"),
+    MenuEntry("/jobs", "jobs", "daily", Role.RUNNER),
+    MenuEntry("/tasks", "runs", "daily"),
     MenuEntry("/system", "system", "cluster"),
     MenuEntry("/dead-letters", "letters", "cluster"),
 )

@@ -83,7 +83,7 @@ def _id(visit: PageRequest) -> str:
 TEMPLATE_GLOBALS = {"waiting_for_role": waiting_for_role}
 PAGES = [
     PageRoute(
-        "GET", "/approvals", role_of(StoreApprovals.approvals), list_approvals, menu="approvals", menu_group="daily"
+        "GET", "/approvals", role_of(StoreApprovals.approvals), list_approvals, menu="approvals", menu_group="access"
     ),
     PageRoute("GET", "/approvals/<task_id>", role_of(StoreApprovals.approval), show_approval),
     PageRoute("POST", "/approvals/<task_id>/approve", role_of(StoreApprovals.approve_task), approve),

@@ -1,5 +1,6 @@
-"""The start page of the console: all jobs with their last runs. Internal."""
+"""The list of jobs and schedules, with their times, machines and last runs. Internal."""
 
+from contextlib import suppress
 from urllib.parse import urlencode
 
 from flask import Response, request
@@ -8,6 +9,7 @@ from common.domain.errors import Rejected
 from common.domain.text import trimmed
 from stage5_ops.automation.job_pages.editor import EXAMPLE
 from stage5_ops.automation.job_pages.job import MARKS, show_job
+from stage5_ops.automation.job_pages.listing import Listing, StoreJobListing
 from stage5_ops.automation.job_pages.lookup import jobs_of
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest, redirect_to
@@ -26,11 +28,7 @@ def list_jobs(visit: PageRequest) -> Response:
         return redirect_to(f"/overview?{urlencode({'hours': request.args['hours']})}")
     search, cursor = (trimmed(request.args.get(name, ""))[:200] for name in ("search", "cursor"))
     failing = bool(request.args.get("failing"))
-    try:
-        found, too_old = jobs_of(visit).jobs(LISTED, cursor, search, failing), False
-    except Rejected:
-        # Task-managers of an earlier version don't know jobs.
-        found, too_old = {"jobs": [], "cursor": "", "total": 0, "failing": 0}, True
+    found, too_old = _find(visit, cursor, search, failing)
 
     def link(**changed: object) -> str:
         asked = {"search": search, "failing": int(failing)} | changed
@@ -41,7 +39,7 @@ def list_jobs(visit: PageRequest) -> Response:
         live=True,
         found=found,
         too_old=too_old,
-        runs_of={job["jobId"]: list(map(Run.of, job["runs"])) for job in found["jobs"]},
+        rows=[(row, list(map(Run.of, row["runs"]))) for row in found["jobs"]],
         search=search,
         failing=failing,
         cursor=cursor,
@@ -51,3 +49,17 @@ def list_jobs(visit: PageRequest) -> Response:
         example=EXAMPLE,
         counts=visit.overview()["counts"] if not found["total"] and visit.may("viewer") else {},
     )
+
+
+def _find(visit: PageRequest, cursor: str, search: str, failing: bool) -> tuple[Listing, bool]:
+    """Return a page, and whether it is incomplete because the task-managers have an earlier version."""
+    sees_schedules = visit.may("viewer")
+    if sees_schedules:
+        with suppress(Rejected):
+            return StoreJobListing.on(visit.context.service).jobs_and_schedules(LISTED, cursor, search, failing), False
+    with suppress(Rejected):
+        page = jobs_of(visit).jobs(LISTED, cursor, search, failing)
+        return Listing(
+            jobs=page["jobs"], cursor=page["cursor"], total=page["total"], failing=page["failing"]
+        ), sees_schedules
+    return Listing(jobs=[], cursor="", total=0, failing=0), True

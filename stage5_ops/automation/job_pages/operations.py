@@ -13,6 +13,7 @@ from common.domain.schedules.schedule import load_zone
 from common.domain.timestamps import to_seconds
 from common.process.tokens import Role
 from common.service.operations import Operations, reads
+from stage5_ops.automation.job_pages.listing import StoreJobListing
 from stage5_ops.automation.job_pages.usual import COMPARED, duration_of, times_usual, usual_duration
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.runs import Run
@@ -133,4 +134,4 @@ def _last_run(runs: Sequence[Run]) -> JobLastRun | None:
     return None
 
 
-OPERATIONS = [StoreJobYear]
+OPERATIONS = [StoreJobYear, StoreJobListing]

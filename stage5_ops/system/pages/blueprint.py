@@ -41,6 +41,7 @@ from stage5_ops.console.alarms import Alarm, is_lost, late
 from stage5_ops.console.alerts import alert_poller
 from stage5_ops.console.caching_service import CachingService
 from stage5_ops.console.catalogue import LANGUAGES
+from stage5_ops.console.cron_words import cron_words
 from stage5_ops.console.formats import (
     escape_form_value,
     format_bytes,
@@ -182,6 +183,7 @@ def _templates() -> Environment:
     )
     pages.filters |= {
         "clock": format_time_of_day,
+        "cron_words": cron_words,
         "exact": escape_form_value,
         "moment": format_relative_time,
         "number": format_number,

@@ -1,46 +1,24 @@
-"""The pages of schedules: their last results and next times, with buttons to pause, run and delete them."""
+"""The page of a schedule: its last results and next times, with buttons to pause, run and delete it."""
 
-from urllib.parse import urlencode
+from contextlib import suppress
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, InvalidSchedule
+from common.domain.errors import InvalidSchedule, Rejected
 from common.domain.phrases import phrase
 from common.domain.responses import ChangeResult
 from common.domain.schedules.schedule import to_utc
 from common.domain.status import Answer
-from common.domain.text import trimmed
 from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
-from stage5_ops.base.runs import RunRef
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.sources import refuse_if_from_git
 from stage5_ops.console.translation import translated
-
-LISTED = 100
-
-
-def list_schedules(visit: PageRequest) -> Response:
-    """Show a page of the schedules that match the search, sorted by id, with their last results."""
-    search, cursor = (trimmed(request.args.get(name, ""))[:200] for name in ("search", "cursor"))
-    failing = bool(request.args.get("failing"))
-    try:
-        found = visit.context.service.find_schedules(search, failing, LISTED, cursor)
-    except DtsError:
-        # Task-managers of 0.2.0 can only list them.
-        page, following = visit.context.service.schedules(LISTED, cursor)
-        found = {"schedules": page, "cursor": following, "total": None}
-
-    def link(**changed: object) -> str:
-        asked = {"search": search, "failing": int(failing)} | changed
-        return f"/schedules?{urlencode({name: value for name, value in asked.items() if value})}".rstrip("?")
-
-    return visit.page(
-        "schedules.html", live=True, found=found, search=search, failing=failing, cursor=cursor, link=link
-    )
 
 
 def show(visit: PageRequest) -> Response:
@@ -49,7 +27,12 @@ def show(visit: PageRequest) -> Response:
     found = visit.context.service.schedule(schedule_id)
     if found is None:
         raise unknown(schedule_id)
-    return visit.page("schedule.html", live=True, schedule=found)
+    job = None
+    # The schedule of a job that can't be read must still open, so that it can be paused.
+    with suppress(Rejected):
+        job = StoreJobs.on(visit.context.service).job(found["job"]) if found.get("job") else None
+    job_runs = {run.ref: run for run in map(Run.of, job["runs"] if job else ())}
+    return visit.page("schedule.html", live=True, schedule=found, job_runs=job_runs)
 
 
 def pause(visit: PageRequest) -> Response:
@@ -98,7 +81,7 @@ def delete(visit: PageRequest) -> Response:
     refuse_if_from_git(visit, visit.context.service.schedule(schedule_id))
     if retry_once(lambda: visit.context.service.delete_schedule(schedule_id, visit.by)) is Answer.NOT_FOUND:
         raise unknown(schedule_id)
-    return visit.then("/schedules", FlashMessage("delete.OK", values={"id": schedule_id}))
+    return visit.then("/jobs", FlashMessage("delete.OK", values={"id": schedule_id}))
 
 
 def id_of(visit: PageRequest) -> str:
@@ -120,7 +103,6 @@ def _done(visit: PageRequest, verb: str, changed: ChangeResult) -> Response:
 
 
 PAGES = [
-    PageRoute("GET", "/schedules", role_of(StoreService.find_schedules), list_schedules),
     PageRoute("GET", "/schedules/<schedule_id>", role_of(StoreService.schedule), show),
     PageRoute("POST", "/schedules/<schedule_id>/pause", role_of(StoreService.pause_schedule), pause),
     PageRoute("POST", "/schedules/<schedule_id>/resume", role_of(StoreService.resume_schedule), resume),

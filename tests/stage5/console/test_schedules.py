@@ -83,18 +83,18 @@ def test_a_schedule_can_be_paused_resumed_run_backfilled_and_deleted(browser: Br
 
 def rows(page: str) -> dict[str, str]:
     """Return the text of each row of the list by its schedule."""
-    found = re.findall(r'<tr data-key="([^"]+)">(.*?)</tr>', page, re.DOTALL)
+    found = re.findall(r'<tr data-key="(?:/schedules/)?([^"]+)">(.*?)</tr>', page, re.DOTALL)
     return {key: " ".join(html.unescape(re.sub("<[^>]*>", " ", row)).split()) for key, row in found}
 
 
 def test_the_list_shows_the_last_result_and_the_command(browser: Browser, backend: ConsoleBackend) -> None:
     add_sample_schedules(backend)
     listed = rows(browser.get("/schedules").text)
-    assert "Failed exit code 1" in listed["backup-database"]
+    assert "Failed" in listed["backup-database"]
     assert "pg_dump shop | gzip > /backup/" in listed["backup-database"]
     assert "Success" in listed["backup-files"]
     assert "restic backup /srv/uploads --tag 'every night'" in listed["backup-files"]
-    assert "No result yet" in listed["clean-tmp"]
+    assert "Not run yet" in listed["clean-tmp"]
     assert "Failed" in listed["nightly-etl"]
     assert "Workflow: extract, load" in listed["nightly-etl"]
 
@@ -105,8 +105,8 @@ def test_the_list_can_be_searched_and_the_next_page_keeps_the_search(
     add_sample_schedules(backend)
     assert list(rows(browser.get("/schedules?search=+CERTBOT").text)) == ["renew-certificates"]
     assert list(rows(browser.get("/schedules?failing=1").text)) == ["backup-database", "nightly-etl"]
-    assert "No schedule matches" in browser.get("/schedules?search=%3Cb%3E").text
-    monkeypatch.setattr("stage5_ops.system.pages.schedules.LISTED", 1)
+    assert "No job matches" in browser.get("/schedules?search=%3Cb%3E").text
+    monkeypatch.setattr("stage5_ops.automation.job_pages.job_list.LISTED", 1)
     (following,) = re.findall(r'rel="next" href="([^"]+)"', browser.get("/schedules?search=backup").text)
     last = browser.get(html.unescape(following)).text
     assert (list(rows(last)), 'rel="next"' in last) == (["backup-files"], False)

@@ -19,7 +19,7 @@ def listed(page: str) -> list[str]:
 def test_each_job_has_its_last_runs_as_links_oldest_first(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "report", REPORT | {"schedule": {"cron": "@daily", "params": {"day": "yesterday"}}})
     good, bad = play(backend, "report", "+-", day="today")
-    page = browser.get("/").text
+    page = browser.get("/jobs").text
     marks = re.findall(r'class="mark [^>]*href="/tasks/([^"]+)"[^>]*aria-label="(\w+),', page)
     assert marks == [(good, "Success"), (bad, "Failed")]
     assert "Sales of one day" in page
@@ -37,15 +37,15 @@ def test_jobs_are_found_by_search_failure_and_page(
     assert listed(browser.get("/jobs?failing=1").text) == ["broken"]
     assert "No job matches." in browser.get("/jobs?search=nothing").text
     monkeypatch.setattr("stage5_ops.automation.job_pages.job_list.LISTED", 2)
-    first = browser.get("/").text
+    first = browser.get("/jobs").text
     (following,) = re.findall(r'rel="next" href="([^"]+)"', first)
     assert (listed(first), listed(browser.get(following).text)) == (["broken", "mended"], ["report"])
 
 
-def test_without_jobs_it_teaches_the_first_and_leads_to_the_tasks(browser: Browser, backend: ConsoleBackend) -> None:
+def test_without_jobs_it_teaches_the_first(browser: Browser, backend: ConsoleBackend) -> None:
     backend.submit("t")
-    main = browser.get("/").text.partition("<main")[2]
-    for way in ('href="/new-job"', "dts apply", 'href="/tasks"', 'href="/overview"'):
+    main = browser.get("/jobs").text.partition("<main")[2]
+    for way in ('href="/new-job"', "dts apply", "dts schedule import"):
         assert way in main
 
 
@@ -85,13 +85,14 @@ def test_a_runner_starts_its_job_and_follows_only_links_that_it_may_open(
     assert [link for link in links if runner.get(html.unescape(link)).status >= 400] == []
 
 
-def test_older_task_managers_leave_the_way_to_the_tasks(
+def test_with_older_task_managers_it_says_that_it_is_incomplete(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def unknown(*_: object) -> None:
-        raise Rejected("unknown method 'jobs'; the caller has another version of dts")
+        raise Rejected("unknown method; the caller has another version of dts")
 
-    monkeypatch.setattr(backend.service, "jobs", unknown, raising=False)
-    backend.submit("t")
-    main = browser.get("/").text.partition("<main")[2]
-    assert ("too old for jobs" in main, 'href="/overview"' in main) == (True, True)
+    put(backend, "tidy", PLAIN)
+    for method, left in (("jobs_and_schedules", ["tidy"]), ("jobs", [])):
+        monkeypatch.setattr(backend.service, method, unknown, raising=False)
+        page = browser.get(f"/jobs?cursor={method}").text
+        assert (listed(page), "list is incomplete" in page) == (left, True)

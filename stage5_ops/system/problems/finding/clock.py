@@ -48,7 +48,7 @@ def jump(survey: Survey) -> Iterator[Problem]:
         summary,
         advice,
         since=from_seconds(found.after),
-        page="/schedules",
+        page="/jobs",
         schedules=sorted({schedule_id for _, schedule_id in early}),
     )
 

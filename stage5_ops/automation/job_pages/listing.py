@@ -1,0 +1,133 @@
+"""The operation behind the list of jobs, which also has the schedules that are not part of a job. Internal."""
+
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Any, TypedDict
+
+from common.domain.workflows.expansion import AGENT_LABEL
+from common.process.tokens import Role
+from common.service.operations import Document, Operations, reads
+from common.service.schedule_documents import command_of, run_document
+from common.service.schedules import StoreSchedules
+from common.store.results import last_known_state, run_id_of
+from common.store.scheduling import StoredSchedule
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.automation.jobs.store import JobStore, StoredJob
+from stage5_ops.base.runs import BriefRunDocument, Run, RunRef
+from stage5_ops.history.runs.reader import RUNS_SHOWN, RunReader
+
+WORKFLOWS_SHOWN = 3
+"""How many workflows of a schedule are listed. Each takes a read of all its tasks."""
+_TIMING = ("cron", "every", "timezone", "calendar", "workday")
+_AFTER_JOB = "!"
+"""A job and a schedule can have the same id. This sorts before all characters of ids."""
+
+
+class Listing(TypedDict):
+    """Like JobList. Rows also have `schedule` and `machines`; that of a schedule has `scheduleId` for `jobId`."""
+
+    jobs: Sequence[Mapping[str, Any]]
+    cursor: str
+    total: int
+    failing: int
+
+
+class StoreJobListing(Operations):
+    """Jobs and schedules in one list."""
+
+    @reads(Role.VIEWER, fresh=0.5)
+    def jobs_and_schedules(self, limit: int, cursor: str, search: str, failing: bool) -> Listing:
+        """Like `jobs`, with the schedules that are not part of a job between them, for the console."""
+        jobs = StoreJobs(self._store).jobs(limit + 1, cursor, search, failing)
+        found, bad = StoreSchedules(self._store).matching(self._separate_schedules(), search)
+        briefs = {job["jobId"]: job for job in jobs["jobs"]}
+        records = {record.fields.get("scheduleId", "") + _AFTER_JOB: record for record in (bad if failing else found)}
+        rest = sorted(place for place in (*briefs, *records) if place > cursor)
+        page = rest[:limit]
+        stored = JobStore(self._store).read([place for place in page if place in briefs])
+        rows: dict[str, Document] = {job.job_id: {**briefs[job.job_id], **_plan_of(job)} for job in stored if job}
+        schedules = self._schedule_rows([records[place] for place in page if place in records])
+        rows |= {row["scheduleId"] + _AFTER_JOB: row for row in schedules}
+        return {
+            "jobs": [rows[place] for place in page if place in rows],
+            "cursor": page[-1] if len(rest) > limit else "",
+            "total": jobs["total"] + len(found),
+            "failing": jobs["failing"] + len(bad),
+        }
+
+    def _separate_schedules(self) -> list[str]:
+        ids = self._store.schedule_ids()
+        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
+            for schedule_id in ids:
+                pipe.hexists(self._store.keys.schedule(schedule_id), "ownedByJob")
+            return [schedule_id for schedule_id, owned in zip(ids, pipe.execute(), strict=True) if not owned]
+
+    def _schedule_rows(self, records: Sequence[StoredSchedule]) -> list[Document]:
+        schedules = StoreSchedules(self._store).listed(records)
+        return [
+            {name: schedule.get(name) for name in ("scheduleId", "source", "paused", "trouble", "lastResult")}
+            | {
+                "command": command_of(schedule)[:600],
+                "kind": "workflow" if schedule.get("workflow") else "task",
+                "schedule": {name: schedule.get(name) for name in _TIMING},
+                "machines": machines_of(schedule),
+                "next": next(iter(schedule["next"]), None),
+                "runs": runs,
+            }
+            for schedule, runs in zip(schedules, self._runs(records, schedules), strict=True)
+        ]
+
+    def _runs(self, records: Sequence[StoredSchedule], schedules: Sequence[Document]) -> list[list[BriefRunDocument]]:
+        """Return the newest runs of each schedule. Those of a job are shown as the job shows them."""
+        fired = [self._fired(schedule["scheduleId"]) for schedule in schedules]
+        states = self._store.run_states(run_id_of(entry) for entries in fired for entry in entries)
+        job_ids = list({schedule["job"] for schedule in schedules if schedule.get("job")})
+        of_jobs = {run.ref: run for runs in RunReader(self._store).newest(job_ids, whole=False) for run in runs}
+
+        def run_of(entry: Document, record: StoredSchedule) -> Run | None:
+            state = states[run_id_of(entry)]
+            known = run_document(entry, last_known_state(state, entry, record.fields))
+            known |= {"createdAt": entry.get("time"), "deleted": state.status is None}
+            return of_jobs.get(RunRef.of(entry)) or (Run.of(known) if known["status"] else None)
+
+        return [
+            [run.brief() for entry in entries if (run := run_of(entry, record))]
+            for record, entries in zip(records, fired, strict=True)
+        ]
+
+    def _fired(self, schedule_id: str) -> list[Document]:
+        history = self._store.schedule_history(schedule_id, 3 * RUNS_SHOWN)
+        fired = [entry for entry in reversed(history) if entry.get("outcome") == "fired"]
+        return fired[: WORKFLOWS_SHOWN if any("workflowId" in entry for entry in fired) else RUNS_SHOWN]
+
+
+def machines_of(definition: Mapping[str, Any]) -> list[str]:
+    """Return where a job or schedule runs: names of machines, labels, `$parameter`, `*` for all, and '' for any."""
+    steps = (definition.get("workflow") or {}).get("tasks") or {"": definition.get("task")}
+    places = []
+    for step in steps.values():
+        if not step or step.get("job"):
+            continue
+        labels, each = step.get("labels") or {}, step.get("onEach")
+        if named := labels.get(AGENT_LABEL) or (each is not True and each):
+            places += map(_text_of, named if isinstance(named, list) else [named])
+        else:
+            wanted = ", ".join(f"{name}={_text_of(value)}" for name, value in labels.items())
+            places.append(wanted or ("*" if each else ""))
+    return list(dict.fromkeys(places))
+
+
+def _text_of(value: object) -> str:
+    return f"${value.get('from') or value.get('task')}" if isinstance(value, dict) else str(value)
+
+
+def _plan_of(job: StoredJob) -> Document:
+    """Return when and where a job runs; nothing if it is damaged. Validating its definition would take too long."""
+    with suppress(ValueError, AttributeError):
+        spec = json.loads(job.fields.get("spec", ""))
+        own = spec.get("schedule")
+        timing = own and {name: own.get(name) for name in _TIMING} | {"timezone": job.timezone}
+        return {"schedule": timing, "after": spec.get("after"), "machines": machines_of(spec)}
+    return {}
