@@ -93,6 +93,7 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "delete_job": lambda dts: dts.delete_job("j"),
     "run_job": lambda dts: dts.run_job("j", {"day": date(2099, 1, 7)}).params,
     "job_runs": lambda dts: dts.run_job("j") and [one.status for one in dts.job_runs("j")],
+    "job_run": lambda dts: dts.run_job("j") and dts.job_run("j#1").number,
     "wait_for_run": lambda dts: dts.wait_for_run(dts.run_job("j"), NO_TIME).status,
     "late_runs": lambda dts: dts.late_runs(job="j*", ended=True),
     "problems": lambda dts: [problem["kind"] for problem in dts.problems()],
