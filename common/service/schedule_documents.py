@@ -125,6 +125,7 @@ def run_document(entry: dict[str, Any], state: RunState) -> dict[str, Any]:
         "reason": state.reason or entry.get("reason"),
         "exitCode": state.exit_code,
         "warnings": warning_documents(state.warnings),
+        **({"waitsForApproval": True} if state.waits_for_approval else {}),
     }
 
 

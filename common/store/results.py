@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from common.domain.schedules.runs import TAG
+from common.domain.stage5.approval import has_open_request
 from common.domain.stage5.run_warnings import Warnings, decode_warnings, task_warnings, workflow_warnings
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
@@ -17,6 +18,7 @@ DEPTHS = (3, 50, 1000)
 """How many entries of a history to read. The next number is used only where the last result was not among them."""
 FAILURES = 5000
 """The most failed tasks to read."""
+_OF_A_TASK = ("status", "finishedAt", "reason", "exitCode", "warnings", "approval")
 _OF_A_MEMBER = ("status", "startedAt", "cause", "finishedAt")
 
 
@@ -29,6 +31,7 @@ class RunState:
     reason: str | None = None
     exit_code: int | None = None
     warnings: Warnings = ()
+    waits_for_approval: bool = False
 
     @property
     def ended(self) -> bool:
@@ -76,7 +79,7 @@ class ResultReader(WorkflowOperations):
     def run_states(self, run_ids: Iterable[str]) -> dict[str, RunState]:
         """Return the state of each task or workflow by its id."""
         ids = list(set(run_ids))
-        tasks = self._hash_parts(map(self.keys.task, ids), "status", "finishedAt", "reason", "exitCode", "warnings")
+        tasks = self._hash_parts(map(self.keys.task, ids), *_OF_A_TASK)
         states = {one: decode_run_state(fields) for one, fields in zip(ids, tasks, strict=True)}
         return states | self._workflow_states([one for one in ids if one and states[one].status is None])
 
@@ -100,7 +103,8 @@ class ResultReader(WorkflowOperations):
         members = [(one, name) for one in ids for name in listed[one].get("tasks", "").split()]
         keys = (self.keys.task(task_id_of(*member)) for member in members)
         tasks: dict[str, list[Mapping[str, str]]] = {}
-        for (one, _), fields in zip(members, self._hash_parts(keys, *_OF_A_MEMBER, "warnings"), strict=True):
+        hashes = self._hash_parts(keys, *_OF_A_MEMBER, "warnings", "approval")
+        for (one, _), fields in zip(members, hashes, strict=True):
             tasks.setdefault(one, []).append(fields)
         return {one: workflow_run_state(own, listed[one]) for one, own in tasks.items()}
 
@@ -148,9 +152,8 @@ def decode_run_state(fields: Mapping[str, str]) -> RunState:
     if status not in Status.__members__:
         return RunState()
     exit_code = int(code) if code.removeprefix("-").isdecimal() else None
-    return RunState(
-        Status(status), fields.get("finishedAt") or None, fields.get("reason") or None, exit_code, task_warnings(fields)
-    )
+    finished, reason = fields.get("finishedAt") or None, fields.get("reason") or None
+    return RunState(Status(status), finished, reason, exit_code, task_warnings(fields), has_open_request(fields))
 
 
 def workflow_run_state(hashes: Iterable[Mapping[str, str]], own: Mapping[str, str] | None = None) -> RunState:
@@ -166,7 +169,8 @@ def workflow_run_state(hashes: Iterable[Mapping[str, str]], own: Mapping[str, st
         return RunState()
     of_tasks = zip(own.get("tasks", "").split(), map(task_warnings, hashes), strict=False)
     warnings = workflow_warnings(own.get("warnings"), of_tasks)
-    return RunState(workflow_status(tasks), max(task.finished_at for task in tasks), warnings=warnings)
+    finished, waits = max(task.finished_at for task in tasks), any(map(has_open_request, hashes))
+    return RunState(workflow_status(tasks), finished, warnings=warnings, waits_for_approval=waits)
 
 
 def _schedule_in(tags: str | None) -> str | None:

@@ -110,6 +110,7 @@ class ScheduleRun(BaseModel):
     finishedAt: str | None = None  # noqa: N815  the name in JSON
     reason: str | None = None
     exitCode: int | None = None  # noqa: N815  the name in JSON
+    waitsForApproval: bool = False  # noqa: N815  the name in JSON
     warnings: list[RunWarning] = Field(default_factory=list)
 
 

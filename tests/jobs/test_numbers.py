@@ -43,11 +43,13 @@ def test_a_run_from_an_earlier_version_keeps_its_id_as_its_title(api: ApiClient,
 
 @pytest.mark.parametrize("job", [TASK, WORKFLOW], ids=["task", "workflow"])
 def test_a_run_waits_for_approval_in_every_document(api: ApiClient, job: dict[str, object]) -> None:
-    put(api, "job", job | {"approval": {"role": "operator"}})
-    path = api("POST", RUNS, {}).headers["Location"]
+    put(api, "job", job | {"approval": {"role": "operator"}, "schedule": {"cron": "0 0 1 1 *"}})
+    api("POST", "/api/v1/schedules/job/run")
+    path = RunRef.of(api("GET", f"{RUNS}/1").json).api_path
 
     def states() -> set[str]:
         lists = api("GET", RUNS).json["runs"] + api("GET", "/api/v1/jobs").json["jobs"][0]["runs"]
+        lists += api("GET", "/api/v1/schedules/job").json["runs"]
         return {shown_state(form) for run in (api("GET", path).json, *lists) for form in (run, Run.of(run))}
 
     assert states() == {"APPROVAL"}

@@ -22,6 +22,11 @@ def decode_approval(text: str, status: str) -> dict[str, Any]:
     return found
 
 
+def has_open_request(fields: Mapping[str, str]) -> bool:
+    """Return whether the task with this hash waits for a decision. No comment can match: JSON escapes its quotes."""
+    return fields.get("status") == "PENDING" and '"state":"waiting"' in fields.get("approval", "")
+
+
 def waits_for_approval(document: Mapping[str, Any]) -> bool:
     """Return whether the run, task, workflow or step with this document has an open request."""
     of_task = (document.get("job") or {}).get("approval") or {}

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from common.domain.schedules.summary import command_of
+from dts_tools.cli.views.task import state_cell
 from dts_tools.output.console import Cell, on_terminal, print_note, print_table, status_cell
 
 COUNTS = ("fired", "skipped", "missed")
@@ -110,7 +111,7 @@ def run_of(run: Mapping[str, Any]) -> tuple[Cell | str, ...]:
     """Return a row for the table of last runs."""
     time = str(run["time"]) if not run.get("until") else f"{run['time']} to {run['until']} ({run['count']})"
     outcome = str(run["outcome"])
-    status = status_cell(run["status"], run.get("warnings")) if run.get("status") else ""
+    status = state_cell(run) if run.get("status") else ""
     return (
         time,
         Cell(

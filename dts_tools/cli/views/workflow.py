@@ -41,11 +41,11 @@ def show_workflow(workflow: Mapping[str, Any], now: float, opened: str = "") -> 
         print_table(TREE, ((name, *_task_cells(task, now)) for name, _, task in tree_of(workflow["tasks"])))
         print_run_warnings(workflow)
         return
-    took = _took(workflow, now)
+    took, state = _took(workflow, now), state_cell(workflow)
     seconds = took.text if isinstance(took, Cell) else took
     print_note(
         str(workflow["workflowId"]),
-        state_cell(workflow),
+        Cell(state.text, state.style),
         seconds,
         f"({progress_of(workflow)})",
     )

@@ -6,7 +6,7 @@ from typing import Any
 import click
 
 from dts_tools.cli.options import json_option, tasks_option
-from dts_tools.output.console import Cell, on_terminal, print_json, print_note, print_table, status_cell
+from dts_tools.output.console import Cell, on_terminal, print_json, print_note, print_table
 
 COLUMNS = ("kind", "id", "job", "due", "late since", "state")
 CAUSES = {
@@ -73,9 +73,10 @@ def _read(place: Any, asked: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _row(run: Mapping[str, Any], now: float) -> list[Any]:
+    from dts_tools.cli.views.task import state_cell
     from dts_tools.cli.views.times import ago
 
-    state = status_cell(run["status"] or "deleted", run.get("hasWarnings"))
+    state = state_cell({**run, "job": None, "status": run["status"] or "deleted", "warnings": run.get("hasWarnings")})
     if run["kind"] == "schedule":
         runs = "not started" if run["count"] == 1 else f"{run['count']:,} runs not started"
         state = Cell(f"{runs}: {CAUSES.get(run['cause'], run['cause'])}", "yellow" if run["open"] else "")

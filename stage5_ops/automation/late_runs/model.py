@@ -47,6 +47,8 @@ class LateRun:
     """Whether it has not ended. Times without a run are open until the schedule starts a run, or is changed."""
     status: str | None = None
     has_warnings: bool = False
+    waits_for_approval: bool = False
+    number: int | None = None
     finished_at: str | None = None
     count: int = 1
     until: str | None = None

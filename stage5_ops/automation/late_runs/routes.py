@@ -37,6 +37,8 @@ class LateRunShown(ApiModel):
     open: bool
     """Whether it has not ended. Times without a run are open until their schedule starts a run, or is changed."""
     has_warnings: bool = False
+    waits_for_approval: bool = False
+    number: int | None = None
     status: Status | None
     finished_at: str | None
     count: int

@@ -16,7 +16,7 @@ from common.store.tasks import TaskStore
 from stage5_ops.automation.late_runs.model import LateRun, stamp
 from stage5_ops.base.runs import Run
 
-FIELDS = ("lateAt", "lateAfter", "late", "job", "status", "finishedAt", "warnings")
+FIELDS = ("lateAt", "lateAfter", "late", "job", "status", "finishedAt", "warnings", "approval", "jobNumber")
 """The fields of a run's hash that checks need."""
 NAMED = 10
 """How many steps of a workflow a notification names."""
@@ -55,6 +55,8 @@ def late_run(run: Run, fields: Mapping[str, str], now: float) -> LateRun:
         open=not run.status.final,
         status=run.status,
         has_warnings=bool(run.warnings),
+        waits_for_approval=run.waits_for_approval,
+        number=run.number or None,
         finished_at=run.finished_at or None,
     )
 

@@ -77,7 +77,7 @@ class LateScan(Service):
             changed = replace(entry, open=self._schedules.is_open(entry))
         elif check.run and "late" in fields and (run := self._runs.get(check.run, fields)):
             changed = replace(entry, open=not run.status.final, status=run.status, finished_at=run.finished_at or None)
-            changed = replace(changed, has_warnings=bool(run.warnings))
+            changed = replace(changed, has_warnings=bool(run.warnings), waits_for_approval=run.waits_for_approval)
         else:
             # It was deleted. The next check is for a new run with its id.
             return Checked(check, again, replace(entry, open=False, status=None))

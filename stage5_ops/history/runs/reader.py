@@ -9,6 +9,7 @@ from typing import Any
 from common.domain.batches import batches
 from common.domain.errors import InvalidTask
 from common.domain.phrases import phrase
+from common.domain.stage5.approval import WAITING, has_open_request
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import task_id_of
@@ -127,7 +128,8 @@ class RunReader:
             return None
         status = states[0].status if ref.kind == "task" else workflow_status(states)
         finished = {"finishedAt": max(task.finished_at for task in states)}
-        run = replace(decode_run(ref, status, {**fields, **finished}), tasks=tasks)
+        waits = has_open_request(fields) or any(task.approval == WAITING for task in states)
+        run = replace(decode_run(ref, status, {**fields, **finished}), tasks=tasks, waits_for_approval=waits)
         return replace(run, warnings=stored.warnings(states)) if ref.kind == "workflow" and stored else run
 
     def jobs_of(self, ref: RunRef) -> list[str]:
