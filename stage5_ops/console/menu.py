@@ -20,7 +20,7 @@ class MenuEntry:
 
 _FIRST = (
     MenuEntry("/jobs", "jobs", "daily", Role.RUNNER),
-    MenuEntry("/tasks", "runs", "daily"),
+    MenuEntry("/runs", "runs", "daily", Role.RUNNER),
     MenuEntry("/system", "system", "cluster"),
     MenuEntry("/dead-letters", "letters", "cluster"),
 )

@@ -155,13 +155,13 @@ def test_a_damaged_foreign_task_is_not_found(world: World, runner: Visitor) -> N
     assert [runner.call(f"/api/v1/tasks/damaged{part}").status for part in ("", "/log", "/history")] == [404] * 3
 
 
-def test_the_console_of_a_runner_has_only_jobs_and_no_alarms(world: World, runner: Visitor) -> None:
+def test_the_console_of_a_runner_has_only_jobs_and_runs_and_no_alarms(world: World, runner: Visitor) -> None:
     world.service.around = {"leader": None, "schedulers": []}
     world.service.find_problems(world.store)
     assert 'class="alarm"><strong>No scheduler' in Visitor(world, "viewer").page("/").text
     page = runner.page("/").text
     assert [text for text in ("No scheduler", "/problems", "DTS_NOTIFY_URL") if text in page] == []
-    assert page.partition('<nav id="menu"')[2].partition("</nav>")[0].count("<a ") == 1
+    assert page.partition('<nav id="menu"')[2].partition("</nav>")[0].count("<a ") == 2
 
 
 @pytest.mark.long
@@ -175,3 +175,11 @@ def test_an_open_page_follows_a_run_without_the_shared_marks(
         assert "headline text s-PENDING" in json.loads(next(lines))
         world.run(waiting)
         assert any(f"headline text s-{Status.RUNNING}".encode() in line for line in islice(lines, 50))
+
+
+def test_the_list_of_runs_has_only_own_runs_and_opens_one_by_its_number(world: World, runner: Visitor) -> None:
+    world.put("payroll", task={"content": "true"})
+    own, foreign = world.start("report"), world.start("payroll")
+    page = runner.page("/runs").text
+    assert (own in page, 'data-key="workflow:' in page, foreign in page, MARK in page) == (True, True, False, False)
+    assert [runner.page(f"/runs?search={job}%231").status for job in ("report", "payroll")] == [303, 200]

@@ -1,14 +1,17 @@
-"""Internal. The operations that a RunnerService needs from the task-managers."""
+"""Internal. The operations that the list of runs and a RunnerService need from the task-managers."""
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import cached_property
 
 from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.stage5.job_patterns import matches
 from common.process.tokens import Role
 from common.service import codecs
-from common.service.operations import Operations, reads
+from common.service.operations import Document, Operations, reads
+from common.service.workflow_samples import Sampler, many_items
+from common.service.workflows import workflow_document
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Kind, RunRef
@@ -17,7 +20,7 @@ from stage5_ops.history.runs.reader import RunReader
 
 
 class StoreRuns(Operations):
-    """The operations on the runs of jobs, for runners."""
+    """The operations on runs."""
 
     @reads(Role.VIEWER)
     def jobs_of_run(self, kind: Kind, run_id: str) -> list[str]:
@@ -35,6 +38,23 @@ class StoreRuns(Operations):
         ids = [one for one in {*stored, *deleted} if matches(patterns, one) and matches(query.jobs or ["*"], one)]
         # The indexes have chosen the jobs. A task in the workflow of one of them can be a run of any job.
         return self._store.find(replace(query, jobs=("*",)), limit, cursor, RunFinder(self._store, ids))
+
+    @reads(Role.VIEWER)
+    def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[Document]:
+        """Return the workflows that exist, without their tasks, and with the `agents` of those that were read."""
+        found = [stored for stored in self._store.workflows(workflow_ids) if stored]
+        members = iter(self._store.members_of_each([stored for stored in found if not many_items(stored)]))
+        summaries = []
+        for stored in found:
+            sample = self._sampler.read(stored) if many_items(stored) else None
+            tasks = sample.tasks if sample else next(members)
+            summary = workflow_document(stored, tasks, whole=False) | ({"counts": sample.counts} if sample else {})
+            summaries.append(summary | {"agents": sorted({task.agent for task in tasks if task.agent})})
+        return summaries
+
+    @cached_property
+    def _sampler(self) -> Sampler:
+        return Sampler(self._store)
 
 
 OPERATIONS = [StoreRuns]

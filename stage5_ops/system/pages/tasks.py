@@ -1,4 +1,4 @@
-"""The list of tasks, with filters, and with actions for several tasks at once."""
+"""The list of runs, with filters, and with actions for several runs at once."""
 
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -10,39 +10,55 @@ from flask import Response, request
 from werkzeug.datastructures import MultiDict
 
 from common.domain.errors import InvalidTask, Unavailable
+from common.domain.query import Query
 from common.domain.status import Answer, Status
-from common.domain.task import Task
 from common.domain.text import trimmed
 from common.domain.tracing import acting_as
-from common.service.documents import task_document
 from common.service.operations import role_of
 from common.service.store_service import StoreService
+from dts_client.run_names import RunName
 from stage4_api.api import requests
 from stage4_api.api.problems import Problem
 from stage4_api.api.requests import parse_query
 from stage4_api.api.routes import retry_once
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.base.runs import KINDS, RunRef
+from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
 from stage5_ops.console.task_summary import last_line, reason
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
 from stage5_ops.system.pages.pairs import parse_pairs
+from stage5_ops.system.pages.run_list import Row, RunList
 
 AT_ONCE = 50
 RANGES = (900, 3600, 86_400, 7 * 86_400, 30 * 86_400)
 """The time ranges to choose from, in seconds."""
 FILTERS = ("status", "search", "grep", "name", "job", "type", "agent", "tag", "within", "from", "to")
-FIELDS = (*FILTERS, "quick", "order", "limit", "cursor", "trail")
+FIELDS = (*FILTERS, "steps", "quick", "order", "limit", "cursor", "trail")
 WAY_BACK = 10
 """How many previous pages can be opened again."""
 WORKS_FOR = 1.0
 """For how many seconds a request changes all tasks that match a filter."""
+Action = Callable[[Sequence[RunRef]], Sequence[Answer]]
 
 
 def list_tasks(visit: PageRequest) -> Response:
-    """Show a page of tasks that match the filter, or the error if the filter is invalid."""
+    """Show a page of runs that match the filter, or the error if the filter is invalid.
+
+    `/tasks` lists steps instead of their workflows, and `/workflows` only workflows, without filters.
+    """
+    path = request.path
     asked = _filter_fields(request.args)
-    wrong, tasks, cursor, total = "", list[Task](), "", (0, True)
+    if path == "/workflows":
+        asked = MultiDict({name: asked[name] for name in ("cursor", "trail") if name in asked})
+    named = RunName.parse(asked.get("search", ""))
+    if named and (run := StoreJobs.on(visit.context.service).job_run(named.job_id, named.number)):
+        ref = RunRef.of(run)
+        return visit.then(RunRef("task", ref.id + named.step).page if named.step else ref.page)
+    steps, here = path == "/tasks" or asked.get("steps") == "true", asked.get("cursor", "")
+    wrong, rows, cursor, total = "", list[Row](), "", (0, True)
     # Without a total, the page doesn't offer to change all tasks that match. That action knows only the other filters.
     others, searched = asked.copy(), MatchPage()
     text, quick = others.pop("grep", ""), others.pop("quick", "") == "true"
@@ -53,47 +69,62 @@ def list_tasks(visit: PageRequest) -> Response:
             operations = StoreSearch.on(visit.context.service)
             search = operations.search_excerpts if quick else operations.search_output
             searched = search(text, listing.query(), limit, listing.cursor)
-            tasks, cursor = [one.task for one in searched.matches], searched.next_cursor
+            rows, cursor = [Row.of_task(match.task) for match in searched.matches], searched.next_cursor
+        elif path == "/workflows":
+            workflows, cursor = visit.context.service.workflows(limit, listing.cursor)
+            rows = [Row(RunRef.of(workflow), workflow) for workflow in workflows]
         else:
-            found = visit.context.service.find(listing.query(), limit, listing.cursor)
-            tasks, cursor = found.tasks, found.next_cursor
-            total = _count(visit, listing) if cursor or listing.cursor else (len(tasks), True)
+            rows, cursor = _page(visit, listing.query(), limit, here, steps=steps)
+            if (cursor or here) and visit.may("operator"):
+                total = _count(visit, listing) if steps else (len(rows), False)
     except (InvalidTask, Problem) as error:
         wrong = str(error)
     trail = [one for one in asked.get("trail", "").split(" ") if one]
-    here = asked.get("cursor", "")
     return visit.page(
-        "tasks.html",
+        "runs.html",
         400 if wrong else 200,
         live=not here and not text,
         lines={one.task.task_id: one.found for one in searched.matches},
         timed_out=searched.timed_out,
         unreadable=searched.unreadable,
         quick=quick and bool(text),
-        whole=f"/tasks?{_query(others, grep=text)}",
+        whole=f"{path}?{_query(others, grep=text)}",
         asked=asked,
         wrong=wrong,
-        tasks=[task_document(task) for task in tasks],
+        rows=rows,
+        path=path,
+        steps=steps,
         total=total,
-        counts=visit.overview()["counts"],
+        counts=visit.overview()["counts"] if steps and visit.may("viewer") else None,
         statuses=list(Status),
         ranges=RANGES,
         reason=reason,
         last_line=last_line,
         query=_query(asked),
-        following=f"/tasks?{_query(asked, cursor=cursor, trail=' '.join([*trail, here][-WAY_BACK:]))}"
+        following=f"{path}?{_query(asked, cursor=cursor, trail=' '.join([*trail, here][-WAY_BACK:]))}"
         if cursor
         else "",
-        previous=f"/tasks?{_query(asked, cursor=trail[-1], trail=' '.join(trail[:-1]))}" if trail else "",
-        first=f"/tasks?{_query(asked)}" if here else "",
+        previous=f"{path}?{_query(asked, cursor=trail[-1], trail=' '.join(trail[:-1]))}" if trail else "",
+        first=f"{path}?{_query(asked)}" if here else "",
         filtered=any(name in asked for name in FILTERS),
         more=any(name in asked for name in ("name", "job", "type", "agent", "tag", "from", "to")),
     )
 
 
+def _page(visit: PageRequest, query: Query, limit: int, cursor: str, *, steps: bool) -> tuple[list[Row], str]:
+    if not steps:
+        return RunList(visit.context.service, query).page(limit, cursor)
+    found = visit.context.service.find(query, limit, cursor)
+    return [Row.of_task(task) for task in found.tasks], found.next_cursor
+
+
 def _listing(asked: MultiDict[str, str], now: float) -> requests.Listing:
     """Read the filter. Raises Problem."""
-    given = MultiDict((name, text) for name, text in asked.items(multi=True) if name not in ("trail", "within"))
+    given = MultiDict(
+        (name, text) for name, text in asked.items(multi=True) if name not in ("trail", "within", "steps")
+    )
+    if "cursor" in given:
+        given["cursor"] = given["cursor"].partition("!")[0]
     for name, end in (("from", "since"), ("to", "until")):
         if text := given.pop(name, ""):
             given[end] = text if text.endswith("Z") else f"{text}Z"
@@ -113,40 +144,64 @@ def _count(visit: PageRequest, listing: requests.Listing) -> tuple[int, bool]:
 
 
 def cancel_tasks(visit: PageRequest) -> Response:
-    """Cancel the selected tasks."""
-    return _each(visit, lambda ids: retry_once(lambda: visit.context.service.cancel(ids, visit.by)), "cancel")
+    """Cancel the selected runs."""
+    service = visit.context.service
+    act = _action(
+        lambda ids: retry_once(lambda: service.cancel(ids, visit.by)),
+        lambda workflow_id: retry_once(lambda: service.cancel_workflow(workflow_id, visit.by)),
+    )
+    return _each(visit, act, "cancel")
 
 
 def retry_tasks(visit: PageRequest) -> Response:
-    """Run the selected tasks again."""
+    """Run the selected runs again."""
+    service = visit.context.service
+    act = _action(
+        lambda ids: service.retry(ids, visit.by), lambda workflow_id: service.retry_workflow(workflow_id, visit.by)
+    )
     # A filter names no run, even if it finds only one (docs/security.md).
-    with acting_as(admin=visit.may("admin") and not request.form.get("all")):
-        return _each(visit, lambda ids: visit.context.service.retry(ids, visit.by), "retry")
+    with acting_as(admin=visit.may("admin") and len(_selected()) == 1 and not request.form.get("all")):
+        return _each(visit, act, "retry")
 
 
-def _each(visit: PageRequest, act: Callable[[Sequence[str]], Sequence[Answer]], verb: str) -> Response:
-    back = safe_return_path(request.form.get("back", "/tasks"))
+def _action(on_tasks: Callable[[Sequence[str]], Sequence[Answer]], on_workflow: Callable[[str], Answer]) -> Action:
+    def act(runs: Sequence[RunRef]) -> list[Answer]:
+        task_ids = [run.id for run in runs if run.kind == "task"]
+        answers = list(on_tasks(task_ids)) if task_ids else []
+        for run in runs:
+            if run.kind == "workflow":
+                reset_deadline()
+                answers.append(on_workflow(run.id))
+        return answers
+
+    return act
+
+
+def _each(visit: PageRequest, act: Action, verb: str) -> Response:
+    back = safe_return_path(request.form.get("back", "/runs"))
     if request.form.get("all"):
         return visit.then(back, *_all_matching(visit, act, verb))
-    ids = list(dict.fromkeys(request.form.getlist("task")))[: requests.LARGEST_BULK]
-    if not ids:
+    if not (runs := _selected()):
         return visit.then(back, FlashMessage("tasks.none-ticked", "note"))
-    return visit.then(back, *messages_for(verb, Counter(act(ids))))
+    return visit.then(back, *messages_for(verb, Counter(act(runs))))
 
 
-def _all_matching(
-    visit: PageRequest, act: Callable[[Sequence[str]], Sequence[Answer]], verb: str
-) -> Sequence[FlashMessage]:
-    """Change all tasks that match the filter of the page, the oldest first. Stops after WORKS_FOR seconds."""
+def _selected() -> list[RunRef]:
+    runs = (RunRef(kind, run_id) for kind in KINDS for run_id in request.form.getlist(kind))
+    return list(dict.fromkeys(runs))[: requests.LARGEST_BULK]
+
+
+def _all_matching(visit: PageRequest, act: Action, verb: str) -> Sequence[FlashMessage]:
+    """Change all runs that match the filter of the page, the oldest first. Stops after WORKS_FOR seconds."""
     clock, cursor, answers = visit.context.clock, "", Counter[Answer]()
     asked = _filter_fields(MultiDict(parse_qsl(request.form.get("query", ""))))
     query = replace(_listing(asked, clock.time()).query(), oldest_first=True)
     until = clock.monotonic() + WORKS_FOR
+    steps, changed = request.form["all"] != "runs", set[RunRef]()
     while clock.monotonic() < until:
-        page = visit.context.service.find(query, requests.LARGEST_BULK, cursor)
-        if page.tasks:
-            answers.update(act([task.task_id for task in page.tasks]))
-        cursor = page.next_cursor
+        rows, cursor = _page(visit, query, requests.LARGEST_BULK if steps else 4 * AT_ONCE, cursor, steps=steps)
+        answers.update(act([row.ref for row in rows if row.ref not in changed]))
+        changed.update(row.ref for row in rows)
         if not cursor:
             return messages_for(verb, answers) or [FlashMessage("tasks.none-so", "note")]
     return [*messages_for(verb, answers), FlashMessage("tasks.go-on-all", "note")]
@@ -180,6 +235,7 @@ def _query(asked: MultiDict[str, str], **more: str) -> str:
 
 
 PAGES = [
+    PageRoute("GET", "/runs", role_of(StoreService.find), list_tasks),
     PageRoute("GET", "/tasks", role_of(StoreService.find), list_tasks),
     PageRoute("POST", "/tasks/cancel", role_of(StoreService.cancel), cancel_tasks),
     PageRoute("POST", "/tasks/retry", role_of(StoreService.retry), retry_tasks),

@@ -20,14 +20,7 @@ from stage4_api.api.workflows import read_steps
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.system.pages.charts import Bar
 from stage5_ops.system.pages.graph import HEIGHT, WIDTH, layout_graph
-
-SHOWN = 50
-
-
-def list_workflows(visit: PageRequest) -> Response:
-    """Show workflows, newest first."""
-    found, cursor = visit.context.service.workflows(SHOWN, request.args.get("cursor", "")[:100])
-    return visit.page("workflows.html", live=True, workflows=found, cursor=cursor)
+from stage5_ops.system.pages.tasks import list_tasks as list_workflows
 
 
 def show(visit: PageRequest) -> Response:

@@ -45,6 +45,7 @@ PAGES = frozenset(
         "POST /jobs/<job_id>/run",
         "GET /jobs/<job_id>/runs/<number>",
         "GET /late",
+        "GET /runs",
         "GET /tasks/<task_id>",
         "POST /tasks/<task_id>/cancel",
         "GET /tasks/<task_id>/artifacts/<path:path>",

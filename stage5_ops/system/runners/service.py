@@ -163,6 +163,10 @@ class RunnerService(ServiceProxy):
         workflow = self._service.workflow(workflow_id) if self._owns("workflow", workflow_id) else None
         return workflow and views.workflow_view(workflow)
 
+    def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[Document]:
+        own = [workflow_id for workflow_id in workflow_ids if self._owns("workflow", workflow_id)]
+        return [views.summary_view(summary) for summary in self._runs.workflow_summaries(own)]
+
     def workflow_steps(
         self, workflow_id: str, step: str = "", page: int = 1, since: str = "", values: bool = False
     ) -> Document | None:

@@ -113,6 +113,11 @@ def workflow_view(workflow: Document, owns: Callable[[str], bool] = lambda _: Fa
     return run_view(_only(workflow, _WORKFLOW)) | {part: [_step_view(step, owns) for step in workflow[part]]}
 
 
+def summary_view(workflow: Document) -> Document:
+    """Return a workflow in the list of runs."""
+    return run_view(_only(workflow, (*_WORKFLOW, "agents")))
+
+
 def _step_view(step: Document, owns: Callable[[str], bool]) -> Document:
     # The page of each task has more about its error.
     shown = run_view(_only(step, _WORKFLOW_TASK))

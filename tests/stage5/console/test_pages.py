@@ -31,7 +31,7 @@ def test_a_filter_without_matches_does_not_claim_that_there_are_no_tasks(
     browser: Browser, backend: ConsoleBackend
 ) -> None:
     backend.submit("t")
-    assert "No tasks match these filters" in browser.get("/tasks?status=FAILED").text
+    assert "No runs match these filters" in browser.get("/tasks?status=FAILED").text
 
 
 def test_the_page_of_a_task_shows_all_steps(browser: Browser, backend: ConsoleBackend) -> None:

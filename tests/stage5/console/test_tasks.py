@@ -88,7 +88,7 @@ def test_selected_tasks_are_cancelled_and_retried(browser: Browser, backend: Con
 
 def test_without_a_selection_nothing_is_done_and_the_page_says_so(browser: Browser, backend: ConsoleBackend) -> None:
     backend.submit("a")
-    assert "No tasks selected" in browser.followed(browser.post("/tasks/cancel")).text
+    assert "No runs selected" in browser.followed(browser.post("/tasks/cancel")).text
 
 
 def test_the_second_of_two_cancels_shows_that_it_was_already_requested(

@@ -1,0 +1,119 @@
+"""Lists runs: the tasks that match a query, with each workflow in the place of its steps. Internal.
+
+So every filter, the archive and a runner's limits work as they do for tasks, and runs need no index of their own.
+"""
+
+import zlib
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from common.domain.errors import Unavailable, UnknownMethod
+from common.domain.query import Query
+from common.domain.status import Status
+from common.domain.task import Task
+from common.domain.timestamps import to_seconds
+from common.service.documents import task_document
+from common.service.operations import Document
+from common.service.tasks import TaskService
+from common.store.search import entry_of
+from stage5_ops.base.runs import RunRef
+from stage5_ops.history.runs.operations import StoreRuns
+
+ROUNDS = 6
+"""How often to read tasks for one page. After that, it has fewer rows than its limit."""
+REMEMBERED = 20
+"""The most workflows that a cursor keeps from appearing again."""
+WAITING = 200
+"""How many waiting tasks to read, to find the workflows that are between two steps."""
+
+
+@dataclass(slots=True)
+class Row:
+    """The document of a task or workflow. `cause` is that of the task which explains its state."""
+
+    ref: RunRef
+    run: Document
+    cause: Document | None = None
+
+    @classmethod
+    def of_task(cls, task: Task) -> "Row":
+        document = task_document(task)
+        return cls(RunRef("task", task.task_id), document, document)
+
+
+class RunList:
+    """Reads one page. A workflow matches if one of its steps does, and it has one of the statuses itself."""
+
+    def __init__(self, service: TaskService, query: Query) -> None:
+        self._service, self._query = service, query
+        self._workflows: dict[str, Document] = {}
+        self._rows: dict[tuple[RunRef, str], Row] = {}
+        self._earlier: list[str] = []
+
+    def page(self, limit: int, cursor: str = "") -> tuple[list[Row], str]:
+        """Return about `limit` rows, and the next cursor ('' at the end). Raises InvalidTask and Unavailable.
+
+        A cursor is a position among the tasks, and the marks of workflows that were listed and can have more steps.
+        """
+        position, *self._earlier = cursor.split("!")
+        if not cursor and Status.RUNNING in self._query.statuses:
+            waiting = replace(self._query, statuses=(Status.PENDING, Status.SCHEDULED))
+            self._add([task for task in self._service.find(waiting, WAITING).tasks if task.workflow])
+        for turn in range(ROUNDS):
+            try:
+                found = self._service.find(self._query, max(1, limit - len(self._rows)), position)
+                self._add(found.tasks)
+            except Unavailable:
+                if not (turn and self._rows):
+                    raise
+                # The archive is away. The next page says so.
+                break
+            position = found.next_cursor and self._past_steps(found.next_cursor, found.tasks)
+            if not position or not found.tasks or len(self._rows) >= limit:
+                break
+        marks = [*self._earlier, *self._unfinished_at(position)][-REMEMBERED:] if position else []
+        return list(self._rows.values()), "!".join([position, *marks])
+
+    def _add(self, tasks: Sequence[Task]) -> None:
+        if unread := sorted({task.workflow for task in tasks if task.workflow} - self._workflows.keys()):
+            # With task-managers before 0.7.0, the steps are listed.
+            with suppress(UnknownMethod):
+                summaries = StoreRuns.on(self._service).workflow_summaries(unread)
+                self._workflows |= {summary["workflowId"]: summary for summary in summaries}
+        for task in tasks:
+            workflow = self._workflow_of(task)
+            row = Row(RunRef("workflow", task.workflow), workflow) if workflow else Row.of_task(task)
+            if row.run["status"] not in (self._query.statuses or tuple(Status)) or _mark(row) in self._earlier:
+                continue
+            row = self._rows.setdefault((row.ref, row.run["createdAt"]), row)
+            if task.status is Status.FAILED and not row.cause:
+                row.cause = task_document(task)
+
+    def _workflow_of(self, task: Task) -> Document | None:
+        workflow = self._workflows.get(task.workflow)
+        # A later workflow can have taken the id.
+        return workflow if workflow and workflow["createdAt"] <= task.created_at else None
+
+    def _past_steps(self, position: str, tasks: Sequence[Task]) -> str:
+        """Skip the rest of a workflow. Sorted by creation, its steps and items follow each other."""
+        entry = entry_of(position)
+        if self._query.statuses or not tasks or tasks[-1].task_id != entry.task_id or not self._workflow_of(tasks[-1]):
+            return position
+        return str(entry._replace(task_id=tasks[-1].workflow + (".~" if self._query.oldest_first else ".")))
+
+    def _unfinished_at(self, position: str) -> Iterable[str]:
+        """Yield the marks of the listed workflows whose time includes the position."""
+        at = entry_of(position).score
+        for row in self._rows.values():
+            if row.ref.kind == "workflow" and _ms(row.run["createdAt"]) <= at <= (_ms(row.run["finishedAt"]) or at):
+                yield _mark(row)
+
+
+def _ms(timestamp: str | None) -> int:
+    return round(to_seconds(timestamp) * 1000) if timestamp else 0
+
+
+def _mark(row: Row) -> str:
+    """Return a short name, because an address holds the cursors of several pages."""
+    return f"{zlib.crc32(row.ref.member.encode()):x}"

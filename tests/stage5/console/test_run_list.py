@@ -1,0 +1,56 @@
+"""The list of runs has one row for each task and workflow."""
+
+import html
+import re
+from dataclasses import replace
+
+import pytest
+
+from common.domain.result import Reason, failure
+from common.domain.workflows.workflow import Workflow
+from tests.stage5.console.conftest import Browser, ConsoleBackend
+from tests.stage5.console.test_tasks import listed
+
+
+def submit(backend: ConsoleBackend, workflow_id: str, steps: str = "ab") -> None:
+    workflow = Workflow.of({"tasks": {name: {"content": "x"} for name in steps}})
+    backend.service.submit_workflow(workflow_id, workflow, "tester")
+
+
+def pages(browser: Browser, path: str) -> list[list[str]]:
+    text = browser.get(path).text
+    following = re.search(r'rel="next" href="([^"]+)"', text)
+    return [listed(text), *(pages(browser, html.unescape(following[1])) if following else ())]
+
+
+@pytest.mark.parametrize("order", ["oldest", "newest"])
+def test_a_page_skips_the_steps_of_a_workflow(browser: Browser, backend: ConsoleBackend, order: str) -> None:
+    backend.submit("first")
+    submit(backend, "flow", "abcdefghij")
+    backend.submit("last")
+    expected = [["first"], ["workflow:flow"], ["last"]]
+    assert pages(browser, f"/runs?limit=1&order={order}") == (expected if order == "oldest" else expected[::-1])
+    assert len(listed(browser.get("/runs?steps=true").text)) == 12
+
+
+def test_a_workflow_is_listed_once_and_by_its_own_status(browser: Browser, backend: ConsoleBackend) -> None:
+    failed = replace(failure(Reason.EXIT_CODE, "exit code 1", exit_code=1), output="<disk> full\n")
+    submit(backend, "flow", "abc")
+    backend.submit("task")
+    backend.ends(backend.run("flow.a"))
+    assert listed(browser.get("/runs?status=RUNNING").text) == ["workflow:flow"]
+    for task_id in ("flow.b", "task", "flow.c"):
+        backend.ends(backend.run(task_id), failed)
+    found = [key for page in pages(browser, "/runs?status=FAILED&limit=1") for key in page]
+    assert sorted(found) == ["task", "workflow:flow"]
+    assert listed(browser.get("/runs?status=SUCCESS").text) == []
+    assert re.search(r'href="/tasks/flow.c">c · agent-1</a>.*&lt;disk&gt; full', browser.get("/runs").text)
+
+
+def test_workflows_are_cancelled_and_retried_with_tasks(browser: Browser, backend: ConsoleBackend) -> None:
+    submit(backend, "flow")
+    backend.submit("task")
+    assert "2 cancelled." in browser.followed(browser.post("/tasks/cancel", task="task", workflow="flow")).text
+    retried = browser.post("/tasks/retry", all="runs", query="status=CANCELLED")
+    assert "2 queued for a retry." in browser.followed(retried).text
+    assert len(listed(browser.get("/tasks?status=PENDING").text)) == 3
