@@ -6,6 +6,7 @@ python -m benchmarks.archive_year read DIR [SMALLER_DIR]     lists, filters, cou
 python -m benchmarks.archive_year pages DIR [SMALLER_DIR]    whole pages and searches, from a real `dts server`
 python -m benchmarks.archive_year write DIR                  how many tasks it stores in a second; it adds them
 
+There are 2,000 jobs. For a quick look, use `--runs 20000`.
 If DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES are set, these are used instead of the archive in DIR.
 """
 

@@ -37,13 +37,14 @@ class Kind:
     lines: int = 3
 
     def definition(self) -> dict[str, Any]:
-        """Return the job. Its schedule is paused, so that a server adds no runs."""
+        """Return the job. Only daily schedules are active, so that a server adds few runs."""
         found: dict[str, Any] = {"description": "同步订单" if self.chinese else f"Runs {self.name}"}
         steps = {
             name: {"content": f"echo {name}", "needs": list(self.steps[:at][-1:])} for at, name in enumerate(self.steps)
         }
         found |= {"workflow": {"tasks": steps}} if steps else {"task": {"content": f"echo {self.name}"}}
-        return found | ({"schedule": {"cron": self.cron, "paused": True}} if self.cron else {})
+        paused = self.cron.endswith("* * * *")
+        return found | ({"schedule": {"cron": self.cron, "paused": paused}} if self.cron else {})
 
 
 KINDS = (
@@ -53,7 +54,8 @@ KINDS = (
     Kind("backup-db", 0.0002, 1500, 0.03, "30 2 * * *", lines=6000),
     Kind("deploy", 0.005, 140, 0.1, lines=300),
     *(Kind(f"report-{number:02}", 0.0044, 20 + number, cron=f"{number} * * * *") for number in range(50)),
-    Kind("resize-image", 0.28, 2, is_job=False),
+    *(Kind(f"tenant-{n:04}", 0.1 / 1945, 30, cron=f"{n % 60} {n % 24} * * *") for n in range(1945)),
+    Kind("resize-image", 0.18, 2, is_job=False),
     Kind("发送通知", 0.1148, 1, is_job=False, chinese=True),
 )
 _ERRORS = {
@@ -95,10 +97,10 @@ class Year:
         self._random.seed(f"{self._seed} {numbers.start}")
         batch, kinds = Batch(), self._random.choices(KINDS, [kind.share for kind in KINDS], k=len(numbers))
         for number, kind in zip(numbers, kinds, strict=True):
-            self._add_run(batch, kind, self._end - span_ms + number * span_ms // runs)
+            self._add_run(batch, kind, self._end - span_ms + number * span_ms // runs, number + 1)
         return batch
 
-    def _add_run(self, batch: Batch, kind: Kind, created: int) -> None:
+    def _add_run(self, batch: Batch, kind: Kind, created: int, number: int) -> None:
         self._clock.now = created / 1000
         if kind.cron:
             second = self._last_second[kind.name] = max(created // 1000, self._last_second.get(kind.name, 0) + 1)
@@ -107,6 +109,8 @@ class Year:
             run_id = self._ids.new()
         by = f"schedule/{kind.name}" if kind.cron else f"api-1/{self._random.choice(('alice', 'bob', 'ci'))}"
         job = {"job": kind.name, "jobRevision": "1", "jobParams": "{}", "jobStartedBy": by} if kind.is_job else {}
+        # The numbers of a job have gaps, because batches are made apart from each other.
+        job |= {"jobNumber": str(number)} if job else {}
         if kind.is_job and not kind.cron:
             batch.audit.append(
                 AuditRecord(f"{created}-0", {"verb": "job.run", "ids": f"{kind.name} {run_id}", "by": by})
