@@ -1009,6 +1009,10 @@ RENAMED = {
         "gone_to": "redirect_to",
     },
     "stage5_ops.console.page_versions": {"Marks": "PageVersions"},
+    "stage5_ops.system.pages.schedules": {
+        "list_schedules": "stage5_ops.automation.job_pages.job_list:list_jobs",
+        "LISTED": "stage5_ops.automation.job_pages.job_list:LISTED",
+    },
     "stage5_ops.system.pages.pairs": {"pairs_in": "parse_pairs"},
     "stage5_ops.console.render_cache": {"Sheets": "RenderCache"},
     "stage5_ops.console.security": {

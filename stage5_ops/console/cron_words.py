@@ -17,9 +17,14 @@ def cron_words(expression: str, words: Catalogue) -> str:
     """Return an expression in the user's language; '' if it is invalid, or too unusual for Chinese words."""
     try:
         fields = normalize_cron(split_zone(expression)[0])
-        return _chinese(*fields.split()) if words.language == "zh-CN" else Cron(fields, Zone("UTC")).words
+        return _chinese(*fields.split()) if words.language == "zh-CN" else _english(fields)
     except ValueError:
         return ""
+
+
+def _english(fields: str) -> str:
+    step = re.fullmatch(r"\*/([2-6]|10|12|15|20|30)( \*){4}", fields)
+    return f"Every {step[1]} minutes" if step else Cron(fields, Zone("UTC")).words
 
 
 def _chinese(minute: str, hour: str, day: str, month: str, weekday: str) -> str:

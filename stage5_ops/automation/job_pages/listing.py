@@ -15,8 +15,8 @@ from common.store.scheduling import StoredSchedule
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
-from stage5_ops.base.runs import BriefRunDocument, Run, RunRef
-from stage5_ops.history.runs.reader import RUNS_SHOWN, RunReader
+from stage5_ops.base.runs import BriefRunDocument, Run
+from stage5_ops.history.runs.reader import RUNS_SHOWN
 
 WORKFLOWS_SHOWN = 3
 """How many workflows of a schedule are listed. Each takes a read of all its tasks."""
@@ -76,21 +76,19 @@ class StoreJobListing(Operations):
                 "next": next(iter(schedule["next"]), None),
                 "runs": runs,
             }
-            for schedule, runs in zip(schedules, self._runs(records, schedules), strict=True)
+            for schedule, runs in zip(schedules, self._runs(records), strict=True)
         ]
 
-    def _runs(self, records: Sequence[StoredSchedule], schedules: Sequence[Document]) -> list[list[BriefRunDocument]]:
-        """Return the newest runs of each schedule. Those of a job are shown as the job shows them."""
-        fired = [self._fired(schedule["scheduleId"]) for schedule in schedules]
+    def _runs(self, records: Sequence[StoredSchedule]) -> list[list[BriefRunDocument]]:
+        """Return the newest runs of each schedule."""
+        fired = [self._fired(record.fields.get("scheduleId", "")) for record in records]
         states = self._store.run_states(run_id_of(entry) for entries in fired for entry in entries)
-        job_ids = list({schedule["job"] for schedule in schedules if schedule.get("job")})
-        of_jobs = {run.ref: run for runs in RunReader(self._store).newest(job_ids, whole=False) for run in runs}
 
         def run_of(entry: Document, record: StoredSchedule) -> Run | None:
             state = states[run_id_of(entry)]
             known = run_document(entry, last_known_state(state, entry, record.fields))
             known |= {"createdAt": entry.get("time"), "deleted": state.status is None}
-            return of_jobs.get(RunRef.of(entry)) or (Run.of(known) if known["status"] else None)
+            return Run.of(known) if known["status"] else None
 
         return [
             [run.brief() for entry in entries if (run := run_of(entry, record))]

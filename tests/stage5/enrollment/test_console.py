@@ -37,7 +37,7 @@ def test_only_admins_add_and_revoke_a_machine(make_api: MakeApi, tokens: Tokens)
         ({"labels": "a=1, a=2"}, "each name once"),
         ({"lifetime": "ever"}, "Choose how long"),
         ({"uses": "2", "reuse": "db1"}, "is for one machine"),
-        ({"reuse": "<b>"}, "The name of an agent"),
+        ({"reuse": "<b>"}, "The name of a machine"),
     ],
 )
 def test_a_wrong_form_is_shown_again_with_the_reason(make_api: MakeApi, form: dict[str, str], message: str) -> None:
