@@ -187,7 +187,8 @@ def cells() -> list[Cell]:
 def test_the_table_has_every_verb_and_caller() -> None:
     rows = {(cell.verb, cell.asker) for cell in cells()}
     assert rows == {(verb, asker) for verb, askers in ASKERS.items() for asker in askers}
-    assert set(VERBS.values()) - {"claim", "log"} == set(Verb) - {Verb.JUDGE, Verb.ASK, Verb.APPROVE, Verb.REJECT}
+    elsewhere = {Verb.JUDGE, Verb.ASK, Verb.APPROVE, Verb.REJECT, Verb.RESOLVE}
+    assert set(VERBS.values()) - {"claim", "log"} == set(Verb) - elsewhere
     assert TABLE.split()[2:11] == STATES
 
 
