@@ -1,0 +1,132 @@
+"""Reads what failed in the last 24 hours, and a timeline of them and the next 24. Internal."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import islice
+from typing import TypedDict
+
+from common.domain.errors import InvalidSchedule
+from common.domain.schedules.timing import parse_time
+from common.domain.stage5.job_patterns import matches
+from common.domain.status import Status
+from common.domain.timestamps import to_ms_or_zero
+from common.service import stage5
+from common.store.scheduling import StoredSchedule
+from common.store.tasks import TaskStore
+from stage5_ops.base.runs import shown_state
+from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+from stage5_ops.history.archive.reading.workflows import WorkflowReads
+from stage5_ops.history.runs.reader import decode_found
+from stage5_ops.history.runs.recent import Failure, Owner, RecentTask, by_owner, failures, read_json, recent_tasks
+
+DAY, PERIOD = 86_400, 1800
+"""In seconds. A row shows the newest run of each period, and one that has failed and one that runs."""
+ROWS, FAILURES_SHOWN, SCHEDULES_OF_A_JOB = 20, 12, 10
+
+
+class Bar(TypedDict):
+    """A run on the timeline. Times are seconds since 1970; `end` is 0 until it has ended."""
+
+    page: str
+    title: str
+    state: str
+    start: int
+    end: int
+    agents: list[str]
+
+
+class Row(TypedDict):
+    """A job or a schedule on the timeline. `agents` are those of its runs, or the one that it names."""
+
+    kind: str
+    id: str
+    bars: list[Bar]
+    next: list[int]
+    agents: list[str]
+
+
+class Day(TypedDict):
+    """A page of the timeline, and the newest failures."""
+
+    failures: list[Failure]
+    failedRuns: int | None
+    """None if some are in the archive, and it is away."""
+    rows: list[Row]
+    totalRows: int
+    archived: bool
+    """Whether runs of the last 24 hours have left Redis. The timeline lacks those."""
+
+
+class DayReader:
+    """Reads for one request; raises Unavailable. With `patterns` it returns only what their runner may see."""
+
+    def __init__(self, store: TaskStore, patterns: Sequence[str] | None) -> None:
+        self._store, self._patterns, self._now = store, patterns, int(store.now())
+        self._since = self._now - DAY
+        self._calendars = stage5.stored_calendars(store.redis, store.keys)
+
+    def read(self, page: int) -> Day:
+        """Rows with failures come first, then those that run, then the others; each group is sorted by id."""
+        store, patterns = self._store, self._patterns
+        archived = isinstance(store, WorkflowReads) and store.source.border() > self._since * 1000
+        try:
+            tasks, complete = recent_tasks(store, Status.FAILED, self._since, patterns, archived=archived), True
+        except ArchiveUnavailable:
+            tasks, complete = recent_tasks(store, Status.FAILED, self._since, patterns), False
+        failed, running = by_owner(tasks), by_owner(recent_tasks(store, Status.RUNNING, 0, patterns))
+        schedules = self._schedules()
+        owners = {owner for owner in (*schedules, *failed, *running) if owner.kind != "name"}
+        ordered = sorted(owners, key=lambda owner: (owner not in failed, owner not in running, owner))
+        return Day(
+            failures=list(failures(store, list(failed.values())[:FAILURES_SHOWN])),
+            failedRuns=len({task.run for task in tasks}) if complete else None,
+            rows=[
+                self._row(owner, schedules.get(owner, ()), failed.get(owner, ()), running.get(owner, ()))
+                for owner in ordered[(page - 1) * ROWS : page * ROWS]
+            ],
+            totalRows=len(ordered),
+            archived=archived,
+        )
+
+    def _schedules(self) -> dict[Owner, list[str]]:
+        """Return all that has run or will run, with the ids of its schedules."""
+        found: dict[Owner, list[str]] = {}
+        for job, schedule in read_json(self._store, "timeline_rows", self._since * 1000, (self._now + DAY) * 1000):
+            if self._patterns is None or (job and schedule in ("", job) and matches(self._patterns, job)):
+                ids = found.setdefault(Owner(job, "job") if job else Owner(schedule, "schedule"), [])
+                ids += [schedule] if schedule else []
+        return found
+
+    def _row(self, owner: Owner, schedule_ids: Sequence[str], *notable: Sequence[RecentTask]) -> Row:
+        runs = [run for tasks in notable for run in {t.at_ms // 1000 // PERIOD: t.run for t in tasks[::-1]}.values()]
+        bars = sorted(self._bars(owner, [run.member for run in runs]), key=lambda bar: (bar["start"], bar["page"]))
+        agents, times = {agent for bar in bars for agent in bar["agents"]}, set[int]()
+        for stored in filter(None, self._store.schedules(schedule_ids[:SCHEDULES_OF_A_JOB])):
+            # A schedule that can't be read is listed as failing.
+            with suppress(InvalidSchedule):
+                # A runner may see the next time of its job, but not its schedule.
+                times.update(islice(self._times(stored), None if self._patterns is None else 1))
+                if (task := stored.schedule.task) and (agent := task.labels.get("dts.agent")):
+                    agents.add(agent)
+        return Row(kind=owner.kind, id=owner.id, bars=bars, next=sorted(times), agents=sorted(agents))
+
+    def _bars(self, owner: Owner, members: Sequence[str]) -> Iterator[Bar]:
+        first = self._since - self._since % PERIOD
+        for found in read_json(self._store, "timeline_runs", owner.kind, owner.id, first * 1000, PERIOD * 1000, *members):
+            run = decode_found({**found, "job": owner.id, "name": owner.id})
+            yield Bar(
+                page=run.ref.page,
+                title=run.title,
+                state=shown_state(run),
+                start=to_ms_or_zero(run.started_at or run.created_at) // 1000,
+                end=to_ms_or_zero(run.finished_at) // 1000,
+                agents=sorted(filter(None, found["agents"])),
+            )
+
+    def _times(self, stored: StoredSchedule) -> Iterator[int]:
+        """Yield the first time in each period."""
+        timing = stored.schedule.loaded(self._calendars).timing
+        time = parse_time(stored.fields["next"]) if stored.fields.get("next") else None
+        while time is not None and time < self._now + DAY:
+            yield time
+            time = timing.next(max(self._now, time - time % PERIOD + PERIOD - 1))

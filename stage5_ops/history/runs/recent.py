@@ -1,0 +1,133 @@
+"""The tasks that run or have failed lately, by their job or schedule. Internal."""
+
+import json
+from collections.abc import Iterator, Sequence
+from functools import cache
+from typing import Any, NamedTuple, TypedDict
+
+from common.domain.query import Query
+from common.domain.schedules.runs import TAG
+from common.domain.stage5.job_patterns import matches
+from common.domain.status import Status
+from common.domain.task import Task
+from common.domain.timestamps import to_ms_or_zero
+from common.domain.workflows.expansion import name_of
+from common.store.results import FAILURES
+from common.store.scripts import source
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.runs import RunRef
+from stage5_ops.history.runs.reader import RunReader
+
+
+class Owner(NamedTuple):
+    """What runs are grouped by: a "job", a "schedule" without one, or else the "name" of a task."""
+
+    id: str
+    kind: str
+
+
+class RecentTask(NamedTuple):
+    """A task that has had its status since `at_ms`."""
+
+    task_id: str
+    at_ms: int
+    agent: str
+    run: RunRef
+    owner: Owner
+
+
+class Failure(TypedDict):
+    """The first failed task in the newest failed run of an owner."""
+
+    taskId: str
+    title: str
+    step: str
+    agent: str
+    others: int
+    """How many more tasks of this run have failed on an agent."""
+    runs: int
+    """How many runs of the owner have failed."""
+    reason: str | None
+    exitCode: int | None
+    result: str
+    at: str
+    owner: str
+
+
+def read_json(store: TaskStore, script: str, *args: str | int) -> Any:
+    """Run a script of this folder. Raises Unavailable."""
+    final = ",".join(status for status in Status if status.final)
+    with redis_errors():
+        return json.loads(store.redis.register_script(_source(script))(store.keys.indexes, [final, "", *args]))
+
+
+@cache
+def _source(script: str) -> str:
+    return source(script, f"{__package__}.scripts")
+
+
+def recent_tasks(
+    store: TaskStore, status: Status, since: int, patterns: Sequence[str] | None, *, archived: bool = False
+) -> list[RecentTask]:
+    """Return the newest FAILURES tasks that got a status since then (s). `patterns` leave out those of other jobs."""
+    rows = {row[0]: row for row in read_json(store, "recent_tasks", status, since * 1000, FAILURES)}
+    if archived:
+        tasks = store.find(Query((status,), since=since), FAILURES).tasks
+        rows = {task.task_id: _row(task) for task in tasks} | rows
+    found = []
+    for task_id, at_ms, name, agent, workflow, schedule, job, outer in rows.values():
+        run = RunRef("workflow", workflow) if workflow else RunRef("task", task_id)
+        if outer and (patterns is None or matches(patterns, outer)):
+            owner = Owner(outer, "job")
+        elif job and (patterns is None or matches(patterns, job)):
+            owner, run = Owner(job, "job"), RunRef("task", task_id)
+        elif patterns is None:
+            owner = Owner(schedule, "schedule") if schedule else Owner(name, "name")
+        else:
+            continue
+        found.append(RecentTask(task_id, int(at_ms), agent, run, owner))
+    return found
+
+
+def _row(task: Task) -> tuple[object, ...]:
+    """Return a task as recent_tasks.lua would. Its own job stands for that of its workflow."""
+    job, schedule = task.job.job_id if task.job else "", task.spec.tags.get(TAG, "")
+    name = task.spec.name or task.task_id
+    return task.task_id, to_ms_or_zero(task.updated_at), name, task.agent, task.workflow, schedule, job, job
+
+
+def by_owner(tasks: Sequence[RecentTask]) -> dict[Owner, list[RecentTask]]:
+    """Group tasks, keeping their order."""
+    groups: dict[Owner, list[RecentTask]] = {}
+    for task in tasks:
+        groups.setdefault(task.owner, []).append(task)
+    return groups
+
+
+def failures(store: TaskStore, groups: Sequence[Sequence[RecentTask]]) -> Iterator[Failure]:
+    """Describe each group of failed tasks, which has the newest first."""
+    # A step with items fails after them, and has neither an agent nor output.
+    newest = [[task for task in group if task.run == group[0].run and task.agent] or group[:1] for group in groups]
+    tasks = store.each([failed[-1].task_id for failed in newest])
+    runs = RunReader(store).fields([group[0].run for group in groups], "jobNumber")
+    for group, failed, task, fields in zip(groups, newest, tasks, runs, strict=True):
+        if not isinstance(task, Task):
+            continue
+        owner, run, result = group[0].owner, group[0].run, task.result
+        number = fields.get("jobNumber") or (task.job and task.job.job_id == owner.id and task.job.number)
+        in_workflow = run.kind == "workflow"
+        name = run.id if in_workflow and owner.kind == "name" else owner.id
+        yield Failure(
+            taskId=task.task_id,
+            title=f"{name} #{number}" if number else name,
+            step=name_of(task.task_id, run.id).partition(".")[0] if in_workflow else "",
+            agent=task.agent,
+            others=len(failed) - 1,
+            runs=len({member.run for member in group}),
+            reason=result.reason if result else None,
+            exitCode=result.exit_code if result else None,
+            result=result.output[-2000:] if result else "",
+            at=task.updated_at,
+            owner=owner.id,
+        )
