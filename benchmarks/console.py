@@ -37,7 +37,7 @@ from tests.stage5.job_pages.sample_jobs import REPORT, play, put
 
 FEW, MANY = 100, 100_000
 PAGES = (
-    *("/overview", "/tasks", "/tasks?status=PENDING", "/tasks?status=RUNNING", "/tasks?name=night", "/tasks/t0000050"),
+    *("/", "/tasks", "/tasks?status=PENDING", "/tasks?status=RUNNING", "/tasks?name=night", "/tasks/t0000050"),
     *("/tasks/new", "/agents", "/system", "/bus", "/dead-letters"),
 )
 ROUNDS = 20
@@ -164,7 +164,7 @@ def show_schedules() -> None:
             backend.service.put_schedule(f"backup-{number}", schedule, "costs")
             run = backend.service.run_schedule(f"backup-{number}", "costs").document or {}
             backend.ends(backend.run(run["taskId"]), None if number % 10 else failed(1, "no space left"))
-        paths = ("/overview", "/schedules", "/schedules?search=customer-999", "/schedules?failing=1")
+        paths = ("/", "/schedules", "/schedules?search=customer-999", "/schedules?failing=1")
         rows = ((path, f"{1000 * cost(backend, api.browser(), path):.0f} ms") for path in paths)
         print_table(("page", f"{SCHEDULES:,} schedules"), rows, elastic=[])
 
@@ -176,7 +176,7 @@ def show_jobs(count: int) -> None:
             schedule = {"cron": f"{number % 60} 3 * * *", "params": {"day": "yesterday"}}
             put(backend, f"report-{number}", REPORT | {"schedule": schedule})
             play(backend, f"report-{number}", "+" * 9 + ("+" if number % 10 else "-"), day="today")
-        paths = ("/", "/jobs?search=sales", "/jobs?search=report-19", "/jobs?failing=1", "/jobs/report-0")
+        paths = ("/", "/jobs", "/jobs?search=sales", "/jobs?search=report-19", "/jobs?failing=1", "/jobs/report-0")
         rows = ((path, f"{1000 * cost(backend, api.browser(), path):.0f} ms") for path in paths)
         print_table(("page", f"{count:,} jobs"), rows, elastic=[])
 

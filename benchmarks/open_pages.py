@@ -17,7 +17,7 @@ from dts_tools.lab.stages import stage
 from tests.stage5.console.login import log_in
 
 PATHS = (
-    *["/overview"] * 12,
+    *["/"] * 12,
     *["/tasks"] * 8,
     *["/tasks?status=RUNNING"] * 4,
     *["/tasks?status=FAILED"] * 4,

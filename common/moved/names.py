@@ -1000,7 +1000,10 @@ RENAMED = {
         "speak": "set_language",
     },
     "stage5_ops.system.pages.output_html": {"Drawing": "LiveOutputRenderer", "drawn": "render_output"},
-    "stage5_ops.system.pages.overview": {"living": "live_destinations"},
+    "stage5_ops.system.pages.overview": {
+        "living": "stage5_ops.system.pages.system:live_destinations",
+        "live_destinations": "stage5_ops.system.pages.system:live_destinations",
+    },
     "stage5_ops.console.page_request": {
         "Message": "FlashMessage",
         "Page": "PageRoute",

@@ -82,7 +82,7 @@ def test_a_runner_sees_what_its_run_waits_for(team: Team) -> None:
 def test_the_console_shows_each_person_what_waits_for_them(store: Store, team: Team) -> None:
     run = store.start(version="<b>2</b>")
     ann, bob = team.browser("ann"), team.browser("bob")
-    assert "Runs that wait for approval: 1." in bob.get("/").text
+    assert "Your approval is needed" in bob.get("/").text
     assert ["Waiting for you" in one.get("/approvals").text for one in (ann, bob)] == [False, True]
     assert f'href="/approvals/{run}"' in bob.get(f"/tasks/{run}").text
     own, page = ann.get(f"/approvals/{run}").text, bob.get(f"/approvals/{run}").text

@@ -4,12 +4,11 @@ They are not live: a live page can't depend on the user, and must not change whi
 """
 
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, InvalidTask
+from common.domain.errors import InvalidTask
 from common.service.operations import Document, retry_once, role_of
 from stage4_api.api.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not_found
 from stage4_api.api.requests import parse_path
@@ -48,15 +47,6 @@ def reject(visit: PageRequest) -> Response:
     return _decide(visit, StoreApprovals.on(visit.context.service).reject_task)
 
 
-def waiting_for_role(visit: PageRequest) -> int:
-    """Return how many requests wait for the role of this user. It is for live pages, which all of a role share."""
-    with suppress(DtsError):
-        if visit.may("operator"):
-            found = StoreApprovals.on(visit.context.service).approvals(SHOWN)
-            return sum(visit.may(one["role"]) for one in found["approvals"])
-    return 0
-
-
 def _decide(visit: PageRequest, decide: Callable[..., Document]) -> Response:
     task_id, asked_at = _id(visit), request.form.get("askedAt", "")[:30]
     if not asked_at:
@@ -80,7 +70,6 @@ def _id(visit: PageRequest) -> str:
     return parse_path({"taskId": visit.path["task_id"]})["taskId"]
 
 
-TEMPLATE_GLOBALS = {"waiting_for_role": waiting_for_role}
 PAGES = [
     PageRoute(
         "GET", "/approvals", role_of(StoreApprovals.approvals), list_approvals, menu="approvals", menu_group="access"

@@ -12,7 +12,7 @@ from stage5_ops.automation.job_pages.job import MARKS, show_job
 from stage5_ops.automation.job_pages.listing import Listing, StoreJobListing
 from stage5_ops.automation.job_pages.lookup import jobs_of
 from stage5_ops.base.runs import Run
-from stage5_ops.console.page_request import PageRequest, redirect_to
+from stage5_ops.console.page_request import PageRequest
 
 LISTED = 50
 FEW = 5
@@ -21,14 +21,12 @@ FEW = 5
 
 def list_jobs(visit: PageRequest) -> Response:
     """Show a page of the jobs that match the search, sorted by id. Without jobs, show how to make the first."""
-    # These two addresses are older than jobs.
+    # This address is older than jobs.
     if "name" in request.args:
         return show_job(visit)
-    if "hours" in request.args:
-        return redirect_to(f"/overview?{urlencode({'hours': request.args['hours']})}")
     search, cursor = (trimmed(request.args.get(name, ""))[:200] for name in ("search", "cursor"))
     failing = bool(request.args.get("failing"))
-    found, too_old = _find(visit, cursor, search, failing)
+    found, too_old = find_jobs(visit, cursor, search, failing, LISTED)
 
     def link(**changed: object) -> str:
         asked = {"search": search, "failing": int(failing)} | changed
@@ -51,14 +49,14 @@ def list_jobs(visit: PageRequest) -> Response:
     )
 
 
-def _find(visit: PageRequest, cursor: str, search: str, failing: bool) -> tuple[Listing, bool]:
+def find_jobs(visit: PageRequest, cursor: str, search: str, failing: bool, limit: int) -> tuple[Listing, bool]:
     """Return a page, and whether it is incomplete because the task-managers have an earlier version."""
     sees_schedules = visit.may("viewer")
     if sees_schedules:
         with suppress(Rejected):
-            return StoreJobListing.on(visit.context.service).jobs_and_schedules(LISTED, cursor, search, failing), False
+            return StoreJobListing.on(visit.context.service).jobs_and_schedules(limit, cursor, search, failing), False
     with suppress(Rejected):
-        page = jobs_of(visit).jobs(LISTED, cursor, search, failing)
+        page = jobs_of(visit).jobs(limit, cursor, search, failing)
         return Listing(
             jobs=page["jobs"], cursor=page["cursor"], total=page["total"], failing=page["failing"]
         ), sees_schedules

@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, TypedDict
 
-from common.domain.workflows.expansion import AGENT_LABEL
 from common.process.tokens import Role
 from common.service.operations import Document, Operations, reads
 from common.service.schedule_documents import command_of, run_document
@@ -15,6 +14,7 @@ from common.store.scheduling import StoredSchedule
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
+from stage5_ops.base.machines import machines_of
 from stage5_ops.base.runs import BriefRunDocument, Run
 from stage5_ops.history.runs.reader import RUNS_SHOWN
 
@@ -99,26 +99,6 @@ class StoreJobListing(Operations):
         history = self._store.schedule_history(schedule_id, 3 * RUNS_SHOWN)
         fired = [entry for entry in reversed(history) if entry.get("outcome") == "fired"]
         return fired[: WORKFLOWS_SHOWN if any("workflowId" in entry for entry in fired) else RUNS_SHOWN]
-
-
-def machines_of(definition: Mapping[str, Any]) -> list[str]:
-    """Return where a job or schedule runs: names of machines, labels, `$parameter`, `*` for all, and '' for any."""
-    steps = (definition.get("workflow") or {}).get("tasks") or {"": definition.get("task")}
-    places = []
-    for step in steps.values():
-        if not step or step.get("job"):
-            continue
-        labels, each = step.get("labels") or {}, step.get("onEach")
-        if named := labels.get(AGENT_LABEL) or (each is not True and each):
-            places += map(_text_of, named if isinstance(named, list) else [named])
-        else:
-            wanted = ", ".join(f"{name}={_text_of(value)}" for name, value in labels.items())
-            places.append(wanted or ("*" if each else ""))
-    return list(dict.fromkeys(places))
-
-
-def _text_of(value: object) -> str:
-    return f"${value.get('from') or value.get('task')}" if isinstance(value, dict) else str(value)
 
 
 def _plan_of(job: StoredJob) -> Document:

@@ -5,15 +5,14 @@ from stage5_ops.automation.job_pages import editor
 from stage5_ops.automation.job_pages.definition import show_definition
 from stage5_ops.automation.job_pages.job import run_job, show_job
 from stage5_ops.automation.job_pages.job_list import list_jobs
-from stage5_ops.automation.job_pages.listing import machines_of
 from stage5_ops.automation.job_pages.lookup import open_run
 from stage5_ops.automation.job_pages.year import slowness
 from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.base.machines import machines_of
 from stage5_ops.console.page_request import PageRoute
 
 TEMPLATE_GLOBALS = {"machines_of": machines_of, "slowness": slowness}
 PAGES = [
-    PageRoute("GET", "/", role_of(StoreJobs.jobs), list_jobs),
     PageRoute("GET", "/jobs", role_of(StoreJobs.jobs), list_jobs),
     PageRoute("GET", "/schedules", role_of(StoreJobs.jobs), list_jobs),
     PageRoute("GET", "/jobs/<job_id>", role_of(StoreJobs.job), show_job),

@@ -57,6 +57,7 @@ const ahead = Date.now() - 1000 * (document.getElementById("main").dataset.at ||
 const passed = (time) => (Date.now() - ahead - Date.parse(time.dateTime)) / 1000;
 const formats = {
   clock: (time) => new Date(time.dateTime).toLocaleTimeString(),
+  hour: (time) => new Date(time.dateTime).toTimeString().slice(0, 5),
   lasts: (time) => span(Math.max(0, passed(time))),
   moment: (time) => {
     const seconds = passed(time);
@@ -281,7 +282,7 @@ const useLocalDate = (input) => {
 // Tab stops only at the newest run of a job, and the arrow keys lead to the others.
 const moveInMarks = ({ target, key }) => {
   const next = { ArrowLeft: target.previousElementSibling, ArrowRight: target.nextElementSibling }[key];
-  if (next && target.matches(".mark")) next.focus();
+  if (next && target.matches(".mark, .lanes .run")) next.focus();
 };
 
 // Selects the line of an editor that has an error.

@@ -1,5 +1,6 @@
 """Reads what failed in the last 24 hours, and a timeline of them and the next 24. Internal."""
 
+import json
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
@@ -13,6 +14,9 @@ from common.domain.timestamps import to_ms_or_zero
 from common.service import stage5
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.machines import machines_of
 from stage5_ops.base.runs import shown_state
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.archive.reading.workflows import WorkflowReads
@@ -36,7 +40,7 @@ class Bar(TypedDict):
 
 
 class Row(TypedDict):
-    """A job or a schedule on the timeline. `agents` are those of its runs, or the one that it names."""
+    """A job or a schedule on the timeline. `agents` are those of its runs, or else those that it asks for."""
 
     kind: str
     id: str
@@ -106,13 +110,27 @@ class DayReader:
             with suppress(InvalidSchedule):
                 # A runner may see the next time of its job, but not its schedule.
                 times.update(islice(self._times(stored), None if self._patterns is None else 1))
-                if (task := stored.schedule.task) and (agent := task.labels.get("dts.agent")):
-                    agents.add(agent)
-        return Row(kind=owner.kind, id=owner.id, bars=bars, next=sorted(times), agents=sorted(agents))
+        return Row(
+            kind=owner.kind, id=owner.id, bars=bars, next=sorted(times), agents=sorted(agents) or self._places(owner)
+        )
+
+    def _places(self, owner: Owner) -> list[str]:
+        if self._patterns is not None:
+            return []
+        keys = self._store.keys
+        key = JobKeys(keys).job(owner.id) if owner.kind == "job" else keys.schedule(owner.id)
+        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
+            (spec,) = pipe.hget(key, "spec").execute(raise_on_error=False)
+        # A deleted or damaged one names none.
+        with suppress(ValueError, TypeError, AttributeError):
+            return [place for place in machines_of(json.loads(spec)) if place not in ("", "*")]
+        return []
 
     def _bars(self, owner: Owner, members: Sequence[str]) -> Iterator[Bar]:
         first = self._since - self._since % PERIOD
-        for found in read_json(self._store, "timeline_runs", owner.kind, owner.id, first * 1000, PERIOD * 1000, *members):
+        for found in read_json(
+            self._store, "timeline_runs", owner.kind, owner.id, first * 1000, PERIOD * 1000, *members
+        ):
             run = decode_found({**found, "job": owner.id, "name": owner.id})
             yield Bar(
                 page=run.ref.page,

@@ -15,12 +15,18 @@ from common.service.workflows import workflow_document
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Kind, RunRef
+from stage5_ops.history.runs.day import Day, DayReader
 from stage5_ops.history.runs.finder import RunFinder
 from stage5_ops.history.runs.reader import RunReader
 
 
 class StoreRuns(Operations):
     """The operations on runs."""
+
+    @reads(Role.VIEWER, fresh=0.5)
+    def runs_of_day(self, page: int, patterns: Sequence[str] | None = None) -> Day:
+        """Return the failures of the last 24 hours and a page of the timeline, for the console. Pages count from 1."""
+        return DayReader(self._store, patterns).read(page)
 
     @reads(Role.VIEWER)
     def jobs_of_run(self, kind: Kind, run_id: str) -> list[str]:

@@ -1,75 +1,72 @@
-"""The overview: what waits and runs, what failed in the last day, charts, the next runs, and the cluster."""
+"""The start page: whether all is well, what failed, what waits for the user, and what runs when and where."""
 
-from collections.abc import Callable
-from typing import TypeVar
+from contextlib import suppress
+from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import DtsError
-from common.domain.overview import Destination, Minute
-from common.domain.status import Status
-from common.service.operations import role_of
-from common.service.store_service import StoreService
-from stage5_ops.console.page_request import PageRequest, PageRoute
+from common.domain.errors import DtsError, Rejected
+from common.service.operations import Document, role_of
+from stage4_api.api.problems import BAD_REQUEST, Problem
+from stage5_ops.automation.approvals.operations import StoreApprovals
+from stage5_ops.automation.approvals.pages import SHOWN
+from stage5_ops.automation.job_pages.job_list import find_jobs
+from stage5_ops.console.caching_service import stale
+from stage5_ops.console.page_request import PageRequest, PageRoute, redirect_to
 from stage5_ops.console.task_summary import last_line
-from stage5_ops.system.pages.charts import chart
+from stage5_ops.history.runs.day import FAILURES_SHOWN, ROWS, Day
+from stage5_ops.history.runs.operations import StoreRuns
+from stage5_ops.system.pages.timeline import Scale
 
-T = TypeVar("T")
-FAILURES, RUNS = 12, 6
-DAY = 86_400
+_MOVED = {"hours": "/system", **dict.fromkeys(("name", "search", "failing", "cursor"), "/jobs")}
+"""The arguments of earlier start pages, and the pages that take them now."""
 
 
 def overview(visit: PageRequest) -> Response:
-    """Show the page at `/overview`."""
-    seen, now = visit.overview(), visit.context.clock.time()
-    service, hours = visit.context.service, 24 if request.args.get("hours") == "24" else 1
-    activity = _optional(service.activity) or {"minutes": [], "upcoming": []}
-    minutes, agents = activity["minutes"], seen["agents"]
-    live = [one for one in agents if one["state"] != "gone"]
-    return visit.page(
+    """Show the page at `/`."""
+    if moved := next((path for name, path in _MOVED.items() if name in request.args), None):
+        return redirect_to(f"{moved}?{urlencode(list(request.args.items(multi=True)))}")
+    if request.path != "/":
+        return redirect_to("/")
+    page = request.args.get("page", "1")
+    if not (page.isdecimal() and len(page) < 7 and int(page)):
+        raise Problem(BAD_REQUEST, "page must be a number from 1")
+    seen = visit.overview() if visit.may("viewer") else None
+    approvals = _approvals(visit)
+    response = visit.page(
         "overview.html",
         live=True,
         seen=seen,
-        hours=hours,
-        failures=_optional(lambda: service.recent_failures(DAY, FAILURES)),
-        failing=_optional(lambda: service.find_schedules("", True, FAILURES, "")),
-        day=DAY,
+        day=_day(visit, int(page)),
+        failing=find_jobs(visit, "", "", failing=True, limit=2 * FAILURES_SHOWN)[0],
+        approvals=approvals,
+        page=int(page),
+        page_size=ROWS,
+        scale=Scale(visit.context.clock.time()),
         last_line=last_line,
-        upcoming=activity["upcoming"][:RUNS],
-        last=minutes[-1] if minutes and now - minutes[-1]["at"] < 180 else None,
-        pace=chart(minutes, now, hours, _finished, _failed),
-        depth=chart(minutes, now, hours, lambda one: one["PENDING"], lambda one: one["RUNNING"]),
-        finished=_finished,
-        agents={
-            "live": sum(one["state"] == "live" for one in live),
-            "away": sum(one["state"] == "gone" and not one.get("stopped") for one in agents),
-            "shut": sum(one["state"] != "live" for one in live),
-            "slots": sum(one["slots"] or 0 for one in live),
-            "holds": sum(one["holds"] for one in live),
-        },
-        lag=None if seen["traffic"] is None else sum(one["waiting"] for one in live_destinations(seen["traffic"])),
     )
+    if approvals["total"]:
+        # Who may decide depends on the user, not only on the role.
+        visit.shareable = False
+    return response
 
 
-def _optional(read: Callable[[], T]) -> T | None:
-    try:
-        return read()
-    except DtsError:
-        # Task-managers of an earlier version don't have it.
-        return None
+def _day(visit: PageRequest, page: int) -> Day | None:
+    # Task-managers of an earlier version don't have it.
+    with suppress(Rejected):
+        return StoreRuns.on(visit.context.service).runs_of_day(page)
+    return None
 
 
-def _finished(minute: Minute) -> float:
-    return float(sum(minute[status] for status in Status if status.final) / 60)
+def _approvals(visit: PageRequest) -> Document:
+    """Return the `total` of open requests, and as `mine` those on which the user may decide."""
+    # In an outage, the rest of the page may be known from other users.
+    with suppress(DtsError if stale() else Rejected):
+        if visit.may("viewer"):
+            found = StoreApprovals.on(visit.context.service).approvals(SHOWN, "", visit.by, visit.may("admin"))
+            mine = [asked for asked in found["approvals"] if visit.may("operator") and not asked["refusal"]]
+            return {"total": found["total"], "mine": mine}
+    return {"total": 0, "mine": []}
 
 
-def _failed(minute: Minute) -> float:
-    return float(minute["FAILED"] / 60)
-
-
-def live_destinations(traffic: list[Destination]) -> list[Destination]:
-    """Return the destinations without dead-letter queues, which nobody reads automatically."""
-    return [one for one in traffic if not one["name"].endswith((".dlq", ":dead"))]
-
-
-PAGES = [PageRoute("GET", "/overview", role_of(StoreService.overview), overview)]
+PAGES = [PageRoute("GET", path, role_of(StoreRuns.runs_of_day), overview) for path in ("/", "/overview")]

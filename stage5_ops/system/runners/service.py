@@ -35,6 +35,7 @@ from stage5_ops.history.artifacts.documents import Artifacts, LocatedArtifact, S
 from stage5_ops.history.artifacts.operations import StoreArtifacts
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
+from stage5_ops.history.runs.day import Day
 from stage5_ops.history.runs.operations import StoreRuns
 from stage5_ops.system.runners import views
 
@@ -93,6 +94,9 @@ class RunnerService(ServiceProxy):
         own_id = request_id and hashlib.sha256(f"runner\n{self._name}\n{request_id}".encode()).hexdigest()
         with self._without_reasons(job_id):
             return views.start_view(self._jobs.run_job(job_id, dict(params), by, own_id, run_id))
+
+    def runs_of_day(self, page: int, patterns: object = None) -> Day:
+        return self._runs.runs_of_day(page, self._patterns)
 
     def late_runs(self, limit: int, ended: bool = False, job: str = "", patterns: object = None) -> LateList:
         return StoreLateRuns.on(self._service).late_runs(limit, ended, job, self._patterns)

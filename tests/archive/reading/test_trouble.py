@@ -24,7 +24,7 @@ from stage5_ops.history.archive.reading.tasks import UNREAD
 from tests.archive.reading.history import NOISE, History
 from tests.runners.world import Visitor
 
-LIVE_PAGES = ("/overview", "/tasks", "/tasks?status=RUNNING", "/tasks/running", "/agents/agent-2", "/jobs")
+LIVE_PAGES = ("/", "/tasks", "/tasks?status=RUNNING", "/tasks/running", "/agents/agent-2", "/jobs")
 LIVE_PAGES += ("/jobs/report-nested", "/schedules", "/schedules/nightly", "/workflows/open")  # type: ignore[assignment]
 
 

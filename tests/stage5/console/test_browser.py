@@ -43,7 +43,7 @@ def test_after_the_login_the_requested_page_opens_and_logging_out_works(
 
 
 def test_changes_are_shown_without_reloading(page: Page, backend: ConsoleBackend) -> None:
-    page.open("/overview")
+    page.open("/")
     page.shows("#pulse", "live")
     page.run("window.stays = true")
     backend.submit("t", name="fresh-one")
@@ -93,7 +93,7 @@ def test_scripts_in_output_are_not_run(page: Page, backend: ConsoleBackend) -> N
     hostile = "</pre><img src=x onerror='window.harmed=1'><script>window.harmed=1</script>"
     backend.submit("t", hostile, name=hostile)
     backend.ends(backend.run("t"), failure(Reason.EXIT_CODE, "exit code 1", exit_code=1), hostile + "\n")
-    for path in ("/overview", "/tasks", "/tasks/t"):
+    for path in ("/", "/tasks", "/tasks/t"):
         page.open(path)
         page.shows("main", "<script>window.harmed=1</script>")
         page.shows("#pulse", "live")
@@ -146,7 +146,7 @@ def test_an_open_page_shows_that_its_session_has_ended(
 
 
 def test_an_outage_and_its_end_are_shown(page: Page, backend: ConsoleBackend) -> None:
-    page.open("/overview")
+    page.open("/")
     page.shows("#pulse", "live")
     backend.service.away = "no task-manager answers"
     page.shows("#pulse", "no answer")
@@ -162,7 +162,7 @@ def test_pages_fit_on_a_phone(page: Page, backend: ConsoleBackend) -> None:
     phone = {"width": 375, "height": 740, "deviceScaleFactor": 1, "mobile": True}
     page.chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", phone)
     try:
-        for path in ("/", "/overview", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system"):
+        for path in ("/", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system"):
             page.open(path)
             assert page.run("return document.documentElement.scrollWidth") <= 375, path
     finally:
@@ -178,7 +178,7 @@ def test_a_keyboard_and_a_screen_reader_are_sufficient(page: Page, backend: Cons
     page.press(Keys.TAB)
     assert page.run("return document.querySelector('main').contains(document.activeElement)")
     assert page.run("return getComputedStyle(document.activeElement).outlineStyle") != "none"
-    for path in ("/", "/overview", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters"):
+    for path in ("/", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters"):
         page.open(path)
         tree = page.chrome.execute_cdp_cmd("Accessibility.getFullAXTree", {})["nodes"]
         seen = [(one["role"]["value"], one.get("name", {}).get("value", "")) for one in tree if "role" in one]

@@ -14,7 +14,7 @@ HOSTILE = "</pre><script>alert(1)</script><img src=x onerror=alert(2)>\"'`{{7*7}
 BIDI = "safe\u202etxt.exe\u2066\u200b\x1b[31mred\x07"
 PAGES = (
     "/",
-    "/overview",
+    "/",
     "/tasks",
     "/tasks?name=%22%3E%3Cscript%3E&tag=a%3A%3Cb%3E",
     "/tasks/t",

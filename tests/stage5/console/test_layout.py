@@ -59,7 +59,7 @@ def fill(backend: ConsoleBackend) -> list[str]:
     (of_job,) = play(backend, LONG, "-", day="today", note=LONG * 9)
     return [
         *("/", f"/jobs/{LONG}", f"/jobs/{LONG}/definition", f"/tasks/{of_job}"),
-        *("/overview", "/tasks", "/tasks/new", f"/tasks/{runs[LONG]['taskId']}", f"/jobs?name={LONG}"),
+        *("/", "/tasks", "/tasks/new", f"/tasks/{runs[LONG]['taskId']}", f"/jobs?name={LONG}"),
         *("/schedules", f"/schedules/{LONG}", "/schedules/nightly-etl", f"/schedules/{LONG}/edit"),
         *("/workflows", f"/workflows/{runs['nightly-etl']['workflowId']}", "/notifications"),
         *("/agents", f"/agents/{AGENT}", "/system", "/dead-letters", "/audit"),

@@ -89,7 +89,7 @@ def test_one_look_serves_all_open_pages(
     follower = api.console.follower
     read = follower._read
     monkeypatch.setattr(follower, "_read", lambda ids: looks.append(ids) or read(ids))
-    paths = ["/overview", "/tasks", "/tasks?type=SHELL"] * 2
+    paths = ["/", "/tasks", "/tasks?type=SHELL"] * 2
 
     def response(path: str) -> bool:
         with lines(api.browser(), path) as received:

@@ -1,13 +1,22 @@
-"""The overview says what failed last night."""
+"""The start page says whether all is well."""
 
 import re
 
 import pytest
+from selenium.webdriver import Chrome, Keys
 
-from common.domain.errors import DtsError
+from common.domain.errors import UnknownMethod
 from common.domain.status import Status
-from tests.stage5.console.conftest import Browser, ConsoleBackend
+from common.domain.timestamps import from_ms
+from stage5_ops.history.runs import day
+from stage5_ops.history.runs.operations import StoreRuns
+from stage5_ops.system.runners.service import RunnerService
+from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
+from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import add_sample_schedules, failed
+from tests.stage5.job_pages.sample_jobs import PLAIN, RELEASE, play, put, start
+
+HOURLY = PLAIN | {"schedule": {"every": "1h"}}
 
 
 def card(page: str, name: str) -> str:
@@ -16,44 +25,128 @@ def card(page: str, name: str) -> str:
     return " ".join(re.sub("<[^>]*>", " ", found[1]).split()) if found else ""
 
 
+def fail_a_release(backend: ConsoleBackend, job_id: str = "release") -> str:
+    put(backend, job_id, RELEASE)
+    step = start(backend, job_id, version="1") + ".build"
+    backend.ends(backend.run(step, "web2"), failed(2, "unpacking\n<b>disk full\n"))
+    return step
+
+
+def test_a_failure_names_its_step_machine_and_last_line(browser: Browser, backend: ConsoleBackend) -> None:
+    steps = {job_id: fail_a_release(backend, job_id) for job_id in ("release", "hotfix")}
+    page = browser.get("/").text
+    assert "All is well" not in page
+    for job_id, step in steps.items():
+        assert f"{job_id} #1 build on web2 exit code 2 &lt;b&gt;disk full" in card(page, "failures")
+        assert f'href="/tasks/{step}">{job_id} #1<' in page
+
+
 def test_a_failed_backup_is_shown_beside_a_job_that_fails_all_the_time(
     browser: Browser, backend: ConsoleBackend
 ) -> None:
     add_sample_schedules(backend)
     for number in range(30):
         backend.ends(backend.run(backend.submit(f"poll-{number}", name="poll")), failed(7, "no route to host"))
-    page = browser.get("/overview").text
-    assert "poll 30 times exit code 7 no route to host" in card(page, "failures")
-    assert "backup-database exit code 1 gzip: stdout: No space left on device" in card(page, "failures")
-    assert "extract nightly-etl exit code 2" in card(page, "failures")
+    page = browser.get("/").text
+    assert "poll on agent-1 30 times exit code 7 no route to host" in card(page, "failures")
+    assert "backup-database on agent-1 exit code 1 gzip: stdout: No space left on device" in card(page, "failures")
+    assert "nightly-etl extract on agent-1 exit code 2" in card(page, "failures")
     assert 'id="count-FAILED">32<' in page
+    assert "backup-files · Success" in card(page, "timeline")
+    assert "clean-tmp" not in page
 
 
-def test_a_schedule_is_shown_as_failing_after_its_failure_is_a_day_old(
-    browser: Browser, backend: ConsoleBackend
-) -> None:
+def test_what_failed_last_is_shown_after_its_failure_is_a_day_old(browser: Browser, backend: ConsoleBackend) -> None:
     add_sample_schedules(backend)
+    put(backend, "prices", PLAIN)
+    play(backend, "prices", "-")
     index = backend.keys.index(Status.FAILED)
     for task_id in backend.redis.zrange(index, 0, -1):
         backend.redis.zincrby(index, -25 * 3_600_000, str(task_id))
-    page = browser.get("/overview").text
-    assert "No task has failed in the last 24 hours" in card(page, "failures")
-    assert "backup-database Failed exit code 1" in card(page, "failing")
+    page = browser.get("/").text
+    assert "Something needs attention" in page
+    assert not card(page, "failures")
+    assert re.search("backup-database Failed exit code 1.*prices Failed", card(page, "failing"))
     assert "backup-files" not in card(page, "failing")
 
 
-def test_with_older_task_managers_pages_open_and_do_not_claim_that_all_is_well(
+def test_the_timeline_has_pages_and_later_runs_hide_no_failure(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def unknown(*_: object) -> None:
-        raise DtsError("there is no such method")
+    monkeypatch.setattr(day, "ROWS", 1)
+    put(backend, "backup", HOURLY | {"task": {"content": "true", "labels": {"dts.agent": "db1"}}})
+    put(backend, "sync", PLAIN)
+    play(backend, "sync", "->++")
+    first, second = browser.get("/").text, browser.get("/?page=2").text
+    for shown in ("sync agent-1", "#1 · Failed", "#2 · Running", "#4 · Success"):
+        assert shown in card(first, "timeline")
+    assert "backup db1" in card(second, "timeline")
+    assert second.count('cy="50%"') >= 23
+    assert browser.get("/?page=0").status == 400
 
+
+def test_a_run_of_last_night_is_drawn_at_its_time_and_an_older_one_is_not(backend: ConsoleBackend) -> None:
+    put(backend, "backup", PLAIN)
+    now = int(backend.store.now())
+    for task_id, hours in zip(play(backend, "backup", "+++"), (30, 8, 2), strict=True):
+        at = (now - hours * 3600) * 1000
+        backend.redis.zadd("job:backup:runs", {f"task:{task_id}": at})
+        backend.redis.hset(f"task:{task_id}", mapping={"startedAt": from_ms(at), "finishedAt": from_ms(at + 60_000)})
+    (row,) = StoreRuns.on(backend.service).runs_of_day(1)["rows"]
+    assert [(now - bar["start"], bar["end"] - bar["start"]) for bar in row["bars"]] == [(8 * 3600, 60), (2 * 3600, 60)]
+
+
+def test_a_runner_gets_only_its_jobs_and_their_next_time(backend: ConsoleBackend) -> None:
     add_sample_schedules(backend)
-    for method in ("recent_failures", "find_schedules"):
-        monkeypatch.setattr(backend.service, method, unknown)
-    failures = card(browser.get("/overview").text, "failures")
-    assert "Failures in the last 24 hours" in failures
-    assert "No task has failed" not in failures
-    listed = browser.get("/schedules").text
-    assert "need newer task-managers" in listed
-    assert "backup-database" in listed
+    fail_a_release(backend)
+    put(backend, "report", HOURLY)
+    play(backend, "report", "-")
+    found = StoreRuns.on(RunnerService(backend.service, "sales", ["report", "backup*"])).runs_of_day(1, ["*"])
+    assert [failure["title"] for failure in found["failures"]] == ["report #1"]
+    assert [(row["id"], len(row["next"])) for row in found["rows"]] == [("report", 1)]
+    assert (found["failedRuns"], found["totalRows"]) == (1, 1)
+
+
+def test_an_approval_waits_only_for_those_who_may_decide(
+    guarded: ConsoleApp, tokens: Tokens, backend: ConsoleBackend
+) -> None:
+    put(backend, "migrate", PLAIN | {"approval": {"role": "admin"}})
+    start(backend, "migrate")
+    for token, decides in (tokens.admin, True), (tokens.operator, False):
+        browser = guarded.browser()
+        browser.log_in(token)
+        page = browser.get("/").text
+        assert ("migrate #1" in card(page, "mine"), "All is well" in page) == (decides, not decides)
+
+
+def test_earlier_addresses_lead_to_their_pages(browser: Browser) -> None:
+    moved = {"/overview": "/", "/overview?hours=24": "/system?hours=24", "/?search=a+b": "/jobs?search=a+b"}
+    assert {path: browser.get(path).headers["Location"] for path in moved} == moved
+
+
+def test_with_older_task_managers_the_page_does_not_claim_that_all_is_well(
+    browser: Browser, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def unknown(*_: object) -> None:
+        raise UnknownMethod("there is no such method")
+
+    monkeypatch.setattr(day.DayReader, "read", unknown)
+    page = browser.get("/").text
+    assert "need newer task-managers" in page
+    assert "All is well" not in page
+
+
+@pytest.mark.long
+def test_arrow_keys_move_on_the_timeline_and_one_click_opens_a_failure(
+    chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend
+) -> None:
+    put(backend, "sync", HOURLY)
+    play(backend, "sync", "-+")
+    page = Page(chrome, make_api())
+    page.open("/")
+    page.run("document.querySelector('.lanes .run:last-child').focus()")
+    chrome.switch_to.active_element.send_keys(Keys.ARROW_LEFT)
+    assert "sync #1" in page.run("return document.activeElement.textContent")
+    page.click(".rows.whole a")
+    page.shows("h1", "sync")
+    assert page.complaints() == []

@@ -7,7 +7,7 @@ import pytest
 from common.domain.result import Reason, Result, failure, success
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
-PAGES = ("/", "/overview", "/tasks", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters", "/audit")
+PAGES = ("/", "/tasks", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters", "/audit")
 
 
 @pytest.mark.parametrize("language", ["en", "zh-CN"])
@@ -128,7 +128,7 @@ def test_an_unknown_path_returns_a_page_for_browsers_and_a_problem_for_programs(
 
 def test_without_a_manager_pages_show_an_error_and_recover(browser: Browser, backend: ConsoleBackend) -> None:
     backend.service.away = "no task-manager answers"
-    response = browser.get("/overview")
+    response = browser.get("/")
     assert (response.status, response.headers["Retry-After"]) == (503, "1")
     assert "no task-manager answers" in response.text
     backend.service.away = ""
@@ -173,7 +173,7 @@ def test_the_first_line_of_a_task_says_how_it_ended(
 def test_charts_show_what_the_task_managers_recorded(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert "The first figures appear after a minute." in browser.get("/overview").text
+    assert "The first figures appear after a minute." in browser.get("/system").text
     backend.submit("t")
     # Both calls must be in the same minute.
     now = backend.redis.time()

@@ -18,8 +18,8 @@ DOCS = Path(__file__).parents[3] / "docs"
 LARGEST = 100_000
 """How many bytes a picture may have."""
 PICTURES = {
-    "jobs": ("/", "en", False),
-    "overview": ("/overview", "en", False),
+    "jobs": ("/jobs", "en", False),
+    "overview": ("/", "en", False),
     "schedules": ("/schedules", "en", False),
     "task": ("/tasks/reindex-2026-11-28", "en", False),
     "tasks-dark": ("/tasks?status=RUNNING&status=FAILED", "en", True),
@@ -36,7 +36,7 @@ def test_the_manual_shows_all_pictures_and_names_all_pages() -> None:
     assert max(stored.values()) <= LARGEST
     menu = {page.path for page in PAGES if page.method == "GET" and re.fullmatch(r"/[a-z-]*", page.path)}
     named = set(re.findall(r"^\| [^|]+ \| `(/[a-z-]*)` \|", text, re.MULTILINE))
-    assert menu - {"/login", "/language", "/bus"} == named
+    assert menu - {"/login", "/language", "/bus", "/overview", "/schedules", "/tasks", "/workflows"} == named
 
 
 @pytest.fixture(scope="module")

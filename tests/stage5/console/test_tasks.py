@@ -288,7 +288,7 @@ def test_a_failure_is_listed_with_its_reason_and_last_line(browser: Browser, bac
     backend.submit("t")
     failed = failure(Reason.EXIT_CODE, "exit code 75", exit_code=75)
     backend.ends(backend.run("t"), replace(failed, output="one\nHTTP 503 from payments\n"))
-    for path in ("/overview", "/tasks"):
+    for path in ("/", "/tasks"):
         text = browser.get(path).text
         assert "exit code 75" in text
         assert "HTTP 503 from payments" in text

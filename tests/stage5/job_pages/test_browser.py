@@ -22,7 +22,7 @@ def page(chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend) -> Page:
 
 
 def test_a_report_is_started_from_a_phone_while_the_page_changes(page: Page, backend: ConsoleBackend) -> None:
-    page.open("/")
+    page.open("/jobs")
     page.click("td .button")
     page.type("#param-note", " and more")
     page.click("[value=today]")
@@ -41,7 +41,7 @@ def test_a_report_is_started_from_a_phone_while_the_page_changes(page: Page, bac
 
 
 def test_new_runs_appear_in_the_list_and_arrow_keys_reach_them(page: Page, backend: ConsoleBackend) -> None:
-    page.open("/")
+    page.open("/jobs")
     page.shows("#pulse", "live")
     first, _ = play(backend, "report", "+-", day="today")
     page.shows(".last", "Failed")

@@ -122,7 +122,7 @@ def test_an_operator_cannot_write_a_job_with_secrets(
 
 def test_a_job_from_git_is_marked_and_stays_as_it_is(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", PLAIN, source="ops")
-    for path in ("/", "/jobs/tidy", "/jobs/tidy/definition"):
+    for path in ("/jobs", "/jobs/tidy", "/jobs/tidy/definition"):
         page = browser.get(path).text
         assert ("From git: ops" in page, "/edit" in page, "/delete" in page) == (True, False, False)
     assert browser.get("/jobs/tidy/edit").status == 403

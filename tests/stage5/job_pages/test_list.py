@@ -49,16 +49,12 @@ def test_without_jobs_it_teaches_the_first(browser: Browser, backend: ConsoleBac
         assert way in main
 
 
-def test_the_old_address_of_the_charts_still_works(browser: Browser) -> None:
-    assert browser.get("/?hours=24").headers["Location"] == "/overview?hours=24"
-
-
-def test_a_viewer_lands_on_the_jobs_and_can_change_nothing(
+def test_a_viewer_sees_the_jobs_and_can_change_nothing(
     guarded: ConsoleApp, tokens: Tokens, backend: ConsoleBackend
 ) -> None:
     put(backend, "tidy", PLAIN)
     viewer = guarded.browser()
-    start = viewer.followed(viewer.log_in(tokens.viewer)).text
+    start = viewer.followed(viewer.log_in(tokens.viewer, "/jobs")).text
     assert listed(start) == ["tidy"]
     for page in (start, viewer.get("/jobs/tidy").text, viewer.get("/jobs/tidy/definition").text):
         assert not re.search('/jobs/tidy/(run|edit|delete)"|/new-job', page)
@@ -75,13 +71,13 @@ def test_a_runner_starts_its_job_and_follows_only_links_that_it_may_open(
     play(backend, "report", "-", day="today")
     runner = guarded.browser()
     token = issue(backend.service, "lena", "runner", None, "cli", jobs=["report*"])["token"]
-    start = runner.followed(runner.log_in(token)).text
+    start = runner.followed(runner.log_in(token, "/jobs")).text
     form = runner.get("/jobs/report").text
     (key,) = set(re.findall(r'name="form_key" value="([^"]+)"', form))
     sent = {"revision": "1", "day-day": "today", "param-region": "eu", "param-rows": "1"}
     run = runner.followed(runner.post("/jobs/report/run", key, None, **sent)).text
     assert (listed(start), "api-1/lena" in run, "./report" in form + run) == (["report"], True, False)
-    links = set(re.findall(r'<a [^>]*href="(/[^"]*)"', start + form + run))
+    links = set(re.findall(r'<a [^>]*href="(/[^"]*)"', runner.get("/").text + start + form + run))
     assert [link for link in links if runner.get(html.unescape(link)).status >= 400] == []
 
 
