@@ -1,60 +1,214 @@
-"""Measures how soon `dts server` is ready, and its memory and processor time when it is idle.
+"""Measures `dts server` with a job that does nothing, in turns with an earlier release.
 
-python -m benchmarks.server
+\b
+python -m benchmarks.server --against 0.5.0
+python -m benchmarks.server --against HEAD --only runs --rounds 1
 
-Run it as root: the server's processes don't let other processes of their user read their memory figures.
+Run it as root: the server's processes don't let other processes of their user read their memory figures. Other Python
+processes share memory with the server, and so lower its Pss. On a busy machine, compare only processor times.
 """
 
-import statistics
+import json
+import resource
 import tempfile
 import threading
 import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 from pathlib import Path
+from statistics import median
+from typing import Any
+from urllib.parse import urlsplit
 
 import click
 import psutil
 
+from dts_tools.bench.server import BenchServer
+from dts_tools.bench.server_speed import CALL, COMMAND, PAUSE, REST
 from tests.server.running import ServerProcess
+from tests.upgrade.releases import unpack
 
 MIB = 1_048_576
+JOB = "nothing"
+CLIENTS = 8
+ARCHIVING = 1.5
+"""Seconds after the last run whose processor time still counts, because the server archives the runs then."""
+Rows = Iterator[tuple[str, float]]
 
 
-def _processor_seconds(process: psutil.Process) -> float:
-    """From the scheduler's statistics, because clock ticks miss short wake-ups."""
-    threads = Path(f"/proc/{process.pid}/task").glob("*/schedstat")
-    return sum(int(one.read_text().split()[0]) for one in threads) / 1e9
+def restart(server: ServerProcess, _scale: float) -> Rows:
+    server.stop()
+    began = time.monotonic()
+    server.start()
+    _run_job(server, 1)
+    yield "restart until a run has succeeded, s", time.monotonic() - began
+    yield "restart: processor s", sum(_processor_seconds(server).values())
+
+
+def idle(server: ServerProcess, scale: float) -> Rows:
+    _pause(REST)
+    began, before = time.monotonic(), _processor_seconds(server)
+    # One period of the search for problems.
+    _pause(15 * scale)
+    yield from _by_part("idle: % of a core", _used_since(before, server), 100 / (time.monotonic() - began))
+    yield from _by_part("idle: MiB (Pss)", _read_parts(server, lambda part: part.memory_full_info().pss), 1 / MIB)
+
+
+def result(server: ServerProcess, scale: float) -> Rows:
+    yield "start by HTTP until the result, ms", 1000 * median(_run_job(server, round(25 * scale), PAUSE))
+
+
+def command(server: ServerProcess, scale: float) -> Rows:
+    server.succeeds("login", server.url, "--token-file", server.data / "admin-token")
+    times, used = [], []
+    for _ in range(1 + round(7 * scale)):
+        _pause(PAUSE)
+        began, before = time.monotonic(), _children_seconds()
+        server.succeeds("run", JOB)
+        times.append(time.monotonic() - began)
+        used.append(_children_seconds() - before)
+    # The first one compiles modules.
+    yield "dts run: ms", 1000 * median(times[1:])
+    yield "dts run: processor ms", 1000 * median(used[1:])
+
+
+def runs(server: ServerProcess, scale: float) -> Rows:
+    def run(count: int) -> None:
+        with ThreadPoolExecutor(CLIENTS) as clients:
+            list(clients.map(lambda _: _run_job(server, count // CLIENTS), range(CLIENTS)))
+
+    yield from _throughput(f"runs of {CLIENTS} waiting clients", server, run, CLIENTS * round(60 * scale))
+
+
+def functions(server: ServerProcess, scale: float) -> Rows:
+    assert server.process
+    with server.client() as client:
+        bench = BenchServer(server.process.pid, server.home, client, server.env)
+
+        def run(count: int) -> None:
+            bench.run_all(CALL | {"reuse": True}, count, lambda *_: None)
+
+        yield from _throughput("functions with reuse", server, run, round(2000 * scale))
+
+
+MEASUREMENTS = {measure.__name__: measure for measure in (restart, idle, result, command, runs, functions)}
+
+
+def _throughput(name: str, server: ServerProcess, run: Callable[[int], None], count: int) -> Rows:
+    run(2 * CLIENTS)
+    before, began = _processor_seconds(server), time.monotonic()
+    run(count)
+    yield f"{name}: a second", count / (time.monotonic() - began)
+    _pause(ARCHIVING)
+    yield from _by_part(f"{name}: processor ms each", _used_since(before, server), 1000 / count)
+
+
+def _run_job(server: ServerProcess, count: int, pause: float = 0) -> list[float]:
+    """Return the seconds until the result of each run. Plain HTTP makes the client the same for all releases."""
+    headers = {"Authorization": f"Bearer {server.token}", "Content-Type": "application/json", "Prefer": "wait=30"}
+    times = []
+    with closing(HTTPConnection(urlsplit(server.url).netloc, timeout=60)) as connection:
+
+        def ask(method: str, path: str, body: bytes | None = None) -> Any:
+            connection.request(method, f"/api/v1/{path}", body, headers)
+            answer = connection.getresponse()
+            assert answer.status < 300, answer.read()
+            return json.load(answer)
+
+        for _ in range(count):
+            _pause(pause)
+            began = time.monotonic()
+            task = ask("POST", f"jobs/{JOB}/runs", b"{}")
+            if task.get("status") != "SUCCESS":
+                task = ask("GET", f"tasks/{task['taskId']}")
+            assert task["status"] == "SUCCESS", task
+            times.append(time.monotonic() - began)
+    return times
+
+
+def _read_parts(server: ServerProcess, read: Callable[[psutil.Process], float]) -> dict[str, float]:
+    """Return the sum for each name that the server's processes have."""
+    assert server.process
+    sums: dict[str, float] = defaultdict(float)
+    for part in (psutil.Process(server.process.pid), *server.descendants()):
+        with suppress(psutil.NoSuchProcess, OSError):
+            sums[part.name()] += read(part)
+    return sums
+
+
+def _processor_seconds(server: ServerProcess) -> dict[str, float]:
+    def read(part: psutil.Process) -> float:
+        ended = part.cpu_times()
+        # The clock of clock_getcpuclockid(3): ticks miss short wake-ups.
+        return time.clock_gettime((~part.pid << 3) | 2) + ended.children_user + ended.children_system
+
+    return _read_parts(server, read)
+
+
+def _used_since(before: Mapping[str, float], server: ServerProcess) -> dict[str, float]:
+    return {name: used - before.get(name, 0) for name, used in _processor_seconds(server).items()}
+
+
+def _by_part(name: str, parts: Mapping[str, float], factor: float) -> Rows:
+    yield name, sum(parts.values()) * factor
+    for part, value in parts.items():
+        yield f"{name}/{part}", value * factor
+
+
+def _children_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def _pause(seconds: float) -> None:
+    threading.Event().wait(seconds)
+
+
+def _measure(env: Mapping[str, str], only: Sequence[str], scale: float) -> Rows:
+    # An installed dts has compiled modules.
+    env = {"PYTHONDONTWRITEBYTECODE": "", **env}
+    with tempfile.TemporaryDirectory() as home, ServerProcess(Path(home), env=env) as server:
+        with server.start().client() as client:
+            client.put_job(JOB, task=COMMAND)
+        _run_job(server, 1)
+        for name, measure in MEASUREMENTS.items():
+            # The first start may have compiled modules, which takes memory.
+            if name in only or (name == "restart" and "idle" in only):
+                yield from measure(server, scale)
+        server.stop()
+
+
+def _print(rows: Mapping[str, Mapping[str, list[float]]], versions: Sequence[str]) -> None:
+    click.echo(f"{'median (lowest to highest)':46}" + "".join(f"{version:>9}{'':20}" for version in versions).rstrip())
+    for name in sorted(rows, key=lambda name: list(rows).index(name.partition("/")[0])):
+        line = f"{'  ' + name.partition('/')[2] if '/' in name else name:46}"
+        columns = [rows[name].get(version, [0.0]) for version in versions]
+        for values in columns:
+            line += f"{median(values):9.2f}" + f" ({min(values):.4g} to {max(values):.4g})".ljust(20)
+        if len(columns) > 1 and "/" not in name:
+            line += f"{median(columns[1]) / median(columns[0]):.2f} ×"
+        click.echo(line.rstrip())
 
 
 @click.command(help=__doc__)
-@click.option("--starts", default=5, show_default=True, help="How often to start it.")
-@click.option("--idle", default=60.0, show_default=True, help="For how many seconds to watch it.")
-def main(starts: int, idle: float) -> None:
-    with tempfile.TemporaryDirectory() as home, ServerProcess(Path(home)) as server:
-        ready, first_task = [], []
-        for number in range(starts):
-            if number:
-                server.stop()
-            began = time.monotonic()
-            server.start()
-            ready.append(time.monotonic() - began)
-            with server.client() as client:
-                client.run("true")
-            first_task.append(time.monotonic() - began)
-        click.echo(f"ready after {statistics.median(ready):.2f} s (first start {ready[0]:.2f} s; aim 2 s)")
-        click.echo(f"first task ended after {statistics.median(first_task):.2f} s")
-        threading.Event().wait(5)
-        assert server.process
-        processes = [psutil.Process(server.process.pid), *server.descendants()]
-        before = list(map(_processor_seconds, processes))
-        threading.Event().wait(idle)
-        rows = [
-            (one.name(), one.memory_full_info().pss / MIB, 100 * (_processor_seconds(one) - used) / idle)
-            for one, used in zip(processes, before, strict=True)
-        ]
-        rows.append(("total", sum(row[1] for row in rows), sum(row[2] for row in rows)))
-        for name, memory, percent in [*rows, ("aim", 150, 2)]:
-            click.echo(f"{name:15} {memory:6.1f} MiB (Pss) {percent:5.2f} % of a core")
-        server.stop()
+@click.option("--against", metavar="RELEASE", help="A release or a commit to measure in turns with this folder.")
+@click.option("--only", type=click.Choice(list(MEASUREMENTS)), multiple=True, help="Can be repeated.")
+@click.option("--rounds", type=click.IntRange(1), default=3, show_default=True, help="Each has a new server.")
+@click.option("--scale", type=click.FloatRange(0.1), default=1.0, help="A factor for the length of each measurement.")
+def main(against: str | None, only: tuple[str, ...], rounds: int, scale: float) -> None:
+    rows: dict[str, dict[str, list[float]]] = defaultdict(dict)
+    with tempfile.TemporaryDirectory() as folder:
+        versions = {against: {"PYTHONPATH": str(unpack(against, Path(folder)))}} if against else {}
+        versions["today"] = {}
+        for number in range(rounds):
+            for version, env in versions.items():
+                click.echo(f"round {number + 1} of {rounds}: {version}", err=True)
+                for name, value in _measure(env, only or list(MEASUREMENTS), scale):
+                    rows[name].setdefault(version, []).append(round(value, 3))
+    _print(rows, list(versions))
 
 
 if __name__ == "__main__":

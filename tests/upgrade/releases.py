@@ -11,8 +11,8 @@ RELEASES = {"0.1.0": "b60d140", "0.2.0": "ff6bda3", "0.3.0": "74263486", "0.4.0"
 
 
 def unpack(release: str, directory: Path) -> Path:
-    """Write a release into a new folder, and return that. With it in PYTHONPATH, Python runs that release."""
-    commit = RELEASES[release]
+    """Write a release or a commit into a new folder, and return that. With it in PYTHONPATH, Python runs that code."""
+    commit = RELEASES.get(release, release)
     archive = subprocess.run(["git", "archive", commit, "--", ":!tests"], cwd=ROOT, capture_output=True, check=False)
     assert archive.returncode == 0, (
         f"this test needs the whole history; run `git fetch --unshallow`: {archive.stderr!r}"
