@@ -47,7 +47,9 @@ def follow(console: Console, page: PageRoute, path: Mapping[str, str]) -> Respon
 class _OpenPage:
     def __init__(self, console: Console, page: PageRoute, path: Mapping[str, str]) -> None:
         self._console, self._page, self._path = console, page, path
-        self._task_id = path.get("task_id", "")
+        task_id = path.get("task_id", "")
+        # A step's id has a dot. Its page also shows the other steps, so it follows all tasks.
+        self._task_id = "" if "." in task_id else task_id
         self._mark: Hashable = None
         self._stale: Stale | None = None
         self._runner: Context | None = None

@@ -86,7 +86,7 @@ def test_the_page_of_a_workflow_links_the_files_of_its_tasks(system: System) -> 
     system.service.submit_workflow("w", Workflow.of({"tasks": {"a": {"content": "true"}}}), "test")
     machine.ran("w.a", files(**{f"f{number:02}": b"12" for number in range(12)}))
     machine.upload()
-    text = system.app.test_client().get("/workflows/w").text
+    text = system.app.test_client().get("/workflows/w").text.partition('id="run-files"')[2]
     assert (text.count('href="/tasks/w.a/artifacts/f'), "2 more" in text) == (10, True)
 
 

@@ -10,16 +10,27 @@ from typing_extensions import TypedDict
 
 from common.domain.errors import Unavailable
 from common.domain.schedules.schedule import load_zone
+from common.domain.status import Status
 from common.domain.timestamps import to_seconds
 from common.process.tokens import Role
 from common.service.operations import Operations, reads
 from stage5_ops.automation.job_pages.listing import StoreJobListing
 from stage5_ops.automation.job_pages.usual import COMPARED, duration_of, times_usual, usual_duration
 from stage5_ops.automation.jobs.store import JobStore
-from stage5_ops.base.runs import Run
+from stage5_ops.base.runs import Run, RunDocument
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.reading.tasks import TaskReads
 from stage5_ops.history.runs.reader import RunReader
+
+SEARCHED = (2, 100)
+"""How many earlier runs are read: first a few, because the last success is usually among them."""
+
+
+class LastSuccess(TypedDict):
+    """The newest successful run among the `searched` ones."""
+
+    run: RunDocument | None
+    searched: int
 
 
 class JobDay(TypedDict):
@@ -86,6 +97,18 @@ class StoreJobYear(Operations):
         with suppress(Unavailable):
             cursor = cursor_before(to_seconds(before))
             return usual_duration(RunReader(self._store).page(job_id, COMPARED, cursor).runs)
+        return None
+
+    @reads(Role.VIEWER, fresh=5.0)
+    def last_success(self, job_id: str, before: str) -> LastSuccess | None:
+        """Find the job's last successful run that was created before this time; None while the archive is away."""
+        with suppress(Unavailable):
+            for limit in SEARCHED:
+                page = RunReader(self._store).page(job_id, limit, cursor_before(to_seconds(before)))
+                success = next((run.document() for run in page.runs if run.status is Status.SUCCESS), None)
+                if success or not page.cursor:
+                    break
+            return {"run": success, "searched": len(page.runs)}
         return None
 
     def _days(self, job_id: str, first: date, last: date, zone: tzinfo) -> list[JobDay] | None:

@@ -153,7 +153,7 @@ const keepFresh = async () => {
   setTimeout(keepFresh, Math.max(100, rest - (performance.now() - begun)));
 };
 
-const follow = (shown) => {
+const follow = (shown, signal) => {
   const atEnd = () => shown.scrollHeight - shown.scrollTop - shown.clientHeight < 30;
   let attempt = 0;
   const add = (piece) => {
@@ -191,7 +191,8 @@ const follow = (shown) => {
   document.addEventListener("visibilitychange", () => {
     stream.close();
     if (!document.hidden && !ended) open();
-  });
+  }, { signal });
+  signal.addEventListener("abort", () => stream.close());
 };
 
 // The tools above the output of a task.
@@ -240,6 +241,22 @@ const addTools = (log, tools) => {
     const name = event.target.dataset.tool;
     if (name) act[name](event.target);
   });
+};
+
+// The page of a workflow moves on from step to step, so an update can replace the output.
+let output = null;
+const openOutput = () => {
+  const log = document.getElementById("log");
+  if (!log || log === output?.log) return;
+  const [list, step] = [".step-list > ol", ".step[aria-current]"].map((selector) => document.querySelector(selector));
+  if (step && !list.matches(":hover, :focus-within")) list.scrollTop = step.offsetTop - list.clientHeight / 2;
+  // After a step was chosen, Tab leads to the next one.
+  if (step && !output && location.hash === "#step") addEventListener("load", () => step.focus({ preventScroll: true }));
+  output?.closing.abort();
+  output = { log, closing: new AbortController() };
+  log.scrollTop = log.scrollHeight;
+  addTools(log, document.getElementById("tools"));
+  if (log.dataset.stream) follow(log, output.closing.signal);
 };
 
 // Without TLS, browsers have no navigator.clipboard.
@@ -351,13 +368,8 @@ for (const button of document.querySelectorAll("[data-copy]")) {
 }
 tickAll();
 localize(document);
-const log = document.querySelector("[data-stream]");
-const shown = document.getElementById("log");
-if (shown) {
-  shown.scrollTop = shown.scrollHeight;
-  addTools(shown, document.getElementById("tools"));
-}
-if (log) follow(log);
+openOutput();
+document.addEventListener("fresh", openOutput);
 const previewed = document.querySelector("form[data-preview]");
 if (previewed) preview(previewed);
 if (document.querySelector("main[data-fresh]")) {

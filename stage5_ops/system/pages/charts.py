@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from common.domain.overview import Minute
+from common.domain.status import Status
 from common.domain.timestamps import to_seconds_or_none
 
 WIDTH, HEIGHT = 600.0, 120.0
@@ -110,3 +111,15 @@ def _kind(attempt: Mapping[str, Any], how: str) -> str:
         return "running"
     taken_back = "failed" if attempt["ended"].get("verb") == "report" else "cancelled"
     return taken_back if how == "PENDING" else how.lower()
+
+
+def step_bar(task: Mapping[str, Any], workflow: Mapping[str, Any], now: float) -> Bar | None:
+    """Return when the task ran, on the time line of its workflow."""
+    begin, started = to_seconds_or_none(workflow["createdAt"]), to_seconds_or_none(task["startedAt"])
+    if begin is None or started is None:
+        return None
+    end, ended = to_seconds_or_none(workflow["finishedAt"]) or now, to_seconds_or_none(task["finishedAt"]) or now
+    scale = 100 / max(0.001, end - begin)
+    x = min(99.0, max(0.0, (started - begin) * scale))
+    kind = str(task["status"]).lower() if Status(task["status"]).final else "running"
+    return Bar(kind, round(x, 2), round(max(0.6, min(100 - x, (ended - started) * scale)), 2))

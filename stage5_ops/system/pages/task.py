@@ -1,71 +1,20 @@
-"""The page of a task: its status, attempts, the scheduler's reasons, and its output, updated live."""
-
-from collections.abc import Mapping
-from typing import Any
+"""The addresses of a task: its page, its output, cancel and retry."""
 
 from flask import Response, request
-from werkzeug.datastructures import MultiDict
 
-from common.domain.phrases import phrase
 from common.domain.status import Answer
-from common.service.documents import task_document
 from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api import output, requests
-from stage4_api.api.history import attempts_of
-from stage4_api.api.problems import NOT_FOUND, Problem, task_not_found
+from stage4_api.api.problems import task_not_found
 from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.routes import Request, retry_once
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
-from stage5_ops.console.task_summary import detail, event, headline, reason
-from stage5_ops.system.pages.charts import bars
-from stage5_ops.system.pages.fields import settings_of
-from stage5_ops.system.pages.output_html import ENCODINGS, LiveOutputRenderer, render_output
+from stage5_ops.system.pages.output_html import LiveOutputRenderer
+from stage5_ops.system.pages.run import show_task as show
 
-TAIL = 65_536
-"""How many bytes from the end of the output the page contains when it is opened."""
 LOST_RACE = {"cancel.TERMINAL", "cancel.SAME", "retry.SAME", "retry.STALE_STATE", "retry.TERMINAL"}
 """The texts for requests that changed nothing, because the status had already changed."""
-
-
-def show(visit: PageRequest) -> Response:
-    """Show the task."""
-    task_id = _id(visit)
-    service = visit.context.service
-    found = service.get(task_id)
-    if found is None:
-        raise task_not_found(task_id)
-    task = task_document(found)
-    history = service.history(task_id)
-    attempts = attempts_of(history)
-    attempt = _attempt(task)
-    named = MultiDict({"encoding": request.args.get("encoding", "")})
-    encoding = parse_query(requests.StreamLog, named).encoding
-    page = service.read_log(task_id, attempt, -TAIL, TAIL).read_as(encoding) if attempt else None
-    final = task["status"] in ("SUCCESS", "FAILED", "CANCELLED")
-    lines, open_line, goes_on = render_output(page, goes_on=not final) if page else ("", "", 0)
-    return visit.page(
-        "task.html",
-        live=True,
-        task=task,
-        final=final,
-        history=history,
-        attempts=attempts,
-        rows=bars(task, attempts, visit.context.clock.time()),
-        why=service.explain(task_id) or {},
-        headline=headline(task, attempts, visit.context.clock.time(), visit.words),
-        detail=detail(task),
-        settings=settings_of(task, visit.words),
-        event=event,
-        reason=reason,
-        attempt=attempt,
-        page=page,
-        lines=lines,
-        open_line=open_line,
-        goes_on=goes_on,
-        encoding=encoding,
-        encodings=dict.fromkeys([task.get("outputEncoding") or ENCODINGS[0], *ENCODINGS]),
-    )
 
 
 def cancel(visit: PageRequest) -> Response:
@@ -114,19 +63,6 @@ def _done(visit: PageRequest, verb: str, task_id: str, answer: Answer) -> Respon
 
 def _id(visit: PageRequest) -> str:
     return parse_path({"taskId": visit.path["task_id"]})["taskId"]
-
-
-def _attempt(task: Mapping[str, Any]) -> int:
-    """Return the number of the attempt whose output is shown."""
-    wanted = request.args.get("attempt", "")
-    if not wanted:
-        return int(task["attempt"])
-    if not (wanted.isdecimal() and len(wanted) < 7 and 0 < int(wanted) <= task["attempt"]):
-        raise Problem(
-            NOT_FOUND,
-            phrase("page.no-attempt", "there is no such attempt; the task has had {} so far", task["attempt"]),
-        )
-    return int(wanted)
 
 
 PAGES = [

@@ -25,7 +25,7 @@ from common.service.tasks import ServiceProxy, TaskService
 from common.store.reading import Progress
 from common.store.search import matches_query
 from stage4_api.api.problems import FORBIDDEN, Problem, task_not_found
-from stage5_ops.automation.job_pages.operations import JobYear, StoreJobYear
+from stage5_ops.automation.job_pages.operations import JobYear, LastSuccess, StoreJobYear
 from stage5_ops.automation.jobs.documents import JobDocument, JobList, RunList, Started
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.late_runs.model import LateList
@@ -84,6 +84,10 @@ class RunnerService(ServiceProxy):
 
     def usual_seconds(self, job_id: str, before: str) -> float | None:
         return StoreJobYear.on(self._service).usual_seconds(job_id, before) if matches(self._patterns, job_id) else None
+
+    def last_success(self, job_id: str, before: str) -> LastSuccess | None:
+        found = StoreJobYear.on(self._service).last_success(job_id, before) if matches(self._patterns, job_id) else None
+        return found and found | {"run": found["run"] and views.run_view(found["run"])}
 
     def run_job(
         self, job_id: str, params: Mapping[str, Any], by: str, request_id: str = "", run_id: str = ""

@@ -77,8 +77,9 @@ def task_view(task: Task, *, own_workflow: bool, own_job: bool = True) -> Task:
     job, result = task.job, task.result
     if job and job.approval:
         job = replace(job, approval=_only(job.approval, _APPROVAL) | {"scheduledBy": [], "writtenBy": []})
-    if result and result.error:
-        result = replace(result, error=_error(result, task.spec.timeout, own_workflow=own_workflow), exception=None)
+    if result:
+        error = result.error and _error(result, task.spec.timeout, own_workflow=own_workflow)
+        result = replace(result, error=error, exception=None)
     return Task(
         spec=spec,
         job=job,

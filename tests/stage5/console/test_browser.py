@@ -8,6 +8,7 @@ from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
 from common.domain.result import Reason, failure
+from common.domain.workflows.workflow import Workflow
 from dts_tools.lab.until import until
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.page import EVERY, PATIENCE, Page
@@ -212,3 +213,21 @@ def test_the_api_documentation_can_send_requests(page: Page, backend: ConsoleBac
     assert page.run("return document.images.length") == 0
     loaded = page.run("return performance.getEntriesByType('resource').map((one) => new URL(one.name).origin)")
     assert set(loaded) == {page.url}, "nothing is loaded from elsewhere"
+
+
+def test_a_run_moves_on_to_its_next_step_and_the_keyboard_leads_back(page: Page, backend: ConsoleBackend) -> None:
+    tasks = {"build": {"content": "x"}, "ship": {"content": "x"}}
+    backend.service.submit_workflow("w", Workflow.of({"tasks": tasks}), "tester")
+    build = backend.run("w.build")
+    page.open("/workflows/w")
+    backend.ends(build, text="built\n")
+    ship = backend.run("w.ship")
+    page.shows("#output", "ship")
+    backend.prints(ship, "shipping\n")
+    page.shows("#log", "shipping")
+    page.type("#step-build a", Keys.ENTER)
+    page.shows("#log", "built")
+    page.shows(".step:focus", "build")
+    backend.ends(ship, failure(Reason.EXIT_CODE, "exit code 1", exit_code=1), offset=9)
+    page.shows("#failure", "ship failed")
+    assert page.text("#log").strip() == "built"

@@ -244,7 +244,7 @@ def test_a_call_shows_its_arguments_and_what_it_returned(browser: Browser, backe
     backend.submit("call", "shop:charge", type="CALL", args=[17], kwargs={"currency": "EUR"})
     backend.ends(backend.run("call"), replace(success(), returned_json='{"charged":17}'))
     page = html.unescape(browser.get("/tasks/call").text)
-    assert 'Returned: <code class="text">{"charged": 17}</code>' in page
+    assert '>{"charged": 17}</pre>' in page
     assert '{"currency": "EUR"}' in page
     assert '{"currency": "EUR"}' in html.unescape(browser.get("/tasks/new?from=call").text)
 

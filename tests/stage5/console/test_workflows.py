@@ -2,6 +2,7 @@
 
 import pytest
 
+from common.domain.result import exit_result
 from common.domain.workflows.workflow import Workflow
 from stage5_ops.system.pages.graph import MOST, layout_graph
 from tests.stage5.console.conftest import Browser, ConsoleBackend
@@ -26,7 +27,7 @@ def test_a_workflow_is_shown_as_a_picture(browser: Browser) -> None:
     assert 'href="/workflows/nightly"' in browser.get("/workflows").text
     response = browser.get("/workflows/nightly").text
     assert response.count("<path d=") >= 2
-    assert all(f'href="/tasks/nightly.{name}"' in response for name in ("extract", "check", "load"))
+    assert all(f'href="/tasks/nightly.{name}#step"' in response for name in ("extract", "check", "load"))
     assert "needs check" in response
     assert browser.get("/workflows/none").status == 404
 
@@ -55,10 +56,20 @@ def test_each_task_is_to_the_right_of_what_it_needs() -> None:
 
 
 def test_a_fan_out_is_one_row_that_opens_in_pages(browser: Browser, backend: ConsoleBackend) -> None:
-    backend.service.submit_workflow("w", Workflow.of({"tasks": {"sums": {"content": "x", "shards": 52}}}), "tester")
+    tasks = {"first": {"content": "x"}, "sums": {"content": "x", "shards": 52}}
+    backend.service.submit_workflow("w", Workflow.of({"tasks": tasks}), "tester")
     closed, first, last = (browser.get(f"/workflows/w{part}").text for part in ("", "?step=sums", "?step=sums&page=2"))
-    assert [page.count('href="/tasks/w.sums.') for page in (closed, first, last)] == [0, 50, 2]
+    assert [page.count('class="step" href="/tasks/w.sums.') for page in (closed, first, last)] == [0, 50, 2]
     assert "52 waiting" in closed
-    assert 'href="/workflows/w?step=sums&amp;page=2#step-sums"' in first
+    assert 'href="/workflows/w?step=sums&amp;page=2#step"' in first
     assert browser.get("/workflows/w?step=none").status == 404
     assert browser.get("/workflows/w?step=sums&page=x").status == 400
+
+
+def test_the_first_failure_is_open_until_another_step_is_chosen(browser: Browser, nightly: ConsoleBackend) -> None:
+    nightly.ends(nightly.run("nightly.check"), exit_result(2), "the disk is full")
+    nightly.prints(nightly.run("nightly.extract"), "17 rows")
+    opened, chosen = (browser.get(path).text for path in ("/workflows/nightly", "/tasks/nightly.extract"))
+    assert ["the disk is full" in opened, "17 rows" in opened, "17 rows" in chosen] == [True, False, True]
+    assert 'href="/tasks/nightly.extract#step" aria-current' in chosen
+    assert "check failed" in chosen

@@ -1,0 +1,123 @@
+"""Internal. The page of a run: a task, or a workflow with its steps beside the chosen task."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from flask import Response, request
+from werkzeug.datastructures import MultiDict
+
+from common.domain.errors import CorruptTask, Unavailable
+from common.domain.workflows.expansion import name_of
+from common.domain.workflows.steps import PREVIEW, Entry, label, listed_tasks, state_of, step_name, visible_tasks
+from common.service.documents import task_document
+from common.service.operations import Document
+from stage4_api.api.problems import Problem, task_not_found
+from stage4_api.api.requests import parse_path, parse_query
+from stage4_api.api.workflow_models import StepListing
+from stage4_api.api.workflows import read_steps
+from stage5_ops.automation.job_pages.last_success import since_last_success
+from stage5_ops.base.runs import Run
+from stage5_ops.console.page_request import PageRequest
+from stage5_ops.system.pages.charts import step_bar
+from stage5_ops.system.pages.graph import HEIGHT, WIDTH, layout_graph
+from stage5_ops.system.pages.task_details import task_details
+
+DECIDED = ("approved", "rejected")
+DECISIONS_READ = 10
+"""Each costs a call. The decision on a later step is shown when that step is chosen."""
+
+
+def show_task(visit: PageRequest) -> Response:
+    """Show a task. A step is shown in its workflow, if that can be read."""
+    task_id = parse_path({"taskId": visit.path["task_id"]})["taskId"]
+    task, workflow = _read_task(visit, task_id), None
+    if task is None:
+        raise task_not_found(task_id)
+    if workflow_id := task.get("workflow"):
+        wanted = _listing().model_copy(update={"step": step_name(name_of(task_id, workflow_id))})
+        with suppress(Problem, Unavailable):
+            workflow = read_steps(visit.context, workflow_id, wanted)
+    return _page(visit, workflow or task, task)
+
+
+def show_workflow(visit: PageRequest) -> Response:
+    """Show a workflow at the task that matters most. `?step=NAME&page=N` chooses among the tasks of one step."""
+    wanted = _listing()
+    workflow = read_steps(visit.context, parse_path({"workflowId": visit.path["workflow_id"]})["workflowId"], wanted)
+    chosen = _most_relevant([step for step in workflow["steps"] if wanted.step in ("", step["name"])])
+    try:
+        return _page(visit, workflow, _read_task(visit, chosen["taskId"]) if chosen else None)
+    except (Unavailable, CorruptTask) as error:
+        # One task that can't be read must not hide the others, or the button that cancels them.
+        return _page(visit, workflow, None, str(error))
+
+
+def _page(visit: PageRequest, document: Document, task: Document | None, unread: str = "") -> Response:
+    run = Run.of(document)
+    return visit.page(
+        "run.html",
+        live=True,
+        run=document,
+        summary=run,
+        unread=unread,
+        decisions=_decisions(visit, document.get("steps", ()), task) if task else (),
+        **(task_details(visit, task) if task else {}),
+        **(_step_list(visit, document, task) if run.ref.kind == "workflow" else {}),
+        since=since_last_success(visit, run, document.get("agent")),
+    )
+
+
+def _step_list(visit: PageRequest, workflow: Document, task: Document | None) -> dict[str, Any]:
+    steps, listed = workflow["steps"], listed_tasks(workflow["steps"])
+    name = name_of(task["taskId"], workflow["workflowId"]) if task else ""
+    opened, first = step_name(name), _most_relevant(steps)
+    return {
+        "workflow": workflow,
+        "opened": opened,
+        "chosen": next((entry for entry in listed if entry["name"] == name), {"name": name}),
+        "failure": first if first and state_of(first) == "failed" else None,
+        "step_rows": [(step, _members(step, opened)) for step in steps],
+        "tasks": [{**entry, "name": label(entry)} for entry in listed],
+        "label": label,
+        "bar_of": partial(step_bar, workflow=workflow, now=visit.context.clock.time()),
+        "picture": layout_graph(steps),
+        "box": (WIDTH, HEIGHT),
+    }
+
+
+def _members(step: Entry, opened: str) -> Sequence[Entry]:
+    """Return the machines or items to list below a step. A few are always listed."""
+    tasks: Sequence[Entry] = step.get("tasks", ())
+    return tasks if len(tasks) <= PREVIEW else visible_tasks(step, opened)
+
+
+def _most_relevant(steps: Sequence[Entry]) -> Entry | None:
+    """Return the first failure, or else a task that runs or asks for approval, or else the last one that ran."""
+    tasks: list[Entry] = listed_tasks(steps)
+    # A step can fail although none of its items did.
+    for entries in (tasks, steps):
+        if failed := [entry for entry in entries if state_of(entry) == "failed"]:
+            return min(failed, key=lambda entry: entry["finishedAt"] or "")
+    active = (task for task in tasks if state_of(task) == "running" or task.get("approval") == "waiting")
+    return next(active, None) or max(tasks, key=lambda task: task["startedAt"] or "", default=None)
+
+
+def _decisions(visit: PageRequest, steps: Sequence[Entry], chosen: Document) -> list[Mapping[str, Any]]:
+    """Return who approved or rejected the run or its steps. One decision can be for many steps."""
+    decided = [step["taskId"] for step in steps if step.get("approval") in DECIDED][:DECISIONS_READ]
+    tasks = [*(_read_task(visit, task_id) for task_id in decided), chosen]
+    approvals = [task["job"].get("approval", {}) for task in tasks if task and task.get("job")]
+    made = [approval for approval in approvals if approval.get("state") in DECIDED]
+    return list({(approval["decidedBy"], approval["decidedAt"]): approval for approval in made}.values())
+
+
+def _read_task(visit: PageRequest, task_id: str) -> Document | None:
+    task = visit.context.service.get(task_id)
+    return task_document(task) if task else None
+
+
+def _listing() -> StepListing:
+    given = {name: request.args[name] for name in ("step", "page") if name in request.args}
+    return parse_query(StepListing, MultiDict(given | {"values": "true"}))

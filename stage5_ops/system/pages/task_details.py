@@ -1,0 +1,67 @@
+"""Internal. Reads what a run's page shows of one task: its attempts, the scheduler's reasons, and its output."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from flask import request
+from werkzeug.datastructures import MultiDict
+
+from common.domain.phrases import phrase
+from stage4_api.api import requests
+from stage4_api.api.history import attempts_of
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.requests import parse_query
+from stage5_ops.console.page_request import PageRequest
+from stage5_ops.console.task_summary import detail, event, headline, last_line
+from stage5_ops.system.pages.charts import bars
+from stage5_ops.system.pages.fields import settings_of
+from stage5_ops.system.pages.output_html import ENCODINGS, render_output
+
+TAIL = 65_536
+"""How many bytes from the end of the output the page contains when it is opened."""
+
+
+def task_details(visit: PageRequest, task: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values for run-task.html."""
+    task_id, service = task["taskId"], visit.context.service
+    history = service.history(task_id)
+    attempts = attempts_of(history)
+    attempt = _attempt(task)
+    named = MultiDict({"encoding": request.args.get("encoding", "")})
+    encoding = parse_query(requests.StreamLog, named).encoding
+    page = service.read_log(task_id, attempt, -TAIL, TAIL).read_as(encoding) if attempt else None
+    final = task["status"] in ("SUCCESS", "FAILED", "CANCELLED")
+    lines, open_line, goes_on = render_output(page, goes_on=not final) if page else ("", "", 0)
+    return {
+        "task": task,
+        "final": final,
+        "history": history,
+        "attempts": attempts,
+        "rows": bars(task, attempts, visit.context.clock.time()),
+        "why": service.explain(task_id) or {},
+        "headline": headline(task, attempts, visit.context.clock.time(), visit.words),
+        "detail": detail(task),
+        "settings": settings_of(task, visit.words),
+        "event": event,
+        "attempt": attempt,
+        "page": page,
+        "lines": lines,
+        "open_line": open_line,
+        "goes_on": goes_on,
+        "encoding": encoding,
+        "encodings": dict.fromkeys([task.get("outputEncoding") or ENCODINGS[0], *ENCODINGS]),
+        "last_line": last_line(task),
+    }
+
+
+def _attempt(task: Mapping[str, Any]) -> int:
+    """Return the number of the attempt whose output is shown."""
+    wanted = request.args.get("attempt", "")
+    if not wanted:
+        return int(task["attempt"])
+    if not (wanted.isdecimal() and len(wanted) < 7 and 0 < int(wanted) <= task["attempt"]):
+        raise Problem(
+            NOT_FOUND,
+            phrase("page.no-attempt", "there is no such attempt; the task has had {} so far", task["attempt"]),
+        )
+    return int(wanted)
