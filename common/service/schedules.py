@@ -136,7 +136,7 @@ class StoreSchedules(Operations):
         states = self._store.run_states(map(run_id_of, runs))
         runs = [run_document(run, last_known_state(states[run_id_of(run)], run, record.fields)) for run in runs]
         # It has no `lastResult`, because 0.2.0 reads this document back as a definition and refuses unknown fields.
-        return self._documents([record], explained=True)[0] | {"runs": runs}
+        return _documents(self._store, [record], explained=True)[0] | {"runs": runs}
 
     @reads(Role.VIEWER, "GET /api/v1/schedules", result=TUPLE)
     def schedules(self, limit: int, cursor: str = "") -> tuple[list[Document], str]:
@@ -146,7 +146,7 @@ class StoreSchedules(Operations):
         each is its newest run that has ended, or a later time that was missed, or None.
         """
         ids = sorted(one for one in self._store.schedule_ids() if one > cursor)
-        found = self.listed([record for record in self._store.schedules(ids[:limit]) if record])
+        found = listed_schedules(self._store, [record for record in self._store.schedules(ids[:limit]) if record])
         return found, ids[limit - 1] if len(ids) > limit else ""
 
     @reads(Role.VIEWER, fresh=2.0)
@@ -156,9 +156,9 @@ class StoreSchedules(Operations):
         `total` is how many match, and `failing` how many of those failed or missed their last run, can't start one, or
         are stuck. With the argument `failing`, only these are listed. `cursor` is that of the next page, or ''.
         """
-        found, bad = self.matching(sorted(self._store.schedule_ids()), search)
+        found, bad = matching_schedules(self._store, sorted(self._store.schedule_ids()), search)
         rest = [record for record in (bad if failing else found) if record.fields.get("scheduleId", "") > cursor]
-        page = self.listed(rest[:limit])
+        page = listed_schedules(self._store, rest[:limit])
         following = page[-1]["scheduleId"] if len(rest) > limit else ""
         return {"schedules": page, "cursor": following, "total": len(found), "failing": len(bad)}
 
@@ -264,33 +264,6 @@ class StoreSchedules(Operations):
             return isinstance(scheduled_run(self._store, schedule, record.due, turn), Workflow)
         return schedule.workflow is not None
 
-    def _documents(self, stored: Sequence[StoredSchedule], *, explained: bool = False) -> list[Document]:
-        # A schedule lists a run until the leader checks it again, which may be long after the run's end.
-        now, states = self._store.now(), self._store.run_states(run_id for record in stored for run_id in record.runs)
-        calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
-        return [
-            schedule_document(record, now, calendars, explained=explained)
-            | {"running": [one for one in record.runs if not states[one].ended]}
-            for record in stored
-        ]
-
-    def matching(self, ids: Sequence[str], search: str) -> tuple[list[StoredSchedule], list[StoredSchedule]]:
-        """Return those of the schedules that match the search, and those of them that are failing. Internal."""
-        stored = self._store.schedules(ids)
-        found = [record for record in stored if record and _matches(record, search)]
-        results = self._store.last_results([record.fields for record in found])
-        stuck = self._store.stuck_ids("schedules")
-        bad = [record for record, result in zip(found, results, strict=True) if _is_failing(record, result, stuck)]
-        return found, bad
-
-    def listed(self, stored: Sequence[StoredSchedule]) -> list[Document]:
-        """Return the documents of schedules, each with its `lastResult`. Internal."""
-        results = self._store.last_results([record.fields for record in stored])
-        return [
-            document | {"lastResult": run_document(*result) if result else None}
-            for document, result in zip(self._documents(stored), results, strict=True)
-        ]
-
     def _request_runs(
         self, record: StoredSchedule, turns: Sequence[PendingRun], by: str, how: str = "asked"
     ) -> ScheduleChangeResult:
@@ -320,6 +293,38 @@ class StoreSchedules(Operations):
         schedule = stage5.with_calendar(self._store, schedule)
         decision = initial_decision(schedule, schedule_id, self._store.now())
         return self._store.put_schedule(schedule_id, schedule, decision, by, revision)[0]
+
+
+def _documents(store: TaskStore, stored: Sequence[StoredSchedule], *, explained: bool = False) -> list[Document]:
+    # A schedule lists a run until the leader checks it again, which may be long after the run's end.
+    now, states = store.now(), store.run_states(run_id for record in stored for run_id in record.runs)
+    calendars = stage5.stored_calendars(store.redis, store.keys)
+    return [
+        schedule_document(record, now, calendars, explained=explained)
+        | {"running": [one for one in record.runs if not states[one].ended]}
+        for record in stored
+    ]
+
+
+def matching_schedules(
+    store: TaskStore, ids: Sequence[str], search: str
+) -> tuple[list[StoredSchedule], list[StoredSchedule]]:
+    """Return those of the schedules that match the search, and those of them that are failing. Internal."""
+    stored = store.schedules(ids)
+    found = [record for record in stored if record and _matches(record, search)]
+    results = store.last_results([record.fields for record in found])
+    stuck = store.stuck_ids("schedules")
+    bad = [record for record, result in zip(found, results, strict=True) if _is_failing(record, result, stuck)]
+    return found, bad
+
+
+def listed_schedules(store: TaskStore, stored: Sequence[StoredSchedule]) -> list[Document]:
+    """Return the documents of schedules, each with its `lastResult`. Internal."""
+    results = store.last_results([record.fields for record in stored])
+    return [
+        document | {"lastResult": run_document(*result) if result else None}
+        for document, result in zip(_documents(store, stored), results, strict=True)
+    ]
 
 
 def _owned(schedule_id: str, done: str, instead: str) -> InvalidSchedule:

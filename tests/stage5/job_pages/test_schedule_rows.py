@@ -51,6 +51,15 @@ def test_a_run_by_hand_is_the_last_result_everywhere(browser: Browser, backend: 
         assert ">Success<" in browser.get(path).text
 
 
+def test_a_missed_time_is_shown_until_the_job_runs(browser: Browser, backend: ConsoleBackend) -> None:
+    for job_id in ("missed", "repeated"):
+        put(backend, job_id, PLAIN | {"schedule": {"cron": "@daily"}})
+        entry = '{"outcome":"missed","time":"2020-01-01T00:00:00Z"}'
+        backend.store.redis.rpush(backend.store.keys.schedule_history(job_id), entry)
+    play(backend, "repeated", "+")
+    assert re.findall(">(Missed|Success)<", browser.get("/jobs").text) == ["Missed", "Success"]
+
+
 def test_the_machines_of_all_steps_are_named_once() -> None:
     steps = [{"onEach": ["a", "b"]}, {"labels": {"dts.agent": "a"}}, {"onEach": {"from": "hosts"}}, {"onEach": True}]
     assert machines_of({"workflow": {"tasks": dict(enumerate(steps))}}) == ["a", "b", "$hosts", "*"]
