@@ -7,6 +7,8 @@ from functools import cached_property
 from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.stage5.job_patterns import matches
+from common.domain.status import Status
+from common.domain.workflows.expansion import task_id_of
 from common.process.tokens import Role
 from common.service import codecs
 from common.service.operations import Document, Operations, reads
@@ -47,7 +49,7 @@ class StoreRuns(Operations):
 
     @reads(Role.VIEWER)
     def workflow_summaries(self, workflow_ids: Sequence[str]) -> list[Document]:
-        """Return the workflows that exist, without their tasks, and with the `agents` of those that were read."""
+        """Return the workflows that exist, with some of their `agents` and a `failedTask` instead of all tasks."""
         found = [stored for stored in self._store.workflows(workflow_ids) if stored]
         members = iter(self._store.members_of_each([stored for stored in found if not many_items(stored)]))
         summaries = []
@@ -55,6 +57,8 @@ class StoreRuns(Operations):
             sample = self._sampler.read(stored) if many_items(stored) else None
             tasks = sample.tasks if sample else next(members)
             summary = workflow_document(stored, tasks, whole=False) | ({"counts": sample.counts} if sample else {})
+            failed = (task_id_of(stored.workflow_id, task.name) for task in tasks if task.status is Status.FAILED)
+            summary["failedTask"] = next(failed, None)
             summaries.append(summary | {"agents": sorted({task.agent for task in tasks if task.agent})})
         return summaries
 

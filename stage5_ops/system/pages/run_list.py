@@ -58,7 +58,7 @@ class RunList:
         """
         position, *self._earlier = cursor.split("!")
         if not cursor and Status.RUNNING in self._query.statuses:
-            waiting = replace(self._query, statuses=(Status.PENDING, Status.SCHEDULED))
+            waiting = replace(self._query, statuses=(Status.PENDING, Status.SCHEDULED, Status.DISPATCHED))
             self._add([task for task in self._service.find(waiting, WAITING).tasks if task.workflow])
         for turn in range(ROUNDS):
             try:
@@ -72,6 +72,7 @@ class RunList:
             position = found.next_cursor and self._past_steps(found.next_cursor, found.tasks)
             if not position or not found.tasks or len(self._rows) >= limit:
                 break
+        self._add_causes()
         marks = [*self._earlier, *self._unfinished_at(position)][-REMEMBERED:] if position else []
         return list(self._rows.values()), "!".join([position, *marks])
 
@@ -89,6 +90,11 @@ class RunList:
             row = self._rows.setdefault((row.ref, row.run["createdAt"]), row)
             if task.status is Status.FAILED and not row.cause:
                 row.cause = task_document(task)
+
+    def _add_causes(self) -> None:
+        """Read the failed steps that were skipped. Each round skips those of one workflow."""
+        for row in [row for row in self._rows.values() if not row.cause and row.run["failedTask"]][:ROUNDS]:
+            row.cause = self._service.document(row.run["failedTask"])
 
     def _workflow_of(self, task: Task) -> Document | None:
         workflow = self._workflows.get(task.workflow)

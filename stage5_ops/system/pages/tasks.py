@@ -35,6 +35,8 @@ from stage5_ops.system.pages.run_list import Row, RunList
 AT_ONCE = 50
 RANGES = (900, 3600, 86_400, 7 * 86_400, 30 * 86_400)
 """The time ranges to choose from, in seconds."""
+STATUSES = (Status.FAILED, Status.RUNNING, Status.PENDING, Status.SUCCESS, Status.CANCELLED)
+"""The statuses to choose from. The others last a moment, and are offered with the steps."""
 FILTERS = ("status", "search", "grep", "name", "job", "type", "agent", "tag", "within", "from", "to")
 FIELDS = (*FILTERS, "steps", "quick", "order", "limit", "cursor", "trail")
 WAY_BACK = 10
@@ -96,7 +98,7 @@ def list_tasks(visit: PageRequest) -> Response:
         steps=steps,
         total=total,
         counts=visit.overview()["counts"] if steps and visit.may("viewer") else None,
-        statuses=list(Status),
+        statuses=dict.fromkeys([*STATUSES, *(one for one in Status if steps or one in asked.getlist("status"))]),
         ranges=RANGES,
         reason=reason,
         last_line=last_line,

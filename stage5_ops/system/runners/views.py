@@ -116,7 +116,7 @@ def workflow_view(workflow: Document, owns: Callable[[str], bool] = lambda _: Fa
 
 def summary_view(workflow: Document) -> Document:
     """Return a workflow in the list of runs."""
-    return run_view(_only(workflow, (*_WORKFLOW, "agents")))
+    return run_view(_only(workflow, (*_WORKFLOW, "agents", "failedTask")))
 
 
 def _step_view(step: Document, owns: Callable[[str], bool]) -> Document:

@@ -30,6 +30,8 @@ def test_a_page_skips_the_steps_of_a_workflow(browser: Browser, backend: Console
     backend.submit("last")
     expected = [["first"], ["workflow:flow"], ["last"]]
     assert pages(browser, f"/runs?limit=1&order={order}") == (expected if order == "oldest" else expected[::-1])
+    backend.ends(backend.run("flow.e"), failure(Reason.EXIT_CODE, "exit code 7", exit_code=7))
+    assert "exit code 7" in browser.get(f"/runs?limit=2&order={order}").text
     assert len(listed(browser.get("/runs?steps=true").text)) == 12
 
 
