@@ -1,4 +1,4 @@
-"""Serves the stylesheet, the script and the icon. Pages load nothing from other servers."""
+"""Serves the stylesheet, the scripts and the icon. Pages load nothing from other servers."""
 
 import hashlib
 from collections.abc import Mapping
@@ -11,6 +11,7 @@ FOLDER = Path(__file__).parent / "assets"
 KINDS: Mapping[str, str] = {
     "console.css": "text/css; charset=utf-8",
     "console.js": "text/javascript; charset=utf-8",
+    "editor.js": "text/javascript; charset=utf-8",
     "icon.svg": "image/svg+xml",
 }
 

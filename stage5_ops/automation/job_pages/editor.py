@@ -1,22 +1,24 @@
-"""Creates, edits and deletes jobs. They are written in YAML, like the files for `dts apply`. Internal."""
+"""Creates, edits and deletes jobs. A new one comes from a form or from YAML; changes are made in YAML. Internal."""
 
 import re
-from dataclasses import dataclass, replace
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 from flask import Response, request
 
-from common.domain.errors import Rejected, Unavailable
+from common.domain.errors import DtsError, Rejected, Unavailable
+from common.domain.stage5.parameter_values import RELATIVE_DAYS
 from common.domain.status import Answer
 from common.domain.text import with_unix_lines
-from common.domain.yaml_files import parse_typed_documents
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.job_pages.definition import as_yaml
+from stage5_ops.automation.job_pages.draft import NEW, Draft, Finding, about_id
 from stage5_ops.automation.job_pages.lookup import find_job, id_of, jobs_of, unknown
+from stage5_ops.automation.job_pages.new_job import DEFAULTS, NewJobForm, choices_of
+from stage5_ops.automation.job_pages.preview import preview_job
 from stage5_ops.automation.jobs.documents import JobDocument
-from stage5_ops.automation.jobs.errors import InvalidJob, NeedsAdmin
-from stage5_ops.automation.jobs.mistakes import mistakes_in
-from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.errors import NeedsAdmin
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.sources import refuse_if_from_git
 from stage5_ops.console.text_diff import changes
@@ -33,51 +35,60 @@ task:
     echo "Hello, $PARAM_NAME. It is $PARAM_DAY."
 # schedule: {cron: "30 2 * * *", timezone: UTC}
 """
-NEW = "0"
-"""The revision of a job that must not exist yet."""
 WARNINGS = 3
 """How many are shown. They must fit into a cookie."""
-_LINE = re.compile(r"(?:\(|read: )line (\d{1,9})\b")
-
-
-@dataclass(frozen=True, slots=True)
-class Draft:
-    """What the editor contains. `job_id` is '' for a new job; `revision` is the one that the text replaces."""
-
-    text: str
-    job_id: str = ""
-    revision: str = NEW
+_STAND_INS = {"name": "job-without-a-name-yet", "command": "true"}
+"""They fill the required fields for a preview, so that a form shows no error before people get to these."""
 
 
 def new(visit: PageRequest) -> Response:
-    """Show the editor with an example."""
-    return _editor(visit, Draft(EXAMPLE))
+    """Show the form for a new job."""
+    return _previewed(visit, NewJobForm(DEFAULTS, visit.words))
 
 
 def edit(visit: PageRequest) -> Response:
     """Show the editor with a job."""
     job = find_job(visit)
     refuse_if_from_git(visit, job)
-    return _editor(visit, Draft(as_yaml(visit, job), job["jobId"], str(job["revision"])))
+    return _previewed(visit, Draft(as_yaml(visit, job), job["jobId"], str(job["revision"])))
+
+
+def preview(visit: PageRequest) -> Response:
+    """Show the form or the editor again, with its errors or its preview. Stores nothing."""
+    return _previewed(visit, _sent(visit))
 
 
 def save(visit: PageRequest) -> Response:
-    """Store the job, unless somebody else has changed it. Otherwise, show the same text again with the error."""
-    draft, jobs = Draft(with_unix_lines(request.form.get("text", ""))), jobs_of(visit)
-    if "job_id" in visit.path:
-        draft = replace(draft, job_id=id_of(visit), revision=_sent_revision())
+    """Store the job, unless somebody else has changed it. Otherwise, show the same input again with the error."""
+    sent = _sent(visit)
+    if isinstance(sent, Draft):
+        return _store(visit, sent, sent)
+    if sent.errors:
+        return _page(visit, sent, (), 422)
+    if "yaml" in request.form:
+        untouched = sent.draft == NewJobForm(DEFAULTS, visit.words).draft
+        return _previewed(visit, Draft(EXAMPLE) if untouched else sent.draft)
+    return _store(visit, sent, sent.draft)
+
+
+def _store(visit: PageRequest, sent: Draft | NewJobForm, draft: Draft) -> Response:
+    jobs = jobs_of(visit)
     try:
-        job_id, job = _parse(visit, draft)
+        job_id, job = draft.parse(visit.words)
         if draft.job_id:
             refuse_if_from_git(visit, jobs.job(job_id))
         saved = retry_once(lambda: jobs.put_job(job_id, job, visit.by, draft.revision, None, visit.may("admin")))
-    except NeedsAdmin as error:
-        return _editor(visit, draft, 403, str(error))
     except (Rejected, Unavailable) as error:
-        return _editor(visit, draft, 422 if isinstance(error, Rejected) else 503, str(error))
+        status = 403 if isinstance(error, NeedsAdmin) else 422 if isinstance(error, Rejected) else 503
+        return _page(visit, sent, [*draft.errors(str(error))], status)
     if not saved.answer.done:
-        return _conflict(visit, draft, job_id, jobs.job(job_id))
-    warnings = _warnings(visit, draft, job)
+        if draft.job_id:
+            return _conflict(visit, draft, job_id, jobs.job(job_id))
+        return _page(visit, sent, [*draft.errors(about_id(visit.words("jobs.exists", id=job_id)))], 409)
+    warnings = [
+        FlashMessage("jobs.mistake", "note", {"line": found.line, "why": translated(found.message, visit.words)[:300]})
+        for found in draft.warnings(job)[:WARNINGS]
+    ]
     if saved.answer is Answer.SAME:
         return visit.then(f"/jobs/{job_id}", FlashMessage("save.SAME", "note"), *warnings)
     revision = (saved.document or {}).get("revision", "")
@@ -107,44 +118,50 @@ def _sent_revision() -> str:
     return sent if re.fullmatch("[0-9]{1,15}", sent) else NEW
 
 
-def _parse(visit: PageRequest, draft: Draft) -> tuple[str, Job]:
-    """Return the id and the job in the text. Raises InvalidJob."""
-    documents = parse_typed_documents(draft.text, "the text", InvalidJob)
-    if len(documents) != 1 or not isinstance(documents[0], dict):
-        raise InvalidJob(visit.words("jobs.one-job"))
-    job = Job.of(documents[0])
-    if not (job_id := job.job_id or draft.job_id):
-        raise InvalidJob(visit.words("jobs.one-job"))
-    if draft.job_id not in ("", job_id):
-        raise InvalidJob(visit.words("jobs.other-id", id=draft.job_id))
-    return job_id, job
-
-
-def _warnings(visit: PageRequest, draft: Draft, job: Job) -> list[FlashMessage]:
-    (values,) = parse_typed_documents(draft.text, "the text", InvalidJob)
-    found = (
-        (one.line(values, draft.text), translated(one.message, visit.words)) for one in mistakes_in(job)[:WARNINGS]
-    )
-    return [FlashMessage("jobs.mistake", "note", {"line": line, "why": why[:300]}) for line, why in found]
+def _sent(visit: PageRequest) -> Draft | NewJobForm:
+    text = with_unix_lines(request.form.get("text", ""))
+    if "job_id" in visit.path:
+        return Draft(text, id_of(visit), _sent_revision())
+    return Draft(text) if "text" in request.form else NewJobForm(request.form.to_dict(), visit.words)
 
 
 def _conflict(visit: PageRequest, draft: Draft, job_id: str, current: JobDocument | None) -> Response:
     """Show what somebody else did. The user has then seen it, so the next save replaces it."""
-    if not draft.job_id:
-        return _editor(visit, draft, 409, visit.words("jobs.exists", id=job_id))
     if current is None:
-        return _editor(visit, replace(draft, revision=NEW), 412, visit.words("jobs.deleted-meanwhile"))
+        return _page(visit, replace(draft, revision=NEW), (), 412, conflict=visit.words("jobs.deleted-meanwhile"))
     opened = jobs_of(visit).job(job_id, int(draft.revision)) if int(draft.revision) else None
-    return _editor(
+    return _page(
         visit,
         replace(draft, revision=str(current["revision"])),
+        (),
         412,
-        visit.words("jobs.conflict", n=current["revision"]),
+        conflict=visit.words("jobs.conflict", n=current["revision"]),
         changes=list(changes(as_yaml(visit, opened) if opened else draft.text, as_yaml(visit, current))),
     )
 
 
-def _editor(visit: PageRequest, draft: Draft, status: int = 200, wrong: str = "", **values: Any) -> Response:
-    named = _LINE.search(wrong)
-    line = int(named[1]) if named and int(named[1]) <= draft.text.count("\n") + 1 else 0
-    return visit.page("job-editor.html", status, live=False, draft=draft, wrong=wrong, line=line, **values)
+def _previewed(visit: PageRequest, sent: Draft | NewJobForm) -> Response:
+    if isinstance(sent, Draft):
+        draft = sent
+    elif sent.errors:
+        return _page(visit, sent, ())
+    else:
+        draft = NewJobForm(_STAND_INS | {name: text for name, text in sent.sent.items() if text}, visit.words).draft
+    try:
+        found = preview_job(visit, draft)
+    except Rejected as error:
+        return _page(visit, sent, [*draft.errors(str(error))])
+    except DtsError:
+        # The task-managers are away, or too old to check a draft.
+        return _page(visit, sent, [Finding(visit.words("editor.unchecked"), is_warning=True)])
+    return _page(visit, sent, found.warnings, preview=found)
+
+
+def _page(
+    visit: PageRequest, sent: Draft | NewJobForm, findings: Sequence[Finding], status: int = 200, **values: Any
+) -> Response:
+    values |= {"live": False, "refused": status != 200, "days": RELATIVE_DAYS}
+    if isinstance(sent, Draft):
+        return visit.page("job-editor.html", status, draft=sent, findings=findings, **values)
+    values |= choices_of(visit, sent)
+    return visit.page("new-job.html", status, sent=sent.sent, findings=sent.by_section(findings), **values)

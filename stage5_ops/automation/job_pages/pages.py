@@ -22,7 +22,9 @@ PAGES = [
     # Not /jobs/new, because a job may be called "new".
     PageRoute("GET", "/new-job", role_of(StoreJobs.put_job), editor.new),
     PageRoute("POST", "/new-job", role_of(StoreJobs.put_job), editor.save, tall=True),
+    PageRoute("POST", "/new-job/preview", role_of(StoreJobs.put_job), editor.preview, tall=True),
     PageRoute("GET", "/jobs/<job_id>/edit", role_of(StoreJobs.put_job), editor.edit),
     PageRoute("POST", "/jobs/<job_id>/edit", role_of(StoreJobs.put_job), editor.save, tall=True),
+    PageRoute("POST", "/jobs/<job_id>/edit/preview", role_of(StoreJobs.put_job), editor.preview, tall=True),
     PageRoute("POST", "/jobs/<job_id>/delete", role_of(StoreJobs.delete_job), editor.delete),
 ]

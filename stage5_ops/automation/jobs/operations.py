@@ -14,6 +14,7 @@ from common.process.tokens import Role
 from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import ANSWER, CHANGED, Codec
 from common.service.operations import Document, Operations, changes, reads
+from common.store.features import only_checking
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs import documents
 from stage5_ops.automation.jobs.agent_values import allowed_agents
@@ -115,6 +116,17 @@ class StoreJobs(Operations):
         With `revision`, the job is changed only if it still has that one; "0" means that it must not exist. Without
         `source`, that stays as it is. Raises InvalidJob; and NeedsAdmin if the job is protected, or would be.
         """
+        job = self._checked(job_id, job, source, admin)
+        answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)
+        return ChangeResult(answer, dict(found) if (found := self.job(job_id)) else None, created)
+
+    @reads(Role.OPERATOR, forms={"job": JOB})
+    def check_job_draft(self, job_id: str, job: Job, admin: bool) -> dict[str, list[documents.AllowedAgent]]:
+        """Check a job like `put_job`, but store nothing. Returns the agents that its parameters allow. Internal."""
+        with only_checking():
+            return allowed_agents(self._store, self._checked(job_id, job, None, admin).params)
+
+    def _checked(self, job_id: str, job: Job, source: str | None, admin: bool) -> Job:
         stored = self._jobs.get(job_id)
         job = _with_stored_headers(job, stored)
         # Repeating a request is no change, even if the job has become protected since.
@@ -122,8 +134,7 @@ class StoreJobs(Operations):
         with acting_as(admin=admin or same):
             check_job(self._store, job_id, job)
         check_job_change(self._store, job_id, job)
-        answer, created = self._jobs.put(job_id, job, Writer(by, admin, revision), source)
-        return ChangeResult(answer, dict(found) if (found := self.job(job_id)) else None, created)
+        return job
 
     @changes("job.delete", Role.OPERATOR, f"DELETE {PATH}", result=ANSWER)
     def delete_job(self, job_id: str, by: str, revision: str = "", admin: bool = False) -> Answer:

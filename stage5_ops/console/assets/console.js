@@ -302,15 +302,6 @@ const moveInMarks = ({ target, key }) => {
   if (next && target.matches(".mark, .lanes .run")) next.focus();
 };
 
-// Selects the line of an editor that has an error.
-const selectLine = (editor) => {
-  const lines = editor.value.split("\n");
-  const before = lines.slice(0, editor.dataset.line - 1);
-  const start = before.reduce((sum, line) => sum + line.length + 1, 0);
-  editor.setSelectionRange(start, start + (lines[before.length] || "").length);
-  editor.scrollTop = (editor.scrollHeight * before.length) / lines.length - editor.clientHeight / 2;
-};
-
 // Shows the server's preview of a form while the user types.
 const preview = (form) => {
   const shown = document.getElementById("preview");
@@ -351,7 +342,6 @@ document.addEventListener("fresh", tickAll);
 document.addEventListener("change", choose);
 document.addEventListener("input", chooseDay);
 document.addEventListener("keydown", moveInMarks);
-document.querySelectorAll("textarea[data-line]").forEach(selectLine);
 document.querySelectorAll("input[data-days]").forEach(useLocalDate);
 for (const button of document.querySelectorAll("[data-tick]")) {
   button.hidden = false;

@@ -87,6 +87,7 @@ from stage5_ops.system.pages import (
     tasks,
     workflows,
 )
+from stage5_ops.system.pages.graph import HEIGHT, WIDTH, layout_graph
 
 log = logging.getLogger("dts.console")
 
@@ -210,6 +211,7 @@ def _templates() -> Environment:
         "took": seconds_between,
     }
     pages.globals |= {"command_of": command_of, "reason": reason}
+    pages.globals |= {"layout_graph": layout_graph, "graph_box": (WIDTH, HEIGHT)}
     for module in plugin_modules("pages"):
         pages.globals |= getattr(module, "TEMPLATE_GLOBALS", {})
     return pages

@@ -38,6 +38,7 @@ MADE = (
     "placement.",
     "event.",
     "field.",
+    *("editor.repeat.", "editor.type."),
     "group.",
     "choice.",
     "agents.policy.",

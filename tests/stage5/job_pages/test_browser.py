@@ -51,13 +51,36 @@ def test_new_runs_appear_in_the_list_and_arrow_keys_reach_them(page: Page, backe
     page.shows(".times", first)
 
 
+def test_a_job_is_made_with_the_keyboard(page: Page) -> None:
+    page.open("/new-job")
+    page.type("[name=name]", "backup", Keys.TAB, Keys.TAB, "echo $PARAM_DB", Keys.TAB, Keys.TAB, "Mon")
+    page.shows("#preview", "02:30")
+    page.shows("#findings-command", "does not set PARAM_DB")
+    page.type("[name=name-0]", "db", Keys.TAB, Keys.TAB, "shop", Keys.TAB, "level", Keys.TAB, Keys.TAB, "9")
+    page.shows("#preview", "level")
+    page.press(Keys.ENTER)
+    page.shows("h1", "backup")
+
+
+def test_the_editor_marks_errors_while_one_types(page: Page, backend: ConsoleBackend) -> None:
+    put(backend, "daily", {"task": {"content": "echo <b>"}})
+    page.open("/jobs/daily/edit")
+    page.type(".editor textarea", Keys.CONTROL, Keys.END, Keys.NULL, "params:", Keys.ENTER, "day: {type: dat}")
+    page.shows(".editor .marked", "day: {type: dat}")
+    page.press(Keys.ARROW_LEFT, "e")
+    page.shows("#preview", "Yesterday")
+    assert (page.text(".marked"), page.text(".y-key"), "<b>" in page.text(".editor div")) == ("", "jobId", True)
+
+
 def test_the_editor_selects_the_wrong_line(page: Page) -> None:
     page.open("/new-job")
-    page.run("const editor = document.querySelector('.editor'); editor.value = editor.value.replace('date', 'day')")
+    page.click("[name=yaml]")
+    page.shows(".editor div", "hello")
+    page.run("const area = document.querySelector('.editor textarea'); area.value = area.value.replace('date', 'day')")
     page.click("#save")
-    page.shows("#wrong", "line 5")
+    page.shows("#findings", "not saved")
     # The browser applies `autofocus` only when it draws the page.
-    until(lambda: page.run("return document.activeElement.matches('.editor')"), PATIENCE, EVERY)
+    until(lambda: page.run("return document.activeElement.matches('.editor textarea')"), PATIENCE, EVERY)
     selected = page.run(
         "const one = document.activeElement; return one.value.slice(one.selectionStart, one.selectionEnd)"
     )

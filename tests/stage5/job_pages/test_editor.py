@@ -21,8 +21,13 @@ def _stage_5(backend: ConsoleBackend) -> None:
 
 
 def text_of(page: str) -> str:
-    (text,) = re.findall(r'<textarea name="text"[^>]*>\n(.*)</textarea>', page, re.DOTALL)
+    (text,) = re.findall(r'<textarea name="text"[^>]*>\n(.*?)</textarea>', page, re.DOTALL)
     return html.unescape(text)
+
+
+def findings(page: str) -> list[str]:
+    found = re.findall(r'<p class="finding[^>]*>(<(?:button|span).*?)</p>', page)
+    return [html.unescape(re.sub("<[^>]*>", "", finding)) for finding in found]
 
 
 def stored(backend: ConsoleBackend, job_id: str) -> dict[str, Any]:
@@ -30,7 +35,7 @@ def stored(backend: ConsoleBackend, job_id: str) -> dict[str, Any]:
 
 
 def test_the_example_becomes_a_job_and_replaces_none(browser: Browser, backend: ConsoleBackend) -> None:
-    example = text_of(browser.get("/new-job").text)
+    example = text_of(browser.post("/new-job", yaml="1").text)
     assert 'name="param-name"' in browser.followed(browser.post("/new-job", text=example)).text
     second = browser.post("/new-job", text=example.replace("Greets", "Waves at"), revision="1")
     assert (second.status, stored(backend, "hello")["revision"]) == (409, 1)
@@ -57,13 +62,13 @@ def test_an_error_names_its_line_and_keeps_the_text(browser: Browser, old: str, 
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
     [
-        ("description:", "descripton:", "没有 descripton 这个字段；是不是 description？（第 2 行）"),
+        ("description:", "descripton:", "第 2 行 没有 descripton 这个字段；是不是 description？"),
         ("type: date", "type: day", "params.day.type：应为以下值之一"),
-        ("task:", "params:", "第 6 行：键 'params' 出现了两次"),
+        ("task:", "params:", "第 6 行 键 'params' 出现了两次"),
         ("task:", "task：", "请使用半角冒号"),
-        ("  day:", "\tday:", "第 5 行：缩进使用了制表符"),
+        ("  day:", "\tday:", "第 5 行 缩进使用了制表符"),
         ("default: today", "default: soon", "默认值无效：应为日期"),
-        ("content: |", "timeout: soon\n  retries: x\n  content: |", "；task."),
+        ("content: |", "timeout: soon\n  retries: x\n  content: |", "；第 8 行 task.retries"),
         ("content: |", "name: |", "task.content：此项为必填"),
         ("jobId: hello", "jobId: 你好", "须以字母或数字开头"),
         ("# schedule", "keep: 30\n# schedule", "至少一小时"),
@@ -74,7 +79,7 @@ def test_an_error_names_its_line_and_keeps_the_text(browser: Browser, old: str, 
 def test_errors_are_chinese_on_a_chinese_page(browser: Browser, old: str, new: str, expected: str) -> None:
     browser.get("/language?to=zh-CN&back=/jobs")
     refused = browser.post("/new-job", text=EXAMPLE.replace(old, new))
-    (error,) = map(html.unescape, re.findall(r'id="wrong">[^<]*<span class="text">([^<]*)', refused.text))
+    error = "；".join(findings(refused.text))
     assert expected in error
     assert not re.search("[a-z]+ [a-z]+", error)
 
@@ -159,3 +164,32 @@ def test_the_form_of_a_schedule_keeps_its_job(browser: Browser, backend: Console
 def test_a_misspelt_variable_is_saved_with_a_warning(browser: Browser) -> None:
     page = browser.followed(browser.post("/new-job", text=EXAMPLE.replace("PARAM_DAY", "PARAM_day"))).text
     assert "Check line 8: task.content: the job does not set PARAM_day; did you mean PARAM_DAY?" in page
+
+
+def test_a_preview_shows_form_graph_and_times_and_stores_nothing(browser: Browser, backend: ConsoleBackend) -> None:
+    text = """jobId: ship
+params: {share: {type: number, default: 0.5, title: <b>Share}}
+workflow: {tasks: {build: {content: make}, push: {content: echo $PARAM_SHAR, needs: build}}}
+schedule: {cron: 30 2 * * *}"""
+    before = set(backend.redis.keys())
+    page = browser.post("/new-job/preview", text=text).text
+    for shown in ('name="param-share"', ">&lt;b&gt;Share</label>", "push ← build", " 02:30", 'data-line="3"'):
+        assert shown in page
+    assert set(backend.redis.keys()) <= before
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        ("task: {content: a}\njobId: other", 2),
+        ("task: {content: a}\nparams: {day: {}}\nschedule: {every: 1h}", 3),
+        ("task: {content: a}\nschedule: {cron: 0 1 * * *, calendar: none}", 2),
+        ("workflow:\n  tasks:\n    a: {content: a, needs: b}", 3),
+        ("workflow:\n  tasks:\n    a: {job: missing}", 3),
+    ],
+)
+def test_a_preview_finds_what_saving_refuses(browser: Browser, backend: ConsoleBackend, text: str, line: int) -> None:
+    put(backend, "tidy", PLAIN)
+    for path in ("/jobs/tidy/edit/preview", "/jobs/tidy/edit"):
+        (error,) = findings(browser.post(path, text=text, revision="1").text)
+        assert error.startswith(f"Line {line} ")

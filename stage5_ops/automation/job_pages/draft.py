@@ -1,0 +1,82 @@
+"""Reads the text of a job that somebody is writing, and finds the lines of its errors and warnings. Internal."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from common.domain.phrases import find_phrase, id_of, phrase, values_of
+from common.domain.syntax.values import line_of
+from common.domain.yaml_files import parse_typed_documents
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.mistakes import mistakes_in
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.console.catalogue import Catalogue
+
+NEW = "0"
+"""The revision of a job that must not exist yet."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """An error or a warning. Its line is 0 if it is about the whole job."""
+
+    message: str
+    line: int = 0
+    is_warning: bool = False
+
+
+@dataclass(frozen=True)
+class Draft:
+    """A job in YAML. `job_id` is '' for a new job; `revision` is the one that the text replaces."""
+
+    text: str
+    job_id: str = ""
+    revision: str = NEW
+
+    @cached_property
+    def _values(self) -> Mapping[str, Any]:
+        documents = parse_typed_documents(self.text, "the text", InvalidJob)
+        return documents[0] if len(documents) == 1 and isinstance(documents[0], dict) else {}
+
+    def parse(self, words: Catalogue) -> tuple[str, Job]:
+        """Return the id and the job. Raises InvalidJob."""
+        job = Job.of(self._values) if self._values else None
+        if not job or not (job_id := job.job_id or self.job_id):
+            raise InvalidJob(words("jobs.one-job"))
+        if self.job_id not in ("", job_id):
+            raise InvalidJob(about_id(words("jobs.other-id", id=self.job_id)))
+        return job_id, job
+
+    def line(self, path: str) -> int:
+        """Return the line of a field like `task.content`, or of the nearest field around it, or 0."""
+        with suppress(InvalidJob):
+            return line_of(self._values, tuple(path.split(".")))
+        return 0
+
+    def errors(self, message: str) -> Iterator[Finding]:
+        """Split the message that refused this text into its errors."""
+        if id_of(message) == "noted":
+            for part in values_of(message):
+                yield from self.errors(part)
+        elif id_of(message) == "document.line":
+            yield Finding(*values_of(message))
+        elif syntax := find_phrase(message, "syntax.error"):
+            place, advice = syntax.values
+            yield Finding(advice, min(place.values[0], self.text.count("\n") + 1))
+        else:
+            # Checks that don't have the text begin their message with the field, some after the job's id.
+            yield Finding(message, max(map(self.line, message.split(": ")[:3])))
+
+    def warnings(self, job: Job) -> list[Finding]:
+        """Return the likely mistakes in the job that `parse` returned."""
+        return [
+            Finding(mistake.message, mistake.line(self._values, self.text), is_warning=True)
+            for mistake in mistakes_in(job)
+        ]
+
+
+def about_id(message: str) -> str:
+    """Return the message as an error of the field `jobId`."""
+    return phrase("in-field", "{}: {}", "jobId", message)
