@@ -6,10 +6,11 @@ Internal: use dts_tools.crontab.parsing. Messages never quote a command, because
 import re
 from collections.abc import Iterator
 
+from common.domain.schedules.summary import CRON_SCRIPT
+
 SH = ("/bin/sh", "sh")
 _INPUT = "DTS_INPUT"
 """The end mark of the here-document for a command's input, which follows a `%` in crontabs."""
-_SCRIPT = re.compile(rf"cd; (.*)|cd\n\{{ ([^\n]*)\n\}} <<'({_INPUT}_*)'\n(.*)\n\3", re.DOTALL)
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|`[^`]*`|(?<!\S)#.*""")
 _BACKGROUND = re.compile(r"(?<![&<>|])&(?![&>])")
 _DAEMON = re.compile(r"\b(?:setsid|daemonize|start-stop-daemon|screen +-\w*d|tmux +new)")
@@ -47,7 +48,7 @@ def command_in(content: object) -> str | None:
     """Return the command, followed by its input, in a content that `script_of` made; None for any other content."""
     if isinstance(content, list) and len(content) == 3 and content[1] == "-c":
         content = content[2]
-    found = _SCRIPT.fullmatch(content) if isinstance(content, str) else None
+    found = CRON_SCRIPT.fullmatch(content) if isinstance(content, str) else None
     return (found[1] or f"{found[2]}%{found[4]}") if found else None
 
 

@@ -6,6 +6,8 @@ from collections.abc import Container, Sequence
 from itertools import count, pairwise
 from pathlib import PurePosixPath
 
+from dts_tools.crontab.programs import main_program
+
 LONGEST = 63
 _BEFORE_COMMANDS = frozenset(("sudo", "nice", "ionice", "env", "exec", "sh", "bash", "flock", "timeout", "if", "then"))
 """Programs that start others, so their names don't describe a command."""
@@ -15,15 +17,24 @@ _SECRET = re.compile(r"(?i:pass|pwd|token|secret|key|auth|bearer)|^(?:-[puaPw]|-
 """A word that is a secret, or that may stand before one."""
 
 
+def name_of(command: str) -> str:
+    """Return the name with which the id of a new line begins."""
+    return _plain(main_program(command)) or program_of(command)
+
+
+def _plain(name: str) -> str:
+    return re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._")[:40]
+
+
 def program_of(command: str) -> str:
-    """Return the name of the first program that describes the command, like `backup` for `nice /opt/backup -v`."""
+    """Return the first program, even if it is `sleep`. Up to 0.6.0 ids began with it, so the result must not change."""
     for part in re.split(r"&&|\|\||[;|&()]+", command):
         words = [word.strip("\"'`") for word in part.split() if "=" not in word and not word.startswith(("-", "$"))]
         if not words or words[0] in ("cd", "test", "[", "[["):
             continue
         names = (PurePosixPath(word).name for word in words)
         name = next((name for name in names if name not in _BEFORE_COMMANDS and not name.isdigit()), "")
-        if plain := re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._")[:40]:
+        if plain := _plain(name):
             return plain
     return "cron"
 
@@ -34,7 +45,7 @@ def names_of(jobs: Sequence[tuple[str, str]]) -> list[str]:
     It is the program. If several jobs have that program, an argument follows (`backup-small`), and if necessary the
     time of day (`backup-0230`). Jobs that differ in none of them get the same name.
     """
-    programs = [program_of(command) for _, command in jobs]
+    programs = [name_of(command) for _, command in jobs]
     arguments = [_arguments(command) for _, command in jobs]
     lines = Counter(programs)
     uses = Counter((program, word) for program, words in zip(programs, arguments, strict=True) for word in set(words))
@@ -56,8 +67,8 @@ def _arguments(command: str) -> list[str]:
     words = ["", *(word.strip("\"';").partition("?")[0] for word in re.split(r"[0-9&]?>|%", command)[0].split())]
     public = (word for before, word in pairwise(words) if not (_SECRET.search(before) or _SECRET.search(word)))
     plain = map(_PLAIN.fullmatch, public)
-    program = program_of(command)
-    return [found[1].replace(":", "-").rstrip("-._") for found in plain if found and found[1] not in (program, "cd")]
+    skipped = (name_of(command), program_of(command), "cd")
+    return [found[1].replace(":", "-").rstrip("-._") for found in plain if found and found[1] not in skipped]
 
 
 def _time(cron: str) -> str:

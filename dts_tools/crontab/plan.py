@@ -17,7 +17,7 @@ from common.domain.errors import InvalidSchedule
 from common.domain.schedules.files import same_as
 from common.domain.schedules.schedule import Schedule
 from dts_tools.crontab.commands import command_in
-from dts_tools.crontab.ids import free_id, program_of
+from dts_tools.crontab.ids import free_id, name_of, program_of
 from dts_tools.crontab.parsing import CrontabEntry
 from dts_tools.crontab.stage5_fields import AS_IN_CRON, with_fields_of
 
@@ -87,6 +87,10 @@ class _Job:
         return program_of(self.command or "")
 
     @cached_property
+    def name(self) -> str:
+        return name_of(self.command or "")
+
+    @cached_property
     def words(self) -> str:
         """The command without quotes and escapes, with a blank before and after each word."""
         return " ".join(["", *re.findall(r"""[^\s\\%"'();]+""", self.command or str(self["content"])), ""])
@@ -146,7 +150,7 @@ class _Planner:
         steps = []
         for line, (entry, _) in self._lines.items():
             own = self._pairs.get(line)
-            wanted = line.schedule_id if entry.named else free_id(line.schedule_id, taken)
+            wanted = line.schedule_id if entry.named else self._new_id(line, taken)
             steps.append(self._step(line, own.schedule_id if own else wanted))
             taken.add(steps[-1].schedule_id)
         if any(step.action == "differs" for step in steps):
@@ -157,10 +161,20 @@ class _Planner:
             steps, leftovers, [one.schedule_id for one in self._free if not one.source], self._options.prune
         )
 
+    def _new_id(self, line: _Job, taken: set[str]) -> str:
+        """Return the id for a line without a schedule. If the job has an id of 0.6.0, that shows the conflict."""
+        old = self._options.prefix + line.program
+        if line.name != line.program:
+            for name, stored in self._stored.items():
+                same = line.name in stored.words if name == old else line.words == stored.words
+                if same and f"{name}-".startswith(f"{old}-") and name not in taken:
+                    return name
+        return free_id(line.schedule_id, taken)
+
     def _may_be_ours(self, stored: _Job) -> bool:
         if stored.source:
             return stored.source == self._options.source
-        prefix, program = self._options.prefix, re.escape(stored.program)
+        prefix, program = self._options.prefix, f"({re.escape(stored.program)}|{re.escape(stored.name)})"
         name = stored.schedule_id.removeprefix(prefix)
         other_prefix = name not in stored.words and re.match(rf"(?!{program}(-|$)).+[-._]{program}(-|$)", name)
         imported = stored.command is not None and stored.schedule_id.startswith(prefix)
@@ -226,7 +240,7 @@ class _Planner:
             return False
         if self._lines[line][0].named:
             return (line.words, line.cron) == (stored.words, stored.cron)
-        if line.program == stored.program or self._rank(line, stored):
+        if line.program == stored.program or line.name == stored.name or self._rank(line, stored):
             return True
         similar = self._options.replace and SequenceMatcher(None, line.program, stored.program).ratio() > 0.6
         same_crontab = bool(stored.source) or (self._recognised and not self._known_source)

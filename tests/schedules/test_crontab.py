@@ -6,6 +6,7 @@ from pathlib import Path, PurePath
 import pytest
 
 from common.domain.errors import InvalidSchedule
+from common.domain.schedules.summary import command_of
 from dts_tools.crontab.parsing import CrontabEntry, parse_crontab
 from dts_tools.crontab.users import system_by_place
 
@@ -261,3 +262,32 @@ def test_lines_of_one_program_are_named_by_an_argument_or_the_time_but_never_by_
         "curl-2",
         "nightly",
     ]
+
+
+@pytest.mark.parametrize(
+    ("name", "command"),
+    [
+        (
+            "certbot",
+            r"test -x /usr/bin/certbot -a \! -d /run/s && perl -e 'sleep int(rand(43200))' && certbot -q renew",
+        ),
+        ("certbot", r"sleep $((RANDOM \% 3600)); sudo -u acme certbot renew --post-hook 'nginx -s reload'"),
+        ("certbot", "python3 -c 'import time; time.sleep(60)' && certbot renew"),
+        ("debian-sa1", "command -v debian-sa1 > /dev/null 2>&1 && debian-sa1 1 1"),
+        ("sync", "flock -w 5 /run/a.lock -c 'cd /srv && timeout 2h ionice -c 3 ./sync'"),
+        ("report.py", r". $HOME/.profile; KEY='a secret' python3 -u /opt/report.py $(date +\%F)"),
+        ("artisan", "if [ -d /srv ]; then su - www -c 'php artisan schedule:run'; fi"),
+        ("java", "java -Dkey=/a/secret Main"),
+        ("mail", r"mail ops%It's 90\% full%Bye"),
+        ("sleep", "sleep 5"),
+    ],
+)
+def test_a_line_is_named_after_its_work_and_shown_as_it_was_written(name: str, command: str) -> None:
+    for shell in ("/bin/sh", "/bin/bash"):
+        (entry,) = parse_crontab(f"SHELL={shell}\n@daily {command}", "UTC", system=False)
+        assert entry.schedule
+        assert (entry.schedule_id, command_of(entry.schedule.document())) == (name, command)
+
+
+def test_a_program_that_is_not_a_shell_is_never_hidden() -> None:
+    assert command_of({"content": ["/opt/x/bash", "-c", "cd; ls"]}) == "/opt/x/bash -c 'cd; ls'"

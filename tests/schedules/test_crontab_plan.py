@@ -163,3 +163,21 @@ def test_a_forgotten_option_does_not_double_an_edited_line(store: Store, option:
 def test_another_crontab_may_have_other_jobs_at_the_same_times(store: Store) -> None:
     store.imports(REPORT, "* * * * * curl a", "*/5 * * * * curl b")
     assert store.imports("0 3 * * * /opt/clean", "* * * * * curl c", replace=True) == ["create clean", "refuse curl"]
+
+
+RENEW = "sleep 60 && certbot renew"
+
+
+@pytest.mark.parametrize("old", ["sleep", "sleep-certbot"])
+def test_an_id_of_an_earlier_version_stays(store: Store, old: str) -> None:
+    store.has_from_0_2_0(old, "0 3 * * *", f"cd; {RENEW}")
+    assert store.imports(f"0 3 * * * {RENEW}") == [f"keep {old}"]
+    assert store.imports(f"5 4 * * * {RENEW} -q", replace=True, labels={"host": "a"}) == [f"change {old}"]
+    assert store.imports(f"5 4 * * * {RENEW} -q", replace=True, labels={"host": "b"}) == [f"refuse {old}"]
+
+
+@pytest.mark.parametrize("other", ["web1-sleep", "web1-certbot"])
+def test_a_forgotten_prefix_is_noticed_with_old_and_new_ids(store: Store, other: str) -> None:
+    store.has_from_0_2_0(other, "0 3 * * *", f"cd; {RENEW}")
+    assert store.imports(f"0 3 * * * {RENEW}") == ["refuse certbot"]
+    assert store.imports(f"0 3 * * * {RENEW}", prefix="web1-") == [f"keep {other}"]

@@ -1,9 +1,14 @@
 """Says in one line what a schedule runs. It needs no models, so `dts schedule list` starts quickly. Internal."""
 
 import json
+import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
+
+CRON_SCRIPT = re.compile(r"cd; (.*)|cd\n\{ ([^\n]*)\n\} <<'(DTS_INPUT_*)'\n(.*)\n\3", re.DOTALL)
+"""What `dts schedule import` makes of a line: its command; or its command, an end mark and its input."""
+_SHELL = re.compile(r"((/usr(/local)?)?/bin/)?(ba|da|a|z|k)?sh")
 
 
 def command_of(schedule: Mapping[str, Any]) -> str:
@@ -17,4 +22,15 @@ def command_of(schedule: Mapping[str, Any]) -> str:
         }
         return " ".join(["job", task["job"], *(f"{name}={shlex.quote(text)}" for name, text in values.items())])
     content = task.get("content") or ""
-    return content if isinstance(content, str) else shlex.join(content)
+    return _cron_line(content) or (content if isinstance(content, str) else shlex.join(content))
+
+
+def _cron_line(content: str | Sequence[str]) -> str:
+    """Return an imported command as it was written in the crontab; '' for any other content."""
+    if len(content) == 3 and content[1] == "-c" and _SHELL.fullmatch(content[0]):
+        content = content[2]
+    found = CRON_SCRIPT.fullmatch(content) if isinstance(content, str) else None
+    if not found or "\n" in (found[1] or ""):
+        return ""
+    lines = f"{found[2]}\n{found[4]}" if found[3] else found[1]
+    return lines.replace("%", r"\%").replace("\n", "%")
