@@ -13,6 +13,7 @@ KINDS: Mapping[str, str] = {
     "console.js": "text/javascript; charset=utf-8",
     "editor.js": "text/javascript; charset=utf-8",
     "icon.svg": "image/svg+xml",
+    "login-link.js": "text/javascript; charset=utf-8",
 }
 
 

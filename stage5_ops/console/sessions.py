@@ -18,6 +18,9 @@ from common.process.tokens import Token
 
 LASTS = 8 * 3600.0
 """How long a session lasts, in seconds."""
+LASTS_BY_LINK = 30 * 86_400.0
+"""The same after a login with a link."""
+LINK_PATH = "/login/link"
 
 
 class Signer:

@@ -77,6 +77,7 @@ WITH_A_SERVER = {
     "secret remove key": 0,
     "job remove greet": 0,
     "token new maria --role viewer": 0,
+    "token link maria": 0,
     "token list": 0,
     "token revoke maria": 0,
     "session list": 0,

@@ -1,5 +1,6 @@
-"""`dts token new`, `list`, `revoke`: manage access to the API, with tokens in the store or in a file."""
+"""`dts token new`, `link`, `list`, `revoke`: manage access to the API, with tokens in the store or in a file."""
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from copy import copy
@@ -105,6 +106,43 @@ def new(name: str, role: str, jobs: tuple[str, ...], days: int | None, as_json: 
     print_note(f"A token for {who}{until}. It can't be shown again.")
     if "warning" in created:
         print_note(f"Warning: {created['warning']}")
+
+
+@token.command(short_help="Print a link that logs a browser in for 30 days.")
+@click.argument("name")
+@click.option(
+    "--url",
+    default="",
+    envvar="DTS_CONSOLE_URL",
+    show_envvar=True,
+    help="Where people open the console.  [default: the address of the API]",
+)
+@_place_options
+@json_option
+def link(name: str, url: str, as_json: bool, **where: Any) -> None:
+    """Print a link that logs a browser in to the console with the stored token NAME. It works once, within 7 days, and
+    replaces the token's earlier link. The session lasts 30 days, or until the token is revoked or expires.
+
+    \b
+    Examples:
+      dts token link sales
+      dts token link sales --url https://dts.example.com
+
+    \b
+    Exit codes: 0 created · 2 wrong options · 3 there is no such token, or it has expired · 4 not allowed · 5 no server
+    """
+    if url and not re.fullmatch(r"https?://[^\s/?#@]+/?", url):
+        raise click.UsageError("--url: write an address without a path, like https://dts.example.com")
+    with _open(**where) as place:
+        if not (created := place.link(name, url.rstrip("/"))):
+            raise NotFound(f"{place.title} has no valid token named {name!r}; create one with `dts token new`")
+    if as_json:
+        print_json(created)
+        return
+    click.echo(created["url"])
+    print_note("Send it privately. It works once, within 7 days, and logs that browser in for 30 days.")
+    if re.match(r"https?://(localhost|127\.[0-9.]+|\[::1\])[:/]", created["url"]):
+        print_note("This address works only on this machine. For a colleague, add --url with the console's address.")
 
 
 @token.command("list", short_help="List the tokens.")

@@ -5,6 +5,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from common.clock import SystemClock
+from common.domain.errors import Rejected
 from common.domain.ids import IdGenerator
 from common.service.store_service import StoreService
 from common.service.tasks import TaskService
@@ -14,7 +15,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.access.tokens import operations
 from stage5_ops.access.tokens.documents import PublicToken
-from stage5_ops.access.tokens.places import STORE_COLUMNS
+from stage5_ops.access.tokens.places import STORE_COLUMNS, Row
 
 
 class RedisTokens:
@@ -38,6 +39,12 @@ class RedisTokens:
 
     def revoke(self, name: str) -> bool:
         return operations.revoke(self._service, name, "cli")
+
+    def link(self, name: str, console: str) -> Row | None:
+        if not console:
+            raise Rejected("the address of the console is unknown; add it like this: --url https://dts.example.com")
+        link = operations.issue_link(self._service, name, "cli")
+        return {**link, "url": console + link["path"]} if link else None
 
 
 @contextmanager

@@ -35,3 +35,18 @@ class TokenCreation(TypedDict):
 
     answer: str
     token: PublicToken | None
+
+
+class LinkCreation(TypedDict):
+    """The Answer of the store, and when the login link expires; '' if there is no valid token."""
+
+    answer: str
+    expiresAt: str
+
+
+class NewLink(TypedDict):
+    """A login link for the token `name`. `path` contains its secret."""
+
+    name: str
+    path: str
+    expiresAt: str

@@ -5,6 +5,7 @@ from common.store.keys import Keys
 KEYS = {
     "tokens": ("hash", "name of a token → JSON with its role, its last day and the hash of its secret"),
     "tokens:used": ("hash", "name of a token → when it was last used"),
+    "tokens:links": ("hash", "name of a token → JSON with the hash of its newest login link, and when that expires"),
     "tokens:revoked:<id>": (
         "string",
         "the hash of a revoked token, so that a late call can't create it again; expires",
@@ -20,6 +21,7 @@ class TokenKeys:
     def __init__(self, keys: Keys) -> None:
         self.tokens = f"{keys.namespace}tokens"
         self.used = f"{keys.namespace}tokens:used"
+        self.links = f"{keys.namespace}tokens:links"
 
     def revoked(self, digest: str) -> str:
         return f"{self.tokens}:revoked:{digest}"

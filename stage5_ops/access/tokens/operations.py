@@ -1,5 +1,6 @@
 """The operations on tokens. Secrets are created where they are shown; only their hashes are sent and stored."""
 
+import secrets
 from collections.abc import Sequence
 from typing import cast
 
@@ -12,9 +13,10 @@ from common.service.codecs import ANSWER
 from common.service.operations import Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
 from stage5_ops.access.exposure import exposure_warning
-from stage5_ops.access.tokens.documents import PublicToken, TokenCreation, TokenRecord
+from stage5_ops.access.tokens.documents import LinkCreation, NewLink, PublicToken, TokenCreation, TokenRecord
 from stage5_ops.access.tokens.places import PATH, lost_secret
 from stage5_ops.access.tokens.store import CREATED, MAX_DAYS, TokenStore, new_secret, token_of, why_refused
+from stage5_ops.console.sessions import LINK_PATH
 
 _CREATED = Audited(CREATED, changed=lambda name, result: [name] if result["answer"] == Answer.OK else [])
 
@@ -68,6 +70,24 @@ class StoreTokens(Operations):
     def revoke_token(self, name: str, digest: str, by: str) -> Answer:
         """Revoke the token with this name and hash. Returns OK, SAME or NOT_FOUND."""
         return TokenStore(self._store).revoke(name, digest, by)
+
+    @changes(Audited("token.link", _CREATED.changed), Role.ADMIN, f"POST {PATH}/{{name}}/link")
+    def create_login_link(self, name: str, link: str, by: str) -> LinkCreation:
+        """Store the hash of a token's login link, in place of its earlier one."""
+        tokens = TokenStore(self._store)
+        token = next((token_of(record) for record in tokens.records() if record["name"] == name), None)
+        if token is None or token.expired(self._store.now()):
+            return {"answer": str(Answer.NOT_FOUND), "expiresAt": ""}
+        answer, expires = tokens.create_link(name, token.digest, link)
+        return {"answer": str(answer), "expiresAt": expires}
+
+    @changes("token.login", None, result=ANSWER)
+    def use_login_link(self, name: str, digest: str, link: str, session: str, by: str) -> Answer:
+        """Use up a login link of the token with this name and hash. Returns OK, SAME or NOT_FOUND."""
+        answer = TokenStore(self._store).use_link(name, digest, link, session)
+        if answer is not Answer.NOT_FOUND:
+            self._store.await_replicas()
+        return answer
 
     @changes(None, None)
     def record_token_use(self, name: str, digest: str) -> None:
@@ -123,6 +143,19 @@ def issue(
     if not result["token"]:
         raise TokenRefused(Answer(result["answer"]), name)
     return cast(PublicToken, {"token": secret, **result["token"], **warning})
+
+
+def issue_link(service: TaskService, name: str, by: str) -> NewLink | None:
+    """Internal. Create a login link; None if there is no valid token with this name. Raises like `revoke`."""
+    # Hexadecimal, because chat programs cut punctuation off the end of a link.
+    secret = f"{name}.{secrets.token_hex(24)}"
+    try:
+        expires = retry_once(lambda: StoreTokens.on(service).create_login_link(name, hash_secret(secret), by))[
+            "expiresAt"
+        ]
+    except UnknownMethod as error:
+        raise Unavailable("a task-manager is too old for login links; upgrade all of them") from error
+    return {"name": name, "path": f"{LINK_PATH}#{secret}", "expiresAt": expires} if expires else None
 
 
 def revoke(service: TaskService, name: str, by: str) -> bool:

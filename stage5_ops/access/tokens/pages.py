@@ -10,6 +10,7 @@ from common.domain.status import Answer
 from common.process.tokens import NAME, Role
 from common.service.operations import role_of
 from stage5_ops.access.exposure import exposure_warning
+from stage5_ops.access.tokens.link_pages import LINK_PAGES
 from stage5_ops.access.tokens.operations import StoreTokens, TokenRefused, issue, revoke
 from stage5_ops.access.tokens.store import MAX_DAYS
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -85,4 +86,5 @@ PAGES = [
     PageRoute("GET", "/tokens", role_of(StoreTokens.list_tokens), show_tokens, menu="tokens", menu_group="access"),
     PageRoute("POST", "/tokens", role_of(StoreTokens.create_token), create_token),
     PageRoute("POST", "/tokens/revoke", role_of(StoreTokens.revoke_token), revoke_token),
+    *LINK_PAGES,
 ]

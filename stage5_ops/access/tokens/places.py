@@ -1,5 +1,6 @@
 """Internal: where `dts token` finds tokens: in a file, or through the API. For Redis, see direct.py."""
 
+import re
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -42,6 +43,9 @@ class Place(Protocol):
     def revoke(self, name: str) -> bool:
         """Revoke a token, and return whether it existed."""
 
+    def link(self, name: str, console: str) -> Row | None:
+        """Create a login link with its `url`; None without a valid token. `console` is an address, or ''."""
+
 
 class FileTokens:
     """A token file."""
@@ -70,6 +74,9 @@ class FileTokens:
 
     def revoke(self, name: str) -> bool:
         return remove_token(self._path, name)
+
+    def link(self, name: str, console: str) -> Row | None:
+        raise Rejected("only tokens in the store have login links; leave out --file, and unset DTS_API_TOKENS")
 
 
 class ApiTokens:
@@ -108,6 +115,21 @@ class ApiTokens:
         # Raises if the 404 was for the route, because the API is older.
         self.read()
         return False
+
+    def link(self, name: str, console: str) -> Row | None:
+        from dts_client.http import Refused
+
+        if not any(token["name"] == name and not token["expired"] for token in self.read()[0]):
+            return None
+        try:
+            link = self._api.ask("POST", f"{PATH}/{name}/link")
+        except Refused as error:
+            if error.status in (404, 405):
+                raise Rejected(f"this API may be too old for login links; upgrade it. It says: {error}") from error
+            raise
+        # The address of the API may contain the password for a proxy.
+        address = console or re.sub("//[^/]*@", "//", self._api.urls.split(",")[0].strip().rstrip("/"))
+        return {**link, "url": address + link["path"]}
 
     def _ask(self, method: str, body: dict[str, Any] | None = None) -> Row:
         from dts_client.http import Refused

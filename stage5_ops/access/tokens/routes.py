@@ -9,7 +9,7 @@ from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, OPEN_API, TOKEN_REFUSED, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
-from stage5_ops.access.tokens.operations import StoreTokens, TokenRefused, issue, revoke
+from stage5_ops.access.tokens.operations import StoreTokens, TokenRefused, issue, issue_link, revoke
 from stage5_ops.access.tokens.store import MAX_DAYS
 
 _NAME = f"^{NAME.pattern}$"
@@ -63,6 +63,14 @@ class RevokedToken(ApiModel):
     name: str
 
 
+class LoginLink(ApiModel):
+    """A link that logs one browser in with the token `name`. It can't be shown again."""
+
+    name: str
+    path: str = Field(description="append it to the address of the console; the part after # is secret")
+    expires_at: str = Field(description="until when it can be used")
+
+
 def create_token(context: Context, request: Request) -> Reply:
     """Create a token. Only this answer contains its secret; if the answer is lost, revoke it and create it again."""
     if not request.token:
@@ -91,6 +99,16 @@ def revoke_token(context: Context, request: Request) -> Reply:
     return Reply({"name": name})
 
 
+def create_login_link(context: Context, request: Request) -> Reply:
+    """Create a link that works once, and logs a browser in for 30 days. It replaces the token's earlier link."""
+    name = request.path["name"]
+    if not request.token:
+        raise Problem(OPEN_API, "this API requires no token, so its console needs no login")
+    if not (link := issue_link(context.service, name, request.by)):
+        raise Problem(NOT_FOUND, f"the store has no valid token named {name!r}; create one with `dts token new`")
+    return Reply(link, 201, {"Cache-Control": "no-store"})
+
+
 ROUTES = [
     plain_route(
         StoreTokens.list_tokens,
@@ -111,6 +129,14 @@ ROUTES = [
         revoke_token,
         {200: ResponseSpec("It is revoked.", RevokedToken)},
         problems=(NOT_FOUND,),
+        ids={"name": (_NAME, "token")},
+        tag="tokens",
+    ),
+    route_for(
+        StoreTokens.create_login_link,
+        create_login_link,
+        {201: ResponseSpec("The link.", LoginLink)},
+        problems=(NOT_FOUND, OPEN_API),
         ids={"name": (_NAME, "token")},
         tag="tokens",
     ),

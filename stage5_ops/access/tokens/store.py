@@ -18,7 +18,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.access.tokens.documents import TokenRecord
 from stage5_ops.access.tokens.keys import TokenKeys
-from stage5_ops.console.sessions import LASTS
+from stage5_ops.console.sessions import LASTS_BY_LINK
 
 SECRET = re.compile(r"dts_st_[A-Za-z0-9_-]{43}")
 """The form of a stored token's secret. Secrets in token files are shorter, so the API never asks the store for them."""
@@ -29,6 +29,8 @@ CREATED = "token.create"
 """The verb in the audit log."""
 _REVOKED_FOR = 86_400
 """For how many seconds the hash of a revoked token is remembered."""
+_LINK_VALID, _LINK_REPEATABLE = 7 * 86_400, 300
+"""For how many seconds a login link can be used, and used again by the browser whose answer was lost."""
 _CLOCK_ERROR = 3600
 """By how many seconds the clocks of two APIs may differ."""
 
@@ -68,9 +70,18 @@ class TokenStore:
         """Record that a token was used now."""
         self._call("use_token", "", digest, name, digest)
 
+    def create_link(self, name: str, digest: str, link: str) -> tuple[Answer, str]:
+        """Store the hash of a token's login link. Returns OK, SAME or NOT_FOUND, and when the link expires."""
+        answer, expires = self._call("create_link", "", digest, name, digest, link, _LINK_VALID)
+        return Answer(answer), expires
+
+    def use_link(self, name: str, digest: str, link: str, session: str) -> Answer:
+        """Give the login link with this hash to a session. Returns OK, SAME or NOT_FOUND."""
+        return Answer(self._call("use_link", "", digest, name, digest, link, session, _LINK_REPEATABLE))
+
     def record_logout(self, session: str) -> None:
         """Remember a logout for as long as the session's cookie could be valid."""
-        self._scripts.call("log_out", "", [self._keys.logout(session)], [int(LASTS) + _CLOCK_ERROR])
+        self._scripts.call("log_out", "", [self._keys.logout(session)], [int(LASTS_BY_LINK) + _CLOCK_ERROR])
 
     def has_logged_out(self, session: str) -> bool:
         with redis_errors():
@@ -78,7 +89,7 @@ class TokenStore:
 
     def _call(self, script: str, by: str, digest: str, *arguments: str | int) -> Any:
         return self._scripts.call(
-            script, by, [self._keys.tokens, self._keys.used, self._keys.revoked(digest)], arguments
+            script, by, [self._keys.tokens, self._keys.used, self._keys.revoked(digest), self._keys.links], arguments
         )
 
 

@@ -69,7 +69,7 @@ from stage5_ops.console.security import (
     request_catalogue,
     submitted_fields,
 )
-from stage5_ops.console.sessions import Signer, new_session
+from stage5_ops.console.sessions import LINK_PATH, Signer, new_session
 from stage5_ops.console.task_summary import reason
 from stage5_ops.console.translation import translated
 from stage5_ops.system.pages import (
@@ -163,7 +163,9 @@ def _has_session() -> bool:
 
 def _reload_page(console: Console) -> Response:
     """Reload the page: after a link from another site, the browser's first request comes without the session."""
-    text = console.pages.get_template("again.html").render(t=request_catalogue(request))
+    text = console.pages.get_template("again.html").render(
+        t=request_catalogue(request), login_link=request.path == LINK_PATH
+    )
     return Response(text, content_type="text/html; charset=utf-8")
 
 

@@ -1,5 +1,7 @@
 """The page for tokens and the first steps in a real browser, on a desktop and on a phone."""
 
+from urllib.parse import quote
+
 import pytest
 from selenium.webdriver import Chrome, Keys
 
@@ -39,7 +41,7 @@ def test_an_admin_creates_copies_and_revokes_a_token(
     page.open("/tokens")
     assert page.run(FAULTS) == []
     page.run("window.confirm = () => true")
-    page.click(f'tr[data-key="{NAME}"] button')
+    page.click(f'tr[data-key="{NAME}"] [data-confirm]')
     page.shows(".messages", NAME)
     until(lambda: ask(api, secret).status_code == 401)
     assert page.complaints() == []
@@ -55,3 +57,26 @@ def test_an_open_page_shows_a_full_disk_and_continues_afterwards(
     managers.away = ""
     until(lambda: "disk" not in page.text("#alarms") and not page.text("#away"))
     page.shows("main", "First steps")
+
+
+def test_a_link_in_a_mail_logs_a_colleague_in_once(chrome: Chrome, api: ConsoleApp, admin: str) -> None:
+    page = log_in(chrome, api, admin)
+    page.open("/tokens")
+    page.type("input[name=name]", "maria", Keys.ENTER)
+    page.shows("#make-link", "Login link")
+    page.click("#make-link")
+    page.shows("#secret", "/login/link#")
+    link = page.text("#secret")
+    for where, result in ((".who .name", "maria"), (".wrong", "已被使用")):
+        chrome.delete_all_cookies()
+        chrome.get("data:text/html," + quote(f'<a href="{link}">dts</a>'))
+        page.click("a")
+        page.shows("h1", "Log in as maria")
+        page.click(".languages a")
+        page.shows("h1", "以 maria 的身份登录")
+        assert page.run(FAULTS) == []
+        chrome.switch_to.active_element.send_keys(Keys.ENTER)
+        page.shows(where, result)
+        assert "#" not in chrome.current_url
+    page.open("/language?to=en")
+    assert [line for line in page.complaints() if "401" not in str(line)] == []

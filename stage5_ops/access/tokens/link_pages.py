@@ -1,0 +1,92 @@
+"""Internal. Login links in the console: an admin creates one, and a colleague logs in with it.
+
+The secret is the fragment of the address, which browsers send neither to servers nor as a referrer.
+"""
+
+import re
+from dataclasses import replace
+from threading import BoundedSemaphore
+from urllib.parse import urlsplit
+
+from flask import Response, request
+
+from common.domain.errors import DtsError, Unavailable
+from common.domain.status import Answer
+from common.process.tokens import NAME, hash_secret
+from common.service.operations import retry_once, role_of
+from stage4_api.api.access import is_local
+from stage4_api.api.problems import UNAUTHENTICATED, Problem
+from stage5_ops.access.tokens.access import MAX_CALLS
+from stage5_ops.access.tokens.operations import StoreTokens, issue_link
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.security import log_in, origin
+from stage5_ops.console.sessions import LASTS_BY_LINK, LINK_PATH, Session, new_session
+
+_SECRET = re.compile(rf"({NAME.pattern})\.[0-9a-f]{{48}}")
+_CALLS = BoundedSemaphore(MAX_CALLS)
+"""Anybody can send a link, so only a few threads may wait for a task-manager to check one."""
+
+
+def create_link(visit: PageRequest) -> Response:
+    """Create a link, and show it once."""
+    if visit.console.access.open:
+        return visit.then("/tokens", FlashMessage("tokens.open", "note"))
+    name = request.form.get("name", "")[:200]
+    if not (link := issue_link(visit.context.service, name, visit.by)):
+        return visit.then("/tokens", FlashMessage("link.no-token", "note", {"name": name}))
+    address = visit.console.settings.console_url.rstrip("/") or origin()
+    local = is_local(urlsplit(address).hostname or "")
+    return visit.page("link-created.html", 201, live=False, link=link, address=address, local=local)
+
+
+def show_link(visit: PageRequest) -> Response:
+    """Show the button that uses the link."""
+    return _page(visit, 200)
+
+
+def use_link(visit: PageRequest) -> Response:
+    """Use the link up, and start a long session."""
+    secret = request.form.get("link", "").strip().rpartition("#")[2]
+    try:
+        session = _session_for(visit, secret)
+    except (Problem, DtsError) as error:
+        if not (isinstance(error, Problem) and error.kind is UNAUTHENTICATED):
+            return _page(visit, 503, "link.unchecked", secret)
+        session = None
+    if session is None:
+        return _page(visit, 401, "link.invalid")
+    log_in(visit, session)
+    return visit.then("/")
+
+
+def _session_for(visit: PageRequest, secret: str) -> Session | None:
+    """Raises Problem if the link's token is not valid, and DtsError."""
+    if not (found := _SECRET.fullmatch(secret)):
+        return None
+    console, now = visit.console, visit.context.clock.time()
+    token = console.access.stored(found[1], lambda _: True)
+    # A browser that sends the form twice gets the same session, so one logout ends it.
+    session_id = console.seal.proof("link", f"{visit.session.id} {secret}")[:24]
+    tokens, by = StoreTokens.on(console.context.service), f"{console.settings.api}/{token.name}"
+    if not _CALLS.acquire(blocking=False):
+        raise Unavailable("too many login links wait for a task-manager")
+    try:
+        answer = retry_once(
+            lambda: tokens.use_login_link(token.name, token.digest, hash_secret(secret), session_id, by)
+        )
+    finally:
+        _CALLS.release()
+    if answer not in (Answer.OK, Answer.SAME):
+        return None
+    return replace(new_session(console.seal, now, token), id=session_id, until=now + LASTS_BY_LINK)
+
+
+def _page(visit: PageRequest, status: int, wrong: str = "", link: str = "") -> Response:
+    return visit.page("login-link.html", status, live=False, wrong=wrong, link=link)
+
+
+LINK_PAGES = [
+    PageRoute("POST", "/tokens/link", role_of(StoreTokens.create_login_link), create_link),
+    PageRoute("GET", LINK_PATH, None, show_link),
+    PageRoute("POST", LINK_PATH, None, use_link),
+]
