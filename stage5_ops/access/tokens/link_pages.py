@@ -54,7 +54,7 @@ def use_link(visit: PageRequest) -> Response:
             return _page(visit, 503, "link.unchecked", secret)
         session = None
     if session is None:
-        return _page(visit, 401, "link.invalid")
+        return _page(visit, 410, "link.invalid")
     log_in(visit, session)
     return visit.then("/")
 

@@ -79,4 +79,4 @@ def test_a_link_in_a_mail_logs_a_colleague_in_once(chrome: Chrome, api: ConsoleA
         page.shows(where, result)
         assert "#" not in chrome.current_url
     page.open("/language?to=en")
-    assert [line for line in page.complaints() if "401" not in str(line)] == []
+    assert [line for line in page.complaints() if "410" not in str(line)] == []

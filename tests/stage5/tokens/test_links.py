@@ -52,7 +52,7 @@ def test_the_session_and_its_logout_last_30_days(api: ConsoleApp, link: str, bac
 def test_lost_answers_do_not_waste_the_link(api: ConsoleApp, link: str, managers: Managers) -> None:
     browser = api.browser()
     managers.lose = ["use_login_link"] * 2
-    assert [one.post(PAGE, link=link).status for one in (browser, api.browser(), browser)] == [503, 401, 303]
+    assert [one.post(PAGE, link=link).status for one in (browser, api.browser(), browser)] == [503, 410, 303]
 
 
 def test_wrong_replaced_and_expired_links_are_refused(
@@ -60,13 +60,14 @@ def test_wrong_replaced_and_expired_links_are_refused(
 ) -> None:
     browser = api.browser()
     for wrong in ("", link[:-1], link[:-48] + "0" * 48, link.replace("sales.eu", "admin"), link.replace("eu", "us")):
-        assert browser.post(PAGE, link=wrong).status == 401
+        assert browser.post(PAGE, link=wrong).status == 410
     ask(api, admin, "POST", f"{PATH}/sales.eu/link")
-    assert browser.post(PAGE, link=link).status == 401
+    assert browser.post(PAGE, link=link).status == 410
     monkeypatch.setattr(f"{TokenStore.__module__}._LINK_VALID", 0)
-    assert browser.post(PAGE, link=ask(api, admin, "POST", f"{PATH}/sales.eu/link").json["path"]).status == 401
+    assert browser.post(PAGE, link=ask(api, admin, "POST", f"{PATH}/sales.eu/link").json["path"]).status == 410
 
 
+@pytest.mark.long
 def test_the_command_prints_the_whole_link(api: ConsoleApp, admin: str) -> None:
     env = {"DTS_API_URL": api.serve(), "DTS_API_TOKEN": admin}
     assert dts("link admin --url https://dts.example/", **env).stdout.startswith(f"https://dts.example{PAGE}#")
