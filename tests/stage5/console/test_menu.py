@@ -31,7 +31,7 @@ def test_a_plugin_chooses_its_group_and_users_see_only_groups_with_a_page_for_th
     assert names(menu, Role.ADMIN)["access"] == ["keys", "audit"]
     assert names(menu, Role.VIEWER)["setup"] == ["reports"]
     assert list(names(menu, Role.VIEWER)) == ["daily", "setup", "cluster"]
-    assert names(menu, Role.RUNNER) == {"daily": ["jobs"]}
+    assert names(menu, Role.RUNNER) == {"daily": ["jobs", "runs"]}
 
 
 def test_an_unknown_group_is_refused() -> None:
