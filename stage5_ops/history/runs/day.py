@@ -120,7 +120,8 @@ class DayReader:
         keys = self._store.keys
         key = JobKeys(keys).job(owner.id) if owner.kind == "job" else keys.schedule(owner.id)
         with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
-            (spec,) = pipe.hget(key, "spec").execute(raise_on_error=False)
+            pipe.hget(key, "spec")
+            (spec,) = pipe.execute(raise_on_error=False)
         # A deleted or damaged one names none.
         with suppress(ValueError, TypeError, AttributeError):
             return [place for place in machines_of(json.loads(spec)) if place not in ("", "*")]

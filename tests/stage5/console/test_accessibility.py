@@ -23,7 +23,7 @@ PAGES = (
     *("/", "/tasks", "/tasks?status=FAILED", "/tasks/runs", "/tasks/fails", "/tasks/new", "/jobs?name=fails"),
     *("/schedules", "/schedules/nightly", "/schedules/nightly/edit", "/workflows", "/workflows/build"),
     *("/tokens", "/calendars", "/calendars/office?year=2150"),
-    *("/", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit", "/new-job"),
+    *("/jobs", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit", "/new-job"),
     *("/notifications", "/agents", "/agents/agent-1", "/system", "/dead-letters", "/audit", "/runbooks/noleader"),
     *("/problems", "/troubleshooting/store-down"),
 )
