@@ -120,4 +120,5 @@ def _read_task(visit: PageRequest, task_id: str) -> Document | None:
 
 def _listing() -> StepListing:
     given = {name: request.args[name] for name in ("step", "page") if name in request.args}
-    return parse_query(StepListing, MultiDict(given | {"values": "true"}))
+    listing: StepListing = parse_query(StepListing, MultiDict(given | {"values": "true"}))
+    return listing
