@@ -8,7 +8,7 @@
             print(text, end="")
         print(dts.wait(task.task_id).status)
 
-It needs urllib3 and nothing else. dts_client.errors has a picture of its errors.
+It needs only the standard library. dts_client.errors has a picture of its errors.
 """
 
 from __future__ import annotations

@@ -5,15 +5,11 @@ import os
 import re
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Any
-from urllib.parse import urlencode
-
-import urllib3
-from urllib3.exceptions import HTTPError, LocationParseError
+from urllib.parse import urlencode, urlsplit
 
 from dts_client import interception
 from dts_client.clock import Clock
@@ -31,7 +27,7 @@ from dts_client.errors import (
     Unready,
     Untrusted,
 )
-from dts_client.pool import Pool, brief
+from dts_client.pool import Pool, Request, Response, without_login
 from dts_client.tls import trusting
 from dts_client.tracing import trace_headers
 
@@ -61,14 +57,6 @@ class Misdirected(Refused):
     """There is no API at this address: another server answered "not found"."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Request:
-    method: str
-    path: str
-    body: Document | bytes | None
-    headers: Mapping[str, str]
-
-
 class Http:
     """A connection to one or more APIs for the same tasks. If one is away, the next one is used.
 
@@ -88,9 +76,8 @@ class Http:
             raise BadSetting("DTS_API_TOKEN: has characters that tokens can't have; does it have more than one line?")
         self._headers = {"Accept": "application/json", **({"Authorization": f"Bearer {token}"} if token else {})}
         self.clock = clock
-        timeout = urllib3.Timeout(connect=CONNECT_WITHIN, read=ANSWER_WITHIN)
         context = trusting(os.fspath(ca)) if ca else None
-        self._pools = {base: Pool(_without_login(base), context, timeout) for base in self._bases}
+        self._pools = {base: Pool(base, context, CONNECT_WITHIN, ANSWER_WITHIN) for base in self._bases}
         self._first = 0
         self.urls = urls
 
@@ -109,29 +96,28 @@ class Http:
         `again`: whether the request can be repeated safely if its answer is lost. Raises Refused, NotAllowed,
         InvalidTask, Unavailable if it had no effect, and Unanswered if it may have had one.
         """
-        request = _Request(method, f"{path}?{urlencode(query)}" if query else path, body, headers or {})
+        sent = self._headers | trace_headers() | dict(headers or {})
+        if body is not None:
+            body = body if isinstance(body, bytes) else encoded(body)
+            sent["Content-Type"] = "application/json"
+        request = Request(method, f"{path}?{urlencode(query)}" if query else path, body, sent)
         answer: Document = self._with_retries(lambda base: self._send_to(base, request), again=again)
         return answer
 
     @contextmanager
     def stream(self, path: str, headers: Mapping[str, str]) -> Iterator[Iterator[bytes]]:
         """Yield the lines of an answer as they arrive. Raises the errors of `ask`."""
-        answer = self._with_retries(lambda base: self._opened(base, path, headers), again=True)
-        try:
-            yield _lines(answer)
-        finally:
-            answer.close()
+        with self._opened(path, {"Accept": "text/event-stream", **headers}) as body:
+            yield _lines(body)
 
     def download(self, path: str) -> Iterator[bytes]:
         """Yield the bytes of an answer as they arrive. Raises the errors of `ask`, and Unready if it breaks off."""
-        answer = self._with_retries(lambda base: self._opened(base, path, {"Accept": "*/*"}), again=True)
-        try:
-            yield from answer.stream(262_144)
-        except (HTTPError, OSError) as error:
-            why = "try again. If that does not help, the log of the API says why"
-            raise Unready(f"the download broke off; {why}") from error
-        finally:
-            answer.close()
+        with self._opened(path, {"Accept": "*/*"}) as body:
+            try:
+                yield from body
+            except Unanswered as error:
+                why = "try again. If that does not help, the log of the API says why"
+                raise Unready(f"the download broke off; {why}") from error
 
     def close(self) -> None:
         """Close all connections."""
@@ -160,29 +146,27 @@ class Http:
                 self.clock.wait(threading.Event(), rest)
         raise AssertionError("the last try returns or raises")
 
-    def _send_to(self, base: str, request: _Request) -> Document:
-        sent = self._headers | trace_headers() | dict(request.headers)
-        data = None
-        if request.body is not None:
-            data = request.body if isinstance(request.body, bytes) else encoded(request.body)
-            sent |= {"Content-Type": "application/json"}
-        answer = self._pools[base].request(request.method, f"{base}{request.path}", body=data, headers=sent)
+    def _send_to(self, base: str, request: Request) -> Document:
         try:
-            return _read(answer.status, answer.data, answer.headers, base)
+            with self._pools[base].request(request) as answer:
+                return _read(answer, base)
         except NotAllowed as error:
-            if "Authorization" in sent or not advice_in_task():
+            if "Authorization" in request.headers or not advice_in_task():
                 raise
             raise NotAllowed(f"{error}{advice_in_task()}") from None
 
-    def _opened(self, base: str, path: str, headers: Mapping[str, str]) -> urllib3.BaseHTTPResponse:
-        sent = self._headers | {"Accept": "text/event-stream"} | dict(headers)
-        answer = self._pools[base].request("GET", f"{base}{path}", headers=sent, preload_content=False)
-        if answer.status != 200:
-            with self._pools[base].errors():
-                data = answer.read()
-            answer.close()
-            _read(answer.status, data, answer.headers, base)
-        return answer
+    @contextmanager
+    def _opened(self, path: str, headers: Mapping[str, str]) -> Iterator[Iterator[bytes]]:
+        request = Request("GET", path, None, {**self._headers, **headers})
+        with ExitStack() as answers:
+
+            def send(base: str) -> Iterator[bytes]:
+                answer = answers.enter_context(self._pools[base].request(request))
+                if answer.status != 200:
+                    _read(answer, base)
+                return answer.body
+
+            yield self._with_retries(send, again=True)
 
 
 def encoded(document: Document) -> bytes:
@@ -201,22 +185,21 @@ def repeat_with(lost: Unanswered, argument: str, value: str) -> Unanswered:
 
 def _base(url: str) -> str:
     try:
-        parsed = urllib3.util.parse_url(url)
-    except LocationParseError as error:
-        raise BadSetting(f"DTS_API_URL: {_without_login(url)!r} is not a valid address") from error
-    if parsed.scheme not in ("http", "https") or not parsed.host or parsed.query or parsed.fragment:
-        raise BadSetting(f"DTS_API_URL: {_without_login(url)!r} is not an address like http://127.0.0.1:8080")
+        parsed = urlsplit(url)
+        host, _port = parsed.hostname, parsed.port
+    except ValueError:
+        # The cause may quote a password.
+        raise BadSetting(f"DTS_API_URL: {without_login(url)!r} is not a valid address") from None
+    # With these characters, programs disagree about which part is the host.
+    ambiguous = not url.isprintable() or re.search(r"[ \\]", parsed.netloc)
+    if parsed.scheme not in ("http", "https") or not host or ambiguous or parsed.query or parsed.fragment:
+        raise BadSetting(f"DTS_API_URL: {without_login(url)!r} is not an address like http://127.0.0.1:8080")
     return url.rstrip("/")
 
 
-def _without_login(url: str) -> str:
-    """Remove user and password, for messages."""
-    return re.sub(r"(://|^)\S*@", r"\1", url)
-
-
-def _read(status: int, data: bytes, headers: Mapping[str, str], base: str) -> Document:
+def _read(answer: Response, base: str) -> Document:
     """Return the answer's document. Check the status first, because a proxy may have answered with HTML."""
-    base = _without_login(base)
+    base, status, headers, data = without_login(base), answer.status, answer.headers, b"".join(answer.body)
     try:
         document = json.loads(data or b"{}")
     except ValueError:
@@ -261,7 +244,7 @@ def _foreign(status: int, headers: Mapping[str, str], base: str) -> DtsError:
         return Unanswered(text)
     if status in (401, 403):
         return NotAllowed(text)
-    if status < 400 and (target := headers.get("Location")):
+    if status < 400 and (target := headers.get("location")):
         text = f"{base} redirects to {target}; set DTS_API_URL to the address of the API itself"
     problem = {"detail": text, **({"code": "TOO_LARGE"} if status == 413 else {})}
     return Misdirected(problem, status) if status == 404 else Refused(problem, status)
@@ -281,11 +264,11 @@ _HINTS = {
 
 def _retry_after(headers: Mapping[str, str]) -> float | None:
     """Return the seconds to wait. The header has a number or a date (RFC 9110, 10.2.3)."""
-    text = headers.get("Retry-After", "").strip()
+    text = headers.get("retry-after", "").strip()
     if text.isdecimal():
         return float(text)
     with suppress(ValueError, TypeError):
-        now = parsedate_to_datetime(headers["Date"]) if "Date" in headers else datetime.now(UTC)
+        now = parsedate_to_datetime(headers["date"]) if "date" in headers else datetime.now(UTC)
         return max(0.0, (parsedate_to_datetime(text) - now).total_seconds())
     return None
 
@@ -295,12 +278,9 @@ def rest_of(error: Unavailable, otherwise: float) -> float:
     return float(getattr(error, "rest", otherwise))
 
 
-def _lines(answer: urllib3.BaseHTTPResponse) -> Iterator[bytes]:
+def _lines(body: Iterator[bytes]) -> Iterator[bytes]:
     """Yield the lines without their ends. Raises Unanswered if the connection breaks."""
     left = b""
-    try:
-        for piece in answer.stream(65_536):
-            *whole, left = (left + piece).split(b"\n")
-            yield from whole
-    except (HTTPError, OSError) as error:
-        raise Unanswered(f"the stream broke: {brief(error)}") from error
+    for piece in body:
+        *whole, left = (left + piece).split(b"\n")
+        yield from whole

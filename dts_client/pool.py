@@ -1,78 +1,165 @@
-"""The connections to one API, direct or through the proxy in HTTPS_PROXY. Internal."""
+"""The connections to one API, direct or through the proxy in HTTPS_PROXY. Internal.
+
+They use http.client, because loading urllib3 would add a quarter to the time of a command.
+"""
 
 import json
 import os
 import re
+import selectors
 import ssl
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Any
-
-import urllib3
-from urllib3.exceptions import ConnectTimeoutError, HTTPError, NameResolutionError, NewConnectionError, ProxyError
+import weakref
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from http.client import HTTPConnection, HTTPException, HTTPResponse
+from typing import NamedTuple
+from urllib.parse import quote, urlsplit
 
 from dts_client import interception
 from dts_client.errors import BadSetting, NotConnected, Unanswered
-from dts_client.proxy import proxy_advice, proxy_to_server
+from dts_client.proxy import ascii_host, proxy_advice, proxy_to_server
 from dts_client.tls import handshake_error, trusting
 
-NOT_SENT = (NewConnectionError, ConnectTimeoutError, NameResolutionError)
+MOST_IDLE = 16
+BLOCK = 262_144
+
+
+class Request(NamedTuple):
+    """A request to the API. Its path includes the query."""
+
+    method: str
+    path: str
+    body: bytes | None
+    headers: Mapping[str, str]
+
+
+class Response(NamedTuple):
+    """An answer of the API, or of a proxy in front of it."""
+
+    status: int
+    headers: Mapping[str, str]
+    """The names are in lower case."""
+    body: Iterator[bytes]
+    """Its pieces as they arrive. Raises Unanswered if it breaks off."""
 
 
 class Pool:
-    """Thread-safe. `base` is a valid URL, without a login because messages show it. Raises BadSetting."""
+    """Thread-safe. `base` is a valid URL. Raises BadSetting."""
 
-    def __init__(self, base: str, context: ssl.SSLContext | None, timeout: urllib3.Timeout) -> None:
-        self._base, self._proxy = base, None
-        url = urllib3.util.parse_url(base)
-        options: dict[str, Any] = {"maxsize": 16, "block": False, "retries": False, "timeout": timeout}
+    def __init__(self, base: str, context: ssl.SSLContext | None, connect_within: float, answer_within: float) -> None:
+        url = urlsplit(base)
+        secure = url.scheme == "https"
+        usual_port = 443 if secure else 80
+        self._base, self._prefix = without_login(base), url.path
+        self._host = ascii_host(url.hostname or "").replace("%25", "%")
+        self._port = usual_port if url.port is None else url.port
+        self._context = (context or trusting()) if secure else None
         # Plain HTTP is always direct, because a proxy could read the token.
-        if url.scheme == "https":
-            options["ssl_context"] = context or trusting()
-            self._proxy = proxy_to_server((url.host or "").strip("[]"), url.port or 443, os.environ)
-        self._manager = (
-            urllib3.ProxyManager(f"http://{self._proxy.address}", proxy_headers=self._proxy.headers, **options)
-            if self._proxy
-            else urllib3.PoolManager(**options)
-        )
+        self._proxy = proxy_to_server(self._host, self._port, os.environ) if secure else None
+        # Only the resolver needs the last dot of a name, or the zone of an IPv6 address.
+        name = self._host.removesuffix(".").partition("%")[0]
+        self._name = f"[{name}]" if ":" in name else name
+        host_header = self._name if self._port == usual_port else f"{self._name}:{self._port}"
+        self._headers = {"Host": host_header, "User-Agent": "dts-client"}
+        self._connect_within, self._answer_within = connect_within, answer_within
+        self._idle: list[HTTPConnection] = []
+        weakref.finalize(self, _close_all, self._idle)
 
-    def request(self, method: str, url: str, **options: Any) -> urllib3.BaseHTTPResponse:
-        """Send a request once. Raises as `errors` does."""
-        if answer := interception.answer:
-            path = urllib3.util.parse_url(url).path or ""
-            document = answer(method, path, options.get("headers", {}), options.get("body"))
-            return urllib3.HTTPResponse(json.dumps(document).encode(), status=200)
+    @contextmanager
+    def request(self, request: Request) -> Iterator[Response]:
+        """Send a request once. Raises NotConnected or Untrusted if nothing was sent, otherwise Unanswered."""
+        path = quote(self._prefix + request.path, safe="%/?:@!$&'()*+,;=", errors="surrogatepass")
+        if replacement := interception.answer:
+            document = replacement(request.method, path.partition("?")[0], request.headers, request.body)
+            yield Response(200, {}, iter([json.dumps(document).encode()]))
+            return
         if self._base == interception.NO_SERVER:
             raise BadSetting("this client was created in the test mode and has no server; add the fixture `dts_tasks`")
         if interception.before_sending:
-            interception.before_sending(self._base, options.get("headers", {}))
-        with self.errors():
-            return self._manager.request(method, url, redirect=False, **options)
+            interception.before_sending(self._base, request.headers)
+        connection, complete = self._reuse() or self._connect(), False
 
-    @contextmanager
-    def errors(self) -> Iterator[None]:
-        """Translate the errors of urllib3: NotConnected or Untrusted if nothing was sent, otherwise Unanswered."""
+        def body(answer: HTTPResponse) -> Iterator[bytes]:
+            nonlocal complete
+            with self._unanswered():
+                while piece := answer.read1(BLOCK):
+                    yield piece
+                if answer.length:
+                    raise ConnectionError(f"the last {answer.length} bytes are missing")
+            complete = True
+
         try:
-            yield
-        except (HTTPError, OSError) as error:
-            # urllib3 also raises ProxyError if a tunnel breaks after the request has gone through it.
-            cause = error.original_error if isinstance(error, ProxyError) else error
-            why = brief(cause) + proxy_advice(self._proxy)
-            if isinstance(cause, NOT_SENT) or "Tunnel connection failed" in str(cause):
-                raise NotConnected(f"can't reach the API at {self._base}: {why}") from error
-            lost = Unanswered(f"the API at {self._base} has not answered: {why}")
-            raise handshake_error(cause, self._base) or lost from error
+            with self._unanswered():
+                # A server that refuses a large body may answer and close before it has read all of it.
+                with suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
+                    connection.request(request.method, path, request.body, {**self._headers, **request.headers})
+                answer = connection.getresponse()
+            with closing(answer):
+                yield Response(answer.status, {name.lower(): text for name, text in answer.getheaders()}, body(answer))
+        finally:
+            if complete and connection.sock and len(self._idle) < MOST_IDLE:
+                self._idle.append(connection)
+            else:
+                connection.close()
 
     def close(self) -> None:
-        """Close all connections."""
-        pools = self._manager.pools
-        for key in pools.keys():  # noqa: SIM118  it can't be iterated
-            # `clear` closes them only when nothing refers to them any more, such as the traceback of an error.
-            if pool := pools.get(key):
-                pool.close()
-        self._manager.clear()
+        """Close the connections that are not in use."""
+        _close_all(self._idle)
+
+    def _reuse(self) -> HTTPConnection | None:
+        for connection in _take_each(self._idle):
+            with selectors.DefaultSelector() as selector:
+                selector.register(connection.sock, selectors.EVENT_READ)
+                # An idle connection is readable once the server has closed it.
+                if not selector.select(0):
+                    return connection
+            connection.close()
+        return None
+
+    def _connect(self) -> HTTPConnection:
+        if proxy := self._proxy:
+            connection = HTTPConnection(proxy.host, proxy.port, self._connect_within)
+            connection.set_tunnel(self._name, self._port, {"Host": f"{self._name}:{self._port}", **proxy.headers})
+        else:
+            connection = HTTPConnection(self._host, self._port, self._connect_within)
+        # It would connect again without TLS.
+        connection.auto_open = 0
+        try:
+            connection.connect()
+            if self._context:
+                connection.sock = self._context.wrap_socket(connection.sock, server_hostname=self._name.strip("[]"))
+        except (OSError, HTTPException, UnicodeError) as error:
+            connection.close()
+            unreachable = NotConnected(f"can't reach the API at {self._base}: {self._why(error)}")
+            raise handshake_error(error, self._base) or unreachable from error
+        connection.sock.settimeout(self._answer_within)
+        return connection
+
+    @contextmanager
+    def _unanswered(self) -> Iterator[None]:
+        try:
+            yield
+        except (OSError, HTTPException) as error:
+            raise Unanswered(f"the API at {self._base} has not answered: {self._why(error)}") from error
+
+    def _why(self, error: Exception) -> str:
+        # Other errors may quote the bytes of a server that does not speak HTTP.
+        text = (error.strerror or str(error)) if isinstance(error, OSError) else repr(error)[:200]
+        return text + proxy_advice(self._proxy)
 
 
-def brief(error: Exception) -> str:
-    """Remove Python objects from the library's message."""
-    return re.split(r">: |^HTTPS?Connection\(.*?\): ", str(error))[-1] or type(error).__name__
+def without_login(url: str) -> str:
+    """Remove user and password, for messages."""
+    return re.sub(r"(://|^)\S*@", r"\1", url)
+
+
+def _take_each(idle: list[HTTPConnection]) -> Iterator[HTTPConnection]:
+    """Remove and yield connections, the last used one first. `pop` is atomic, so no two threads get the same one."""
+    with suppress(IndexError):
+        while True:
+            yield idle.pop()
+
+
+def _close_all(idle: list[HTTPConnection]) -> None:
+    for connection in _take_each(idle):
+        connection.close()

@@ -2,8 +2,7 @@
 
 import threading
 from collections.abc import Mapping, Sequence
-
-from urllib3.util import parse_url
+from urllib.parse import urlsplit
 
 from dts_client.errors import BadSetting, Rejected
 from dts_client.http import Document, Http
@@ -78,9 +77,9 @@ class Secrets:
 
 def check_confidential(http: Http) -> None:
     """Raise BadSetting unless all addresses of the API use TLS or loopback. Internal."""
-    for url in (parse_url(one.strip()) for one in http.urls.split(",") if one.strip()):
-        if url.scheme != "https" and not is_loopback((url.host or "").strip("[]")):
+    for url in (urlsplit(one.strip()) for one in http.urls.split(",") if one.strip()):
+        if url.scheme != "https" and not is_loopback(url.hostname or ""):
             raise BadSetting(
-                f"the value was not sent, because the connection to {url.host} has no TLS. "
+                f"the value was not sent, because the connection to {url.hostname} has no TLS. "
                 "Use the API's https:// address, or 127.0.0.1 on its machine"
             )

@@ -59,9 +59,6 @@ def trusting(ca: str = "") -> ssl.SSLContext:
 
 def handshake_error(error: Exception, base: str) -> Untrusted | None:
     """Return the error to raise if `error` was caused by a failed handshake with the API at `base`; otherwise None."""
-    if error.args and isinstance(error.args[0], ssl.SSLError):
-        # urllib3 has wrapped it.
-        error = error.args[0]
     if isinstance(error, ssl.SSLCertVerificationError):
         refusal = Untrusted(f"the certificate of {base} {_why(error, base)}")
         refusal.unknown_ca = error.verify_code in UNKNOWN_ISSUER

@@ -53,7 +53,7 @@ def on_the_server(site: Site, command: str, given: str = "") -> str:
 
 def test_a_flask_application_grows_from_an_empty_folder(own_site: Site, shell: Shell, tmp_path: Path) -> None:
     of_flask = ("blinker", "click", "itsdangerous", "jinja2", "markupsafe", "werkzeug")
-    index = index_with(tmp_path, "flask", *of_flask, "urllib3")
+    index = index_with(tmp_path, "flask", *of_flask)
     first, port = own_site.join("first", env=index), next(free_ports())
     shell.run(f"export FLASK_RUN_PORT={port}")
     follow(FLASK.replace(":5000", f":{port}").replace("http://127.0.0.1:8080", own_site.url), shell)

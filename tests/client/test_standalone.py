@@ -21,7 +21,7 @@ def modules_after(code: str) -> set[str]:
     return set(done.stdout.split())
 
 
-def test_it_loads_only_urllib3() -> None:
+def test_it_loads_no_other_package() -> None:
     loaded = modules_after("from dts_client import Client\nClient('http://127.0.0.1:1')")
     heavy = {
         "common",
@@ -35,13 +35,13 @@ def test_it_loads_only_urllib3() -> None:
         "rich",
         "psutil",
         "structlog",
+        "urllib3",
     }
-    assert "urllib3" in loaded
     assert not heavy & loaded
 
 
 def test_processes_that_import_its_errors_load_no_http_library() -> None:
-    assert "urllib3" not in modules_after("import common.domain.errors, common.domain.status, common.clock")
+    assert "http" not in modules_after("import common.domain.errors, common.domain.status, common.clock")
 
 
 def test_a_task_is_submitted_followed_and_read(backend: ApiBackend) -> None:

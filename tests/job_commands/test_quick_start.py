@@ -13,6 +13,7 @@ from tests.client.backend import ApiBackend
 
 HEAVY = {
     *("pydantic", "pydantic_core", "redis", "rich", "psutil", "structlog", "asyncio", "yaml", "flask", "cryptography"),
+    "urllib3",
     "dts_client.bundle_format",
     # Any other plug-in, which would mean that the metadata of all packages was read.
     "stage5_ops.hosting.server",

@@ -200,9 +200,9 @@ def _wait(place: "TaskConnection", started: "Started", *, as_json: bool) -> int:
 
 
 def _print_id(started: "Started", *, as_json: bool) -> None:
-    from stage5_ops.automation.job_commands.views import run_document
-
     if as_json:
+        from stage5_ops.automation.job_commands.views import run_document
+
         print_json({**run_document(_as_run(started)), "answer": "SAME" if started.existed else "OK"})
         return
     print_line(started.run_id)
