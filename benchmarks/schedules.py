@@ -136,9 +136,12 @@ def costs(*, many: int, due: int, rate: int) -> None:
         closing(connect(cluster.redis_url)) as redis,
         closing(connect(cluster.redis_url, blocking=True)) as blocking,
     ):
-        click.echo(f"{due:,} due at once: all created in {burst(redis, due):.1f} s")
+        before, seconds = _server_time(redis), burst(redis, due)
+        each = 1000 * (_server_time(redis) - before) / due
+        click.echo(f"{due:,} due at once: all created in {seconds:.1f} s; {each:.2f} ms each for Redis")
         leader, server = idle(redis, blocking, many, 20.0)
         click.echo(f"{many:,} idle: {100 * leader:.2f} % of a core for the leader, {100 * server:.2f} % for Redis")
+        click.echo(f"{redis.info('memory')['used_memory'] / many:,.0f} bytes of Redis' memory for each")
     click.echo(f"{rate} runs a second begin late by: {_spread_of(lateness(rate))}")
 
 

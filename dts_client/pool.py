@@ -131,7 +131,8 @@ class Pool:
         except (OSError, HTTPException, UnicodeError) as error:
             connection.close()
             unreachable = NotConnected(f"can't reach the API at {self._base}: {self._why(error)}")
-            raise handshake_error(error, self._base) or unreachable from error
+            # In early releases of Python 3.11, the traceback of a refused tunnel keeps its socket open.
+            raise handshake_error(error, self._base) or unreachable from error.with_traceback(None)
         connection.sock.settimeout(self._answer_within)
         return connection
 

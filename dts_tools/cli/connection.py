@@ -51,24 +51,24 @@ class Backend:
 
 @dataclass(frozen=True)
 class TaskConnection:
-    """The operations on tasks, and the clock that commands use."""
+    """The operations on tasks, schedules and workflows, and the clock that commands use."""
 
     tasks: "Tasks | TaskClient"
     clock: Clock
     api: "Http | None" = None
     """The API behind `tasks`, for the requests of plug-ins; None if `tasks` works on the store."""
 
-
-@dataclass(frozen=True)
-class Connection(TaskConnection):
-    """The same with all operations, also those on schedules and workflows."""
-
-    tasks: "Tasks"
-
     @property
     def service(self) -> "TaskService":
         """`tasks`, for `Group.on(…)`. Only without `api`: the client of an API has no operations of plug-ins."""
         return cast("TaskService", self.tasks)
+
+
+@dataclass(frozen=True)
+class Connection(TaskConnection):
+    """The same with all operations, and with tasks as models."""
+
+    tasks: "Tasks"
 
 
 @contextmanager

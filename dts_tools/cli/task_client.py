@@ -1,16 +1,17 @@
-"""TaskClient: the requests of the commands on tasks and jobs. Internal."""
+"""TaskClient: the requests of commands. Internal."""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from common.domain.responses import LogPage
+from common.service.requests.schedules import ApiSchedules
+from common.service.requests.workflows import ApiWorkflows
 from dts_client.api import Api
+from dts_client.audit import Audit
 from dts_client.fields import task_document
-from dts_client.http import Document, Http
+from dts_client.http import Http
 from dts_client.query import Query
-from dts_client.resources import read_item
 from dts_client.status import Submitted
-from dts_client.workflows import PATH as WORKFLOWS
 from dts_tools.cli.api_task import ApiTask
 
 
@@ -21,7 +22,7 @@ class ApiPage(NamedTuple):
     next_cursor: str
 
 
-class TaskClient(Api[ApiTask]):
+class TaskClient(Api[ApiTask], ApiSchedules, ApiWorkflows, Audit):
     """The part of common.service.client.Client that needs no models. Loading those takes longer than all the rest."""
 
     def __init__(self, http: Http) -> None:
@@ -39,7 +40,3 @@ class TaskClient(Api[ApiTask]):
     def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
         """Return about `limit` bytes of the attempt's output from byte `offset` on; empty if it does not exist."""
         return LogPage.of(self._log(task_id, attempt, offset, limit) if attempt else None, offset)
-
-    def workflow(self, workflow_id: str) -> Document | None:
-        """Return the workflow with its tasks, or None if it does not exist."""
-        return read_item(self._http, WORKFLOWS, workflow_id)

@@ -55,6 +55,11 @@ def test_loopback_and_no_proxy_are_direct_even_if_the_proxy_is_invalid(host: str
     assert not proxy_to_server(host, 443, {"HTTPS_PROXY": "socks5://proxy.test", "NO_PROXY": "10.0.0.0/8"})
 
 
+def test_a_name_may_end_with_a_dot_that_its_certificate_lacks(network: Network) -> None:
+    with pytest.raises(NotAllowed):
+        network.post("dts.test.")
+
+
 def test_a_refusal_of_the_proxy_names_the_way_around_it(network: Network) -> None:
     network.proxy.refusal = 407
     with pytest.raises(NotConnected, match=r"407.*login in HTTPS_PROXY.*NO_PROXY") as raised:

@@ -6,11 +6,11 @@ from typing import Any
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.task import Submission, Task
-from common.service.client.calls import check_calls
 from common.service.client.notifications import ApiNotifications
-from common.service.client.schedules import ApiSchedules
-from common.service.client.workflows import ApiWorkflows
 from common.service.documents import task_from_document
+from common.service.requests.calls import check_calls
+from common.service.requests.schedules import ApiSchedules
+from common.service.requests.workflows import ApiWorkflows
 from dts_client.api import BATCH, LARGEST, LISTED, Api, path_of
 from dts_client.audit import Audit
 from dts_client.http import Document, Http

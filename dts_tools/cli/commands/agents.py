@@ -12,7 +12,7 @@ from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.domain.status import Answer
-    from dts_tools.cli.connection import Connection
+    from dts_tools.cli.connection import TaskConnection
 
 BY = "cli"
 COLUMNS = ("agent", "state", "holds", "slots", "host", "pid", "boot", "version")
@@ -54,9 +54,9 @@ def list_agents(ctx: click.Context, as_json: bool, redis_url: str | None) -> Non
     \b
     Exit codes: 0 listed, even if there is none · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         found: Sequence[Mapping[str, Any]] = place.tasks.agents()
     if as_json:
         print_json({"agents": found})
@@ -112,12 +112,12 @@ def _each(
     ctx: click.Context,
     redis_url: str | None,
     agents: Sequence[str],
-    ask: "Callable[[Connection, str], Answer]",
+    ask: "Callable[[TaskConnection, str], Answer]",
     done: str,
 ) -> None:
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         answers = [ask(place, one) for one in agents]
     words = {"OK": done, "SAME": f"{done} before", "NOT_FOUND": "not found"}
     print_table(("agent", "answer"), zip(agents, (words[answer] for answer in answers), strict=True))

@@ -16,7 +16,7 @@ from dts_tools.output.console import on_terminal, print_json, print_note, print_
 
 if TYPE_CHECKING:
     from common.domain.audit import AuditQuery
-    from dts_tools.cli.connection import Connection
+    from dts_tools.cli.connection import TaskConnection
 
 PAGE = 1000
 LOOK_EVERY = 1.0
@@ -85,13 +85,13 @@ def audit(
     Exit codes: 0 shown, even if there is none · 4 the token is not an admin's · 5 no server
     """
     from common.domain.audit import AuditQuery
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.views.audit import COLUMNS, audit_row, print_entry
 
     if follow and until:
         raise click.UsageError("--follow and --until can't be combined.")
     query = AuditQuery(since or "", until or "", user, verb, about)
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         found = list(_entries(place, query, limit or (None if since else 50)))
         if follow:
             for entry in reversed(found):
@@ -105,7 +105,9 @@ def audit(
         print_note("No entries.")
 
 
-def _entries(place: "Connection", query: "AuditQuery", limit: int | None, after: str = "") -> Iterator[dict[str, Any]]:
+def _entries(
+    place: "TaskConnection", query: "AuditQuery", limit: int | None, after: str = ""
+) -> Iterator[dict[str, Any]]:
     """Yield entries, newest first, up to `limit` or down to the entry `after`."""
     cursor, left = "", limit
     while left is None or left > 0:
@@ -119,7 +121,7 @@ def _entries(place: "Connection", query: "AuditQuery", limit: int | None, after:
             return
 
 
-def _follow(place: "Connection", query: "AuditQuery", last: str, *, as_json: bool) -> None:
+def _follow(place: "TaskConnection", query: "AuditQuery", last: str, *, as_json: bool) -> None:
     """Print new entries, oldest first, until the command is interrupted."""
     from dts_tools.cli.views.audit import print_entry
 

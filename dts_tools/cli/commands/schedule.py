@@ -139,11 +139,11 @@ def show(ctx: click.Context, schedule_id: str, as_json: bool, redis_url: str | N
     \b
     Exit codes: 0 shown · 3 there is no such schedule · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.problem_notes import with_stuck
     from dts_tools.cli.views.schedule import print_warnings, run_of, schedule_details
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         found = _require_schedule(place.tasks.schedule(schedule_id), schedule_id)
         (found,) = with_stuck(place, "schedules", [found])
     if as_json:
@@ -174,9 +174,9 @@ def pause(ctx: click.Context, schedule_id: str, until: str | None, redis_url: st
     Exit codes: 0 paused · 3 there is no such schedule · 5 no server
     """
     from common.domain.schedules.schedule import to_utc
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         _note_state(place.tasks.pause_schedule(schedule_id, BY, until and to_utc(until)), schedule_id, "paused")
 
 
@@ -194,9 +194,9 @@ def resume(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
     \b
     Exit codes: 0 resumed · 3 there is no such schedule · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         _note_state(place.tasks.resume_schedule(schedule_id, BY), schedule_id, "resumed")
 
 
@@ -214,9 +214,9 @@ def run(ctx: click.Context, schedule_id: str, redis_url: str | None) -> None:
     \b
     Exit codes: 0 started or queued · 3 there is no such schedule · 4 the previous run has not ended · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         changed = place.tasks.run_schedule(schedule_id, BY, place.clock.time())
     if changed.answer is Answer.CONFLICT:
         raise Refused(f"nothing was started: the previous run has not ended, and {schedule_id} has `overlap: skip`")
@@ -246,9 +246,9 @@ def backfill(ctx: click.Context, schedule_id: str, first: str, last: str, redis_
     5 no server
     """
     from common.domain.schedules.schedule import to_utc
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         changed = place.tasks.backfill_schedule(schedule_id, to_utc(first), to_utc(last), BY)
     found = _require_schedule(changed.document, schedule_id)
     filled = found.get("taskIds") or found.get("workflowIds") or []
@@ -272,9 +272,9 @@ def delete(ctx: click.Context, schedule_ids: Sequence[str], redis_url: str | Non
     \b
     Exit codes: 0 deleted · 3 one of the ids does not exist · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         answers = [place.tasks.delete_schedule(one, BY) for one in schedule_ids]
     words = {"OK": "deleted", "NOT_FOUND": "not found"}
     print_table(("schedule", "answer"), zip(schedule_ids, (words[answer] for answer in answers), strict=True))

@@ -78,7 +78,7 @@ def submit(
     from common.domain.workflows.files import parse_workflow
     from common.domain.workflows.workflow import check_id
     from common.domain.yaml_files import read_file
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.resubmission import reporting_stored, submit_with_retries
     from dts_tools.cli.uploads import Uploads
 
@@ -89,7 +89,7 @@ def submit(
     if dry_run:
         _preview(given_id, wanted, as_json=as_json)
         return
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         uploads.send(place)
         own_id = given_id or IdGenerator(place.clock).new()
         submitted = submit_with_retries(lambda: place.tasks.submit_workflow(own_id, wanted, BY), {"--id": own_id})
@@ -131,12 +131,12 @@ def list_workflows(ctx: click.Context, limit: int, as_json: bool, redis_url: str
     \b
     Exit codes: 0 listed, even if there is none · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.views.workflow import ROW, workflow_row
 
     found: list[dict[str, Any]] = []
     cursor = ""
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         while len(found) < limit:
             page, cursor = place.tasks.workflows(min(MOST, limit - len(found)), cursor)
             found += page
@@ -221,10 +221,10 @@ def cancel(ctx: click.Context, workflow_id: str, always: bool, redis_url: str | 
     \b
     Exit codes: 0 cancelled, or requested · 3 there is none of that id · 4 it had ended already · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.steps import read_steps
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         found = read_steps(place, workflow_id)
         if Status(found["status"]).final:
             raise Refused(f"{workflow_id} has ended already: {found['status']}")
@@ -256,9 +256,9 @@ def retry(ctx: click.Context, workflow_id: str, everything: bool, redis_url: str
     Exit codes: 0 it runs again · 3 there is none of that id · 4 nothing has failed, or a clean-up has not ended
       5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         if everything:
             new_id = place.tasks.repeat_workflow(workflow_id, BY)
             if not new_id:

@@ -13,7 +13,7 @@ from common.domain.errors import NotAllowed, Rejected, Unanswered
 from dts_client.http import Http, Misdirected
 from dts_client.http import Refused as ApiRefused
 from dts_client.secrets import Secrets
-from dts_tools.cli.connection import open_connection
+from dts_tools.cli.connection import open_tasks
 from dts_tools.cli.errors import NotFound, Refused, Unreachable
 from stage5_ops.access.secrets.flaws import trimmed
 
@@ -39,7 +39,7 @@ class ApiSecrets(Secrets):
 @contextmanager
 def open_secrets(redis_url: str | None) -> Iterator[ApiSecrets]:
     """Yield the secrets of the API. Errors get their exit codes."""
-    with open_connection(click.get_current_context(), redis_url) as found:
+    with open_tasks(click.get_current_context(), redis_url) as found:
         if not found.api:
             raise Unreachable(
                 "secrets need the API, because only task-managers have their keys. Start `dts server`, then run "

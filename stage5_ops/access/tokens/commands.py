@@ -235,7 +235,7 @@ def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterat
 @contextmanager
 def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator["Place"]:
     from common.domain.tracing import called_by
-    from dts_tools.cli.connection import current_caller, open_connection
+    from dts_tools.cli.connection import current_caller, open_tasks
     from stage5_ops.access.tokens.places import ApiTokens
 
     if data:
@@ -244,7 +244,7 @@ def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) ->
         with service_of_directory(data) as service, called_by(current_caller()):
             yield RedisTokens(service, guarded=True)
         return
-    with open_connection(ctx, redis_url) as found:
+    with open_tasks(ctx, redis_url) as found:
         if found.api:
             yield ApiTokens(found.api)
         else:

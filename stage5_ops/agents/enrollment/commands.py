@@ -248,7 +248,7 @@ SUBCOMMANDS = {"agent": [token, tokens, revoke_token, label, revoke]}
 def _open(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace | StorePlace"]:
     """Yield the server of the options, the settings or the login; else that of the default data directory."""
     from common.domain.tracing import called_by
-    from dts_tools.cli.connection import current_caller, open_connection
+    from dts_tools.cli.connection import current_caller, open_tasks
     from stage5_ops.agents.enrollment.places import ApiPlace, StorePlace
 
     ctx = click.get_current_context()
@@ -256,7 +256,7 @@ def _open(redis_url: str | None, data: Path | None) -> Iterator["ApiPlace | Stor
         raise click.UsageError("--data, --api-url and --redis-url name different servers; keep one.", ctx)
     with ExitStack() as stack:
         try:
-            found = None if data else stack.enter_context(open_connection(ctx, redis_url))
+            found = None if data else stack.enter_context(open_tasks(ctx, redis_url))
         except Unavailable as error:
             if not (hasattr(os, "geteuid") and os.access(default_path(), os.R_OK)):
                 raise Unreachable(f"no server is set. {_ACCESS}") from error

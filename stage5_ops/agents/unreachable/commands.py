@@ -11,7 +11,7 @@ from dts_tools.output.console import print_json, print_note, print_table
 from stage5_ops.base.confirmation import confirm
 
 if TYPE_CHECKING:
-    from dts_tools.cli.connection import Connection
+    from dts_tools.cli.connection import TaskConnection
 
 EFFECT = (
     "These tasks will run again, unless they were cancelled or have lost too many agents. If they still run on the "
@@ -42,9 +42,9 @@ def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None
     Exit codes: 0 released, or no task waits · 2 not confirmed · 3 no such agent was ever here
       4 refused: the agent is connected, or you are not an admin · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         found = _ask(place, agent, declare=False)
         if not as_json:
             _print_tasks(found)
@@ -60,7 +60,7 @@ def lost(ctx: click.Context, /, agent: str, as_json: bool, redis_url: str | None
         print_json(found)
 
 
-def _ask(place: "Connection", agent: str, *, declare: bool) -> Mapping[str, Any]:
+def _ask(place: "TaskConnection", agent: str, *, declare: bool) -> Mapping[str, Any]:
     """Preview or declare it. Raises NotFound, and Refused if the agent is connected."""
     from dts_client.agents import lost_agent
     from stage5_ops.agents.unreachable.texts import still_connected

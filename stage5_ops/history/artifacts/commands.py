@@ -43,10 +43,10 @@ def artifacts(ctx: click.Context, /, as_json: bool, redis_url: str | None, **giv
     Exit codes: 0 done · 1 files did not reach dts · 2 DIR can't be written, or has such a file
       3 no such task, attempt or file · 4 not allowed, or the server has no archive · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
+    from dts_tools.cli.connection import open_tasks
     from stage5_ops.history.artifacts.terminal import Wanted, show_or_download
 
-    with open_connection(ctx, redis_url) as place:
+    with open_tasks(ctx, redis_url) as place:
         ctx.exit(show_or_download(place, Wanted(**given), as_json=as_json))  # type: ignore[arg-type]
 
 

@@ -12,7 +12,7 @@ from common.domain.formatting import format_size
 from dts_client import http
 from dts_client.artifacts import ArtifactApi, ArtifactSource, save_lists
 from dts_client.http import Document
-from dts_tools.cli.connection import Connection
+from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.output.console import on_terminal, one_line, print_json, print_line, print_note, print_table, waiting
 
@@ -36,7 +36,7 @@ class Wanted:
     overwrite: bool
 
 
-def show_or_download(place: Connection, wanted: Wanted, *, as_json: bool) -> int:
+def show_or_download(place: TaskConnection, wanted: Wanted, *, as_json: bool) -> int:
     """Return the exit code."""
     if wanted.overwrite and not wanted.directory:
         raise click.UsageError("--overwrite needs -o DIR")
@@ -55,7 +55,7 @@ def show_or_download(place: Connection, wanted: Wanted, *, as_json: bool) -> int
     return int(saved is not None and any(listed["state"] == "lost" for listed in lists.values()))
 
 
-def _lists(place: Connection, source: ArtifactSource, wanted: Wanted) -> Lists:
+def _lists(place: TaskConnection, source: ArtifactSource, wanted: Wanted) -> Lists:
     try:
         return {"": _list(source, wanted.task_id, wanted.attempt or 0)}
     except NotFound:
@@ -69,7 +69,7 @@ def _lists(place: Connection, source: ArtifactSource, wanted: Wanted) -> Lists:
     return {f"{task['name']}/": _list(source, task["taskId"], 0) for task in started}
 
 
-def _uploaded(place: Connection, source: ArtifactSource, listed: Document) -> Document:
+def _uploaded(place: TaskConnection, source: ArtifactSource, listed: Document) -> Document:
     if listed["state"] == "uploading":
         with waiting("The agent is still uploading the files"):
             while listed["state"] == "uploading":
@@ -167,7 +167,7 @@ def _notes(listed: Document) -> Iterator[str]:
 class _Store:
     """The ArtifactSource of a command that works directly on the store."""
 
-    def __init__(self, place: Connection) -> None:
+    def __init__(self, place: TaskConnection) -> None:
         # Imported here, because a command that uses the API does not need them.
         from stage5_ops.history.artifacts.download import file_pieces
         from stage5_ops.history.artifacts.operations import StoreArtifacts

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from common.domain.errors import InvalidSchedule
 from common.domain.responses import ChangeResult
 from common.domain.status import Answer
-from common.service.client.calls import check_calls
+from common.service.requests.calls import check_calls
 from dts_client.fields import schedule_document
 from dts_client.http import Document, Refused
 from dts_client.resources import read_page

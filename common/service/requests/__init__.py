@@ -1,0 +1,1 @@
+"""Requests to the REST API that the client library and the commands share. They load no models."""

@@ -1,0 +1,113 @@
+"""The client's connections, with a server that sends the bytes that each test chooses."""
+
+import socket
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack, closing
+
+import pytest
+
+from dts_client.clock import SystemClock
+from dts_client.errors import BadSetting, Unanswered, Unready
+from dts_client.http import Document, Http, Refused
+from dts_tools.lab.ports import LOOPBACK
+
+WITHIN = 60
+OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
+CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n{}\n\r\n"
+SHORT = b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{}"
+
+
+class Wire:
+    """A client, and the server's end of its connections."""
+
+    def __init__(self, stack: ExitStack) -> None:
+        self._stack, self.threads = stack, stack.enter_context(ThreadPoolExecutor())
+        self._listener = stack.enter_context(socket.create_server((LOOPBACK, 0)))
+        self._listener.settimeout(WITHIN)
+        self.address = f"{LOOPBACK}:{self._listener.getsockname()[1]}"
+        self.http = stack.enter_context(closing(Http(f"http://me:hunter2@{self.address}/é/", "", SystemClock())))
+
+    def post(self, path: str = "/tasks", body: bytes | None = None) -> Future[Document]:
+        return self.threads.submit(self.http.ask, "POST", path, body, again=False)
+
+    def accept(self) -> socket.socket:
+        connection = self._stack.enter_context(self._listener.accept()[0])
+        connection.settimeout(WITHIN)
+        return connection
+
+
+def answer(connection: socket.socket, data: bytes = OK) -> bytes:
+    """Answer a request, and return its beginning."""
+    request = connection.recv(4096)
+    assert request
+    connection.sendall(data)
+    return request
+
+
+@pytest.fixture
+def wire() -> Iterator[Wire]:
+    with ExitStack() as stack:
+        yield Wire(stack)
+
+
+def test_a_connection_is_used_until_the_server_closes_it(wire: Wire) -> None:
+    for _ in range(2):
+        first = wire.post()
+        with wire.accept() as connection:
+            answer(connection)
+            assert first.result() == {}
+            second = wire.post()
+            answer(connection)
+            assert second.result() == {}
+
+
+def test_the_path_is_encoded_once_and_the_host_has_no_login(wire: Wire) -> None:
+    posted = wire.post("/a b/c%23d")
+    request = answer(wire.accept()).decode()
+    assert posted.result() == {}
+    assert request.startswith("POST /%C3%A9/a%20b/c%23d HTTP/1.1\r\n")
+    assert f"\r\nHost: {wire.address}\r\n" in request
+
+
+@pytest.mark.parametrize("data", [b"", b"SSH-2.0\r\n", SHORT, CHUNKED])
+def test_an_incomplete_answer_is_no_answer(wire: Wire, data: bytes) -> None:
+    posted = wire.post()
+    with wire.accept() as connection:
+        answer(connection, data)
+    with pytest.raises(Unanswered, match=f"at {wire.address}/é has not answered"):
+        posted.result()
+
+
+@pytest.mark.parametrize("data", [SHORT, CHUNKED])
+def test_an_incomplete_download_fails(wire: Wire, data: bytes) -> None:
+    downloaded = wire.threads.submit(b"".join, wire.http.download("/file"))
+    with wire.accept() as connection:
+        answer(connection, data)
+    with pytest.raises(Unready, match="broke off"):
+        downloaded.result()
+
+
+def test_a_stream_yields_lines_at_once_and_leaving_it_closes_its_connection(wire: Wire) -> None:
+    def first_line() -> bytes:
+        with wire.http.stream("/events", {}) as lines:
+            return next(lines)
+
+    line, connection = wire.threads.submit(first_line), wire.accept()
+    answer(connection, CHUNKED)
+    assert line.result() == b"{}"
+    assert connection.recv(1) == b""
+
+
+def test_a_refusal_arrives_although_the_body_was_not_read(wire: Wire) -> None:
+    posted = wire.post(body=bytes(20_000_000))
+    with wire.accept() as connection:
+        answer(connection, b"HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n")
+    with pytest.raises(Refused, match="too large"):
+        posted.result()
+
+
+@pytest.mark.parametrize("url", ["http://a:b", "http://a:70000", "http://[::1", "http://a b", "http://a\\@b", "a:80"])
+def test_an_invalid_address_is_refused(url: str) -> None:
+    with pytest.raises(BadSetting, match="DTS_API_URL"):
+        Http(url, "", SystemClock())
