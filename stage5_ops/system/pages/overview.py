@@ -10,7 +10,7 @@ from common.service.operations import Document, role_of
 from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.approvals.pages import SHOWN
-from stage5_ops.automation.job_pages.job_list import find_jobs
+from stage5_ops.automation.job_pages.job_list import find_jobs, list_jobs
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.page_request import PageRequest, PageRoute, redirect_to
 from stage5_ops.console.task_summary import last_line
@@ -18,14 +18,16 @@ from stage5_ops.history.runs.day import FAILURES_SHOWN, ROWS, Day
 from stage5_ops.history.runs.operations import StoreRuns
 from stage5_ops.system.pages.timeline import Scale
 
-_MOVED = {"hours": "/system", **dict.fromkeys(("name", "search", "failing", "cursor"), "/jobs")}
-"""The arguments of earlier start pages, and the pages that take them now."""
+_OF_THE_LIST = {"name", "search", "failing", "cursor"}
+"""The list of jobs was at this address, and its links still work."""
 
 
 def overview(visit: PageRequest) -> Response:
     """Show the page at `/`."""
-    if moved := next((path for name, path in _MOVED.items() if name in request.args), None):
-        return redirect_to(f"{moved}?{urlencode(list(request.args.items(multi=True)))}")
+    if _OF_THE_LIST.intersection(request.args):
+        return list_jobs(visit)
+    if "hours" in request.args:
+        return redirect_to(f"/system?{urlencode({'hours': request.args['hours']})}")
     if request.path != "/":
         return redirect_to("/")
     page = request.args.get("page", "1")

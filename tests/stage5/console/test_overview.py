@@ -120,7 +120,8 @@ def test_an_approval_waits_only_for_those_who_may_decide(
 
 
 def test_earlier_addresses_lead_to_their_pages(browser: Browser) -> None:
-    moved = {"/overview": "/", "/overview?hours=24": "/system?hours=24", "/?search=a+b": "/jobs?search=a+b"}
+    moved = {"/overview": "/", "/overview?hours=24": "/system?hours=24"}
+    assert 'value="a b"' in browser.get("/?search=a+b").text
     assert {path: browser.get(path).headers["Location"] for path in moved} == moved
 
 
