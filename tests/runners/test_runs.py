@@ -182,4 +182,5 @@ def test_the_list_of_runs_has_only_own_runs_and_opens_one_by_its_number(world: W
     own, foreign = world.start("report"), world.start("payroll")
     page = runner.page("/runs").text
     assert (own in page, 'data-key="workflow:' in page, foreign in page, MARK in page) == (True, True, False, False)
+    assert " #1 / " in runner.page("/runs?steps=true").text
     assert [runner.page(f"/runs?search={job}%231").status for job in ("report", "payroll")] == [303, 200]

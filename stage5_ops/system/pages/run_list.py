@@ -13,11 +13,12 @@ from common.domain.query import Query
 from common.domain.status import Status
 from common.domain.task import Task
 from common.domain.timestamps import to_seconds
+from common.domain.workflows.expansion import name_of
 from common.service.documents import task_document
 from common.service.operations import Document
 from common.service.tasks import TaskService
 from common.store.search import entry_of
-from stage5_ops.base.runs import RunRef
+from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.history.runs.operations import StoreRuns
 
 ROUNDS = 6
@@ -41,6 +42,12 @@ class Row:
         document = task_document(task)
         return cls(RunRef("task", task.task_id), document, document)
 
+    @property
+    def title(self) -> str:
+        """Like `release #42`, or `release #42 / build` for a step."""
+        run, workflow_id = Run.of(self.run), self.run.get("workflow")
+        return f"{run.title} / {name_of(self.ref.id, workflow_id)}" if workflow_id and run.number else run.title
+
 
 class RunList:
     """Reads one page. A workflow matches if one of its steps does, and it has one of the statuses itself."""
@@ -52,7 +59,7 @@ class RunList:
         self._earlier: list[str] = []
 
     def page(self, limit: int, cursor: str = "") -> tuple[list[Row], str]:
-        """Return about `limit` rows, and the next cursor ('' at the end). Raises InvalidTask and Unavailable.
+        """Return rows for a page of `limit`, and the next cursor ('' at the end). Raises InvalidTask and Unavailable.
 
         A cursor is a position among the tasks, and the marks of workflows that were listed and can have more steps.
         """
@@ -70,7 +77,8 @@ class RunList:
                 # The archive is away. The next page says so.
                 break
             position = found.next_cursor and self._past_steps(found.next_cursor, found.tasks)
-            if not position or not found.tasks or len(self._rows) >= limit:
+            # The last few rows would take a round each.
+            if not position or not found.tasks or len(self._rows) > limit / 2:
                 break
         self._add_causes()
         marks = [*self._earlier, *self._unfinished_at(position)][-REMEMBERED:] if position else []
