@@ -112,7 +112,7 @@ CALLERS = {
     "common/service/task_operations.py submit_all": "submit batch",
     "common/service/workflows.py _put_copy": "copy_workflow copy_steps",
     "common/service/workflows.py repeat_workflow": "copy_workflow copy_steps",
-    "common/service/workflows.py retry_workflow": "retry_workflow retry_steps retry_child",
+    "common/service/workflows.py retry_failed": "retry_workflow retry_steps retry_child",
     "common/service/workflows.py submit_workflow": "workflow",
     "stage1_mvp/agent/intake.py _submit": "push replay",
     "stage2_zk/scheduler/scans/schedules.py _act": "schedule_time",
