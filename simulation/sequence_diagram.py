@@ -25,6 +25,7 @@ SHOWN = frozenset(
             "requeue",
             "claim",
             "exchange",
+            "report_and_start",
             "fire",
         ),
         *("evict", "LPUSH", "run_schedule", "put_schedule", "schedule"),

@@ -32,6 +32,7 @@ POINTS = {
     "task-ended": "the agent has the result of a task, only in memory",
     "end-spooled": "the agent has the result on disk",
     "end-reported": "the result is in the store or, from stage 3 on, on the message bus",
+    "exchange-answered": "one request of a joined agent has stored results and got grants; the agent has noted neither",
     "updates-received": "a task-manager has received reports of agents",
     "updates-stored": "a task-manager has stored them",
     "updates-acknowledged": "a task-manager has acknowledged them",

@@ -204,7 +204,27 @@ class AttemptOperations(TaskWriter):
 
         A task whose data is invalid is FAILED at once, as with `claim`, and the answer is TERMINAL.
         """
-        answers = self.grants(attempts, agent, boot)
+        return self._with_tasks(attempts, self.grants(attempts, agent, boot), agent, boot)
+
+    def report_and_start(
+        self, ends: Sequence[FinishedAttempt], attempts: Sequence[Attempt], agent: str, boot: str
+    ) -> tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]:
+        """Internal. `report`, then `start`, in one script, for up to BATCH of each. Returns the answers of both."""
+        keys, args = self._for_report()
+        gate = [self._for_gate(agent, boot, VALUES_AT_ONCE), *map(self._to_start, attempts)]
+        for more_keys, more_args in [*(self._end(end, "") for end in ends), *gate]:
+            keys += more_keys
+            args += more_args
+        reported, started = self._scripts.call("report_and_start", agent, keys, [*args, len(attempts)])
+        if self._observer:
+            self._observer("report", reported)
+            self._observer("start", started)
+        granted = self._completed(attempts, _grants(started), agent, boot)
+        return _reported(reported), self._with_tasks(attempts, granted, agent, boot)
+
+    def _with_tasks(
+        self, attempts: Sequence[Attempt], answers: Sequence[Grant], agent: str, boot: str
+    ) -> list[tuple[Answer, Task | None]]:
         tasks = self._read_back(
             ((a.task_id, fields) for a, (_, fields) in zip(attempts, answers, strict=True)), agent, boot
         )
@@ -219,6 +239,10 @@ class AttemptOperations(TaskWriter):
         for batch in batches(attempts, BATCH):
             full = any(answer is Answer.FULL for answer, _ in granted[-BATCH:])
             granted += self._ask_gate(batch, agent, boot, 0 if full else VALUES_AT_ONCE)
+        return self._completed(attempts, granted, agent, boot)
+
+    def _completed(self, attempts: Sequence[Attempt], granted: list[Grant], agent: str, boot: str) -> list[Grant]:
+        """Add the results of needed tasks, and secrets."""
         self.add_ended(fields for _, fields in granted)
         for one, (_, fields) in zip(attempts, granted, strict=True):
             if traceparent := fields.get("traceparent"):
@@ -232,11 +256,13 @@ class AttemptOperations(TaskWriter):
         return [answer for answer, _ in self._ask_gate(attempts, agent, boot)]
 
     def _ask_gate(self, attempts: Sequence[Attempt], agent: str, boot: str, room: int | str = "") -> list[Grant]:
-        items = ((self.keys.own(a.task_id), [a.task_id, a.attempt]) for a in attempts)
-        answers = self._batch(
-            "start", agent, [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot, room], items
-        )
-        return [(ANSWERS[answer], _fields(flat)) for answer, flat in answers]
+        return _grants(self._batch("start", agent, *self._for_gate(agent, boot, room), map(self._to_start, attempts)))
+
+    def _for_gate(self, agent: str, boot: str, room: int | str) -> tuple[list[str], list[Any]]:
+        return [self.keys.agent(agent), self.keys.held_tasks(agent)], [agent, boot, room]
+
+    def _to_start(self, attempt: Attempt) -> tuple[list[str], list[Any]]:
+        return self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]
 
     def _read_back(self, granted: Iterable[tuple[str, dict[str, str]]], agent: str, boot: str) -> list[Task | None]:
         """Read granted tasks from their fields; None for a task without fields.
@@ -388,6 +414,10 @@ class AttemptOperations(TaskWriter):
 def _unreadable(claimed: Attempt, error: CorruptTask) -> FinishedAttempt:
     log.warning("given up: %s", error, extra={"task_id": claimed.task_id, "attempt": claimed.attempt})
     return corrupt_task_result(claimed, error)
+
+
+def _grants(answers: Iterable[Sequence[Any]]) -> list[Grant]:
+    return [(ANSWERS[answer], _fields(flat)) for answer, flat in answers]
 
 
 def _reported(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Status | None]]:

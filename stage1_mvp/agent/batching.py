@@ -100,6 +100,12 @@ class Reporter(Service):
         finally:
             self._turn.release()
 
+    def hold_results(self, *, hold: bool) -> None:
+        """Internal. Let results wait for `deliver_by`, or let the service report those that wait. Never blocks."""
+        self.claim_follows = hold
+        if not hold and (self._runs.some_ended() or self._outbox.some()):
+            self.wakeup.set()
+
     def step(self) -> float:
         busy = self._runs.wait_held(IDLE)
         self._own_turn = True

@@ -1,5 +1,6 @@
 """Joined agents beside the direct ones of a cluster, and their faults."""
 
+import itertools
 import json
 import random
 import threading
@@ -7,6 +8,8 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 import psutil
@@ -17,6 +20,7 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import LabError
 from dts_tools.lab.until import until
 from tests.chaos.faults import AT_ONCE, FOR_LONG, WITHIN, FaultInjector, FaultKind, InjectedFault
+from tests.chaos.flows.crashes import crash_settings, planned
 from tests.chaos.load import Load
 from tests.chaos.messages.on_call import OnCall
 from tests.chaos.messages.rule import Absence
@@ -29,8 +33,9 @@ from tests.stage5.processes import run_dts
 JOINED = "joined"
 REFUSING_SEAT = "1"
 """Its agent joins with `--untrusted refuse`, and restarts without that option."""
+BURST = 100
 SEVERAL_LEASES = (2.0, 3.5)
-HARMLESS = ("cut off", "away for long", "gets 502", "loses connections", "without APIs")
+HARMLESS = ("cut off", "away for long", "gets 502", "loses connections", "loses an exchange", "without APIs")
 """Faults that end no process of the agent."""
 REFUSED, UNAVAILABLE = 4, 5
 """Exit codes of `dts`. `dts agent lost` is refused until the lease has ended."""
@@ -67,11 +72,13 @@ class JoinedFaults:
         self._rng = random.Random(f"{seed}-joined")
         self._apis = [one for one in setting.cluster.members() if one.role == "api"]
         self._seats: list[Seat] = []
-        self._joined = 0
+        self._joined, self._numbers = 0, itertools.count()
         self.witnesses: list[Witness] = []
         self._faults: Mapping[str, Callable[[Seat], None]] = {
             "kill": self._kill,
             "freeze": self._freeze,
+            "dies in an exchange": partial(self._fail_in_exchange, "kill"),
+            "loses an exchange": partial(self._fail_in_exchange, "lose"),
             "without power": self._cut_power,
             "cut off": self._cut_off,
             "away for long": self._keep_away,
@@ -126,6 +133,21 @@ class JoinedFaults:
         # The fence may have killed it.
         with suppress(psutil.NoSuchProcess):
             frozen.resume()
+
+    def _fail_in_exchange(self, action: str, seat: Seat) -> None:
+        """Only an agent at which tasks wait makes exchanges, so it gets many short ones that are due together."""
+        fields, content = {"labels": {"seat": seat.label}}, self._setting.journal.task(0.05)
+
+        def reached_or_burst() -> bool:
+            if reached.exists():
+                return True
+            due = datetime.now(UTC) + timedelta(seconds=2)
+            for _ in range(BURST):
+                self._load.submit(f"burst-{next(self._numbers)}", content, fields | {"start_at": due.isoformat()})
+            return False
+
+        with planned(seat.agent.home, "exchange-answered", action) as reached:
+            until(reached_or_burst, 3 * WITHIN, every=3, what=f"an exchange of {seat.agent.name}")
 
     def _cut_power(self, seat: Seat) -> None:
         seat.agent.kill()
@@ -189,6 +211,7 @@ class JoinedFaults:
         proxy = ReverseProxy([api.port or 0 for api in self._apis], random.Random(self._rng.random()))
         self._cleanup.callback(proxy.close)
         env = {name: cluster.environment.get(name, "") for name in AGENT_SETTINGS}
+        env |= crash_settings(self._setting.folder / name)
         agent = self._cleanup.enter_context(JoinedAgent(name, self._setting.folder / name, env))
         made = self._dts("agent", "token", "--json", f"--label=seat={label}", "--url", proxy.url)
         options = ["--untrusted", "refuse"] if label == REFUSING_SEAT else []

@@ -204,3 +204,23 @@ def test_a_running_attempt_reads_what_it_needs_and_nothing_else(rig: Rig) -> Non
     assert agent.refused("needs/output", **attempt, need="private").startswith("NOT_YOURS")
     agent.end(attempt)
     assert agent.refused("needs/output", **attempt, need="need-0").startswith("NOT_YOURS")
+
+
+def test_results_that_come_with_a_start_are_checked_like_a_report(rig: Rig) -> None:
+    agent, other = rig.agent("db1"), rig.agent("db2")
+    own, foreign = (attempt | {"status": "SUCCESS"} for attempt in (agent.running("a"), other.running("b")))
+    attempts = [agent.assigned("c"), other.assigned("d")]
+    assert "ends.0.returnedJson" in agent.refused("start", attempts=attempts, ends=[own | {"returnedJson": "{"}])
+    assert "must be empty with confirm" in agent.refused("start", attempts=attempts, ends=[own], confirm=True)
+    for expected in (["OK", "FENCED"], ["SAME", "FENCED"]):
+        answer = agent.ask("start", attempts=attempts, ends=[own, foreign])
+        assert answer["ends"] == [grant["answer"] for grant in answer["grants"]] == expected
+    assert [rig.task(name).status for name in "abcd"] == ["SUCCESS", "RUNNING", "RUNNING", "SCHEDULED"]
+
+
+@pytest.mark.parametrize("count", [0, 1, 3, 4, 200])
+def test_any_number_of_attempts_can_start_together_with_results(rig: Rig, count: int) -> None:
+    agent = rig.agent("db1")
+    end, attempts = agent.running("a") | {"status": "SUCCESS"}, [agent.assigned(f"t{n}") for n in range(count)]
+    grants = agent.ask("start", attempts=attempts, ends=[end])["grants"]
+    assert [grant["task"]["taskId"] for grant in grants] == [attempt["taskId"] for attempt in attempts]

@@ -16,7 +16,7 @@ from stage1_mvp.agent.safety.lease import LeaseHolder, LeaseKeeper
 from stage5_ops.agents.joined.client import LONGEST_PAUSE, Backoff
 from stage5_ops.agents.joined.http import Response
 from stage5_ops.agents.joined.lease import GatewayLeases
-from stage5_ops.agents.joined.orders import OrderPoller, Orders
+from stage5_ops.agents.joined.orders import BUSY_REST, OrderPoller, Orders
 from stage5_ops.base.agent_api.protocol import LONGEST_WAIT
 from tests.joined_agent.in_process import AGENT, BOOT, INFO, Joined, ended, problem
 from tests.stage2.conftest import StoppedClock
@@ -33,7 +33,7 @@ def agent(redis: Redis) -> Joined:
 
 def polling(agent: Joined, runs: RunningTasks | None = None) -> tuple[OrderPoller, Orders]:
     orders = Orders(agent.assigned, runs or RunningTasks(), agent.report, threading.Event())
-    return OrderPoller(agent.client, BOOT, orders.follow, agent.clock), orders
+    return OrderPoller(agent.client, BOOT, orders.follow, agent.clock, slots=2), orders
 
 
 @pytest.mark.parametrize(
@@ -192,3 +192,12 @@ def test_a_cancellation_that_overtakes_the_start_is_not_lost(agent: Joined) -> N
     (run,) = runs.add([task])
     orders.step()
     assert run.cancelled.is_set()
+
+
+def test_polls_pause_only_while_many_tasks_wait_at_the_agent(agent: Joined) -> None:
+    poller, _ = polling(agent)
+    agent.assign("first")
+    assert poller.step() == 0
+    for number in range(10):
+        agent.assign(f"more-{number}")
+    assert poller.step() == BUSY_REST

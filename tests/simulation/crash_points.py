@@ -1,6 +1,8 @@
 """Kills and freezes a process of a simulated cluster at each crash point of a stage, and loses the answers there.
 
 python -m tests.simulation.crash_points STAGE[,STAGE …] [SEED …]          prints what was broken
+
+In place of a stage, `exchange` tries the request of a busy joined agent.
 """
 
 import json
@@ -8,7 +10,7 @@ import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 
-from simulation.plan import ClusterSize, Fault, Plan
+from simulation.plan import ClusterSize, Fault, Plan, TaskKind
 from simulation.run import run_plan, simulation
 from simulation.worker_pool import environment
 
@@ -46,7 +48,19 @@ def faults(stage: int) -> Iterator[Sequence[Fault]]:
         ]
 
 
-def broken(stages: Sequence[int], seeds: Sequence[int] = (1,)) -> list[str]:
+def plans(subject: str, seed: int) -> list[Plan]:
+    """Return the runs for a stage, or for the exchange, which needs short tasks that wait at a joined agent."""
+    if subject != "exchange":
+        return [Plan(seed, int(subject), SIZES, together) for together in faults(int(subject))]
+    sizes = ClusterSize(agents=1, schedulers=1, tasks=80)
+    kinds = [TaskKind(0.0), TaskKind(0.01, waits=True), TaskKind(0.0, failures=1), TaskKind(0.02, cancelled=True)]
+    crashes = [
+        Fault(0.0, kind, seconds=LONGER_THAN_A_LEASE, point="exchange-answered") for kind in ("kill", "freeze", "lose")
+    ]
+    return [Plan(seed, 5, sizes, [crash], slots=2, kinds=kinds) for crash in crashes]
+
+
+def broken(stages: Sequence[int | str], seeds: Sequence[int] = (1,)) -> list[str]:
     """Play all of it in a process of its own, and return the violations."""
     asked = [sys.executable, "-P", "-m", "tests.simulation.crash_points", ",".join(map(str, stages)), *map(str, seeds)]
     ran = subprocess.run(asked, env=environment(), capture_output=True, text=True, check=True)
@@ -54,17 +68,17 @@ def broken(stages: Sequence[int], seeds: Sequence[int] = (1,)) -> list[str]:
     return found
 
 
-def main(stages: Sequence[int], seeds: Sequence[int]) -> None:
+def main(stages: Sequence[str], seeds: Sequence[int]) -> None:
     with simulation():
         found = [
-            f"stage {stage}, seed {seed}, {', '.join(map(str, together))}: {text}"
+            f"stage {stage}, seed {seed}, {', '.join(map(str, plan.faults))}: {text}"
             for stage in stages
             for seed in seeds
-            for together in faults(stage)
-            for text in run_plan(Plan(seed, stage, SIZES, together)).violations
+            for plan in plans(stage, seed)
+            for text in run_plan(plan).violations
         ]
     json.dump(found, sys.stdout, indent=1)
 
 
 if __name__ == "__main__":
-    main([int(stage) for stage in sys.argv[1].split(",")], [int(seed) for seed in sys.argv[2:]] or [1])
+    main(sys.argv[1].split(","), [int(seed) for seed in sys.argv[2:]] or [1])

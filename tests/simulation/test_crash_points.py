@@ -9,3 +9,8 @@ from tests.simulation.crash_points import broken
 def test_failures_at_all_crash_points_break_no_invariant() -> None:
     """`python -m tests.simulation.crash_points 5` tries stage 5, whose runs are several times as long."""
     assert broken([1, 2, 3, 4]) == []
+
+
+@pytest.mark.long
+def test_failures_in_the_exchange_of_a_joined_agent_break_no_invariant() -> None:
+    assert broken(["exchange"]) == []

@@ -90,7 +90,9 @@ def test_tables_are_written_as_json_like_in_redis(redis: Redis, simulated: Simul
     assert json.loads(ours) == json.loads(str(real))
 
 
-@pytest.mark.parametrize("name", ["submit", "assign", "start", "report", "requeue", "claim", "exchange", "fire"])
+@pytest.mark.parametrize(
+    "name", ["submit", "assign", "start", "report", "requeue", "claim", "exchange", "report_and_start", "fire"]
+)
 def test_a_trace_names_the_scripts_that_change_tasks(name: str) -> None:
     assert script_name(source(name)) == name
 

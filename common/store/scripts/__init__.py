@@ -55,7 +55,7 @@ ON_DEMAND = ("stage5/approvals", "stage5/ends", "stage5/groups", "stage5/items")
 """Few tasks need these files, so their many functions are created only by a call that uses them."""
 FOR_PLUGINS = ("write_schedule", "retention", "create_task")
 """What the scripts of plug-ins can use, in addition to FOR_ALL and their own shared.lua."""
-CALLED = {"exchange": ["report", "claim"]}
+CALLED = {"exchange": ["report", "claim"], "report_and_start": ["report", "start"]}
 """Whole scripts that others call as functions."""
 
 _FINAL = ",".join(sorted(FINAL))

@@ -3,16 +3,6 @@
 -- KEYS    those of report, then 8-12 of claim
 -- ARGV    those of report, then 3-5 of claim
 -- Returns {the answer of report, the answer of claim}
-
--- Removes the last values of a list. Returns them at the places from `first` to `last`.
-local function cut(list, first, last)
-  local part = {}
-  for at = last, first, -1 do
-    part[at] = table.remove(list)
-  end
-  return part
-end
-
-local claim_keys, claim_args = cut(KEYS, 8, 12), cut(ARGV, 3, 5)
+local claim_keys, claim_args = cut_tail(KEYS, 8, 12), cut_tail(ARGV, 3, 5)
 local reported = report(KEYS, ARGV)
 return { reported, claim(claim_keys, claim_args) }

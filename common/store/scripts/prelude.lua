@@ -319,3 +319,13 @@ local function wake(id, task, watches, ended)
     redis.call('HSET', task, 'watches', text)
   end
 end
+
+-- Removes the last values of a list. Returns them at the places from `first` to `last`, after a copy of the
+-- first values: a list with a gap would have no length.
+local function cut_tail(list, first, last)
+  local part = { unpack(list, 1, first - 1) }
+  for at = last, first, -1 do
+    part[at] = table.remove(list)
+  end
+  return part
+end

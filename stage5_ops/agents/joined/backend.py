@@ -27,10 +27,12 @@ class GatewayBackend:
         self._client, self._agent, self._boot = client, agent, boot
         self.leases = self.renewals = leases
         self.timing = leases.timing
+        self.takes_results = False
+        """Whether a request to start may bring results, according to the server's last answer."""
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
         """Ask for permission to start attempts. `decode` reads the tasks in the answers."""
-        return [(Answer(one.answer), _granted(one)) for one in self._grants(attempts, boot, confirm=False)]
+        return read_grants(self._grants(attempts, boot, confirm=False))
 
     def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
         """Ask whether attempts that run already still count."""
@@ -40,9 +42,9 @@ class GatewayBackend:
         grants: list[protocol.Grant] = []
         for batch in batches(attempts, MAX_BATCH):
             asked = attempt_ids(batch)
-            grants += self._ask(
-                protocol.START, protocol.StartRequest(boot=boot, attempts=asked, confirm=confirm)
-            ).grants
+            answer = self._ask(protocol.START, protocol.StartRequest(boot=boot, attempts=asked, confirm=confirm))
+            grants += answer.grants
+            self.takes_results = answer.ends is not None
         return grants
 
     def decode(self, document: dict[str, Any]) -> Task:
@@ -82,6 +84,11 @@ class GatewayBackend:
             # The attempt or the lease is not ours any more. The caller waits until the poll or a renewal ends it.
             self._client.back_off(str(error))
             raise Unavailable(str(error)) from error
+
+
+def read_grants(grants: Sequence[protocol.Grant]) -> list[tuple[Answer, dict[str, Any]]]:
+    """Convert the answers of the start gate for an AssignedInbox."""
+    return [(Answer(grant.answer), _granted(grant)) for grant in grants]
 
 
 def _granted(grant: protocol.Grant) -> dict[str, Any]:

@@ -1,6 +1,8 @@
 """One boot of a joined agent: the parts of every agent, connected to a server by HTTPS. Internal.
 
 poll  →  Orders  →  AssignedInbox  →  start  →  TaskRunner  →  Spooler (disk)  →  Reporter  →  output, report
+
+While assigned tasks wait, the Exchange sends results with the next `start`.
 """
 
 from collections.abc import Callable
@@ -23,6 +25,7 @@ from stage5_ops.agents.bundles.wiring import support_bundles
 from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.joined.backend import GatewayBackend
 from stage5_ops.agents.joined.client import GatewayClient
+from stage5_ops.agents.joined.exchange import Exchange
 from stage5_ops.agents.joined.http import Connection
 from stage5_ops.agents.joined.lease import GatewayLeases
 from stage5_ops.agents.joined.orders import OrderPoller, Orders
@@ -68,13 +71,15 @@ def compose(
     support_sandbox(process, users)
     assigned = AssignedAttempts(agent, boot)
     orders = Orders(assigned, process.runs, report, signals.stop)
-    poller = OrderPoller(polling, boot, orders.follow, clock)
+    poller = OrderPoller(polling, boot, orders.follow, clock, settings.slots)
     orders.hang_up, process.readiness.return_waiting = poller.hang_up, orders.return_waiting
     leases.heartbeat = partial(_heartbeat, process, assigned, orders, LoadMeter(fence_link.pid, process.workplace.path))
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
     leases.before_take = partial(process.spool.replay, report)
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
-    wait = support_wait(process, assigned, backend.start, backend.confirm)
+    spooler, reporter = process.reporting(report)
+    exchange = Exchange(asking, backend, assigned, process.runs, reporter)
+    wait = support_wait(process, assigned, exchange.start, backend.confirm)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
     # results are reported, and newly assigned tasks are returned.
     return process.serve(
@@ -82,7 +87,8 @@ def compose(
         janitor,
         *wait.services,
         process.lease(on_deadline=wait.on_deadline),
-        *process.reporting(report),
+        spooler,
+        reporter,
         *wait.reporting(report),
         BootRecovery(process.workplace, process.spool, report),
         poller,

@@ -24,6 +24,8 @@ LATE = 10.0
 """How many seconds after the end of its wait a poll counts as unanswered."""
 REST = 0.3
 """Seconds between two steps of Orders."""
+BUSY_REST = 0.03
+"""Seconds between two polls while many attempts wait here. Each start changes the answer, so polls would not wait."""
 
 
 class Orders(Service):
@@ -86,9 +88,11 @@ class OrderPoller(Service):
 
     name = "server"
 
-    def __init__(self, client: GatewayClient, boot: str, follow: Callable[[PollAnswer], None], clock: Clock) -> None:
+    def __init__(
+        self, client: GatewayClient, boot: str, follow: Callable[[PollAnswer], None], clock: Clock, slots: int
+    ) -> None:
         self._client, self._boot, self._follow, self._clock = client, boot, follow, clock
-        self._version, self._hung_up = "", False
+        self._version, self._hung_up, self._slots = "", False, slots
         self.wait = LONGEST_WAIT
 
     def step(self) -> float:
@@ -114,7 +118,9 @@ class OrderPoller(Service):
             return self._client.pause
         self._follow(state)
         self._version = state.version
-        return self._unchanged(self._clock.monotonic() - began) if state.version == version else 0
+        if state.version == version:
+            return self._unchanged(self._clock.monotonic() - began)
+        return BUSY_REST if len(state.assigned) > 4 * self._slots else 0
 
     def _unchanged(self, waited: float) -> float:
         if waited < self.wait / 2:

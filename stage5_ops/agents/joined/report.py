@@ -108,12 +108,7 @@ class GatewayReport:
             else:
                 self._refused(ends[0], error, bare=bare)
             return
-        outcomes = [(end, answer in (Answer.OK, Answer.SAME)) for end, answer in zip(ends, answers, strict=True)]
-        if log.isEnabledFor(logging.INFO):
-            log_by_outcome(log, "reported", [(e.status, e.task_id, e.attempt) for e, stored in outcomes if stored])
-        for end, stored in outcomes:
-            if not stored:
-                log.warning("report refused: the task has gone on without this attempt", extra=_about(end))
+        log_answers(ends, answers)
 
     def _refused(self, end: End, error: Refused, *, bare: bool) -> None:
         """Report as much of a result as the server takes: with its status stored, the task doesn't run again."""
@@ -136,6 +131,16 @@ class GatewayReport:
         self._largest //= 4
         log.warning("%s; requests now have at most %d bytes", error, self._largest)
         return True
+
+
+def log_answers(ends: Sequence[End], answers: Sequence[str]) -> None:
+    """Log how the server has answered these results."""
+    outcomes = [(end, answer in (Answer.OK, Answer.SAME)) for end, answer in zip(ends, answers, strict=True)]
+    if log.isEnabledFor(logging.INFO):
+        log_by_outcome(log, "reported", [(e.status, e.task_id, e.attempt) for e, stored in outcomes if stored])
+    for end, stored in outcomes:
+        if not stored:
+            log.warning("report refused: the task has gone on without this attempt", extra=_about(end))
 
 
 def _about(end: End) -> dict[str, object]:

@@ -253,39 +253,6 @@ class PollAnswer(Model):
     drain: bool
 
 
-class StartRequest(Model):
-    """Asks the start gate."""
-
-    boot: Boot
-    attempts: list[AttemptId] = Field(max_length=MAX_BATCH)
-    confirm: bool = False
-    """Whether they run already. The answers then come without tasks and secrets."""
-
-    @model_validator(mode="after")
-    def _each_once(self) -> Self:
-        # Otherwise a short request could ask for 200 copies of a large task.
-        if len(set(self.attempts)) < len(self.attempts):
-            raise ValueError("attempts: names an attempt twice")
-        return self
-
-
-class Grant(Model):
-    """Whether an attempt may start."""
-
-    answer: str
-    """A value of common.domain.status.Answer. OK and SAME come with the task."""
-    task: dict[str, Any] | None = None
-    secret_values: dict[str, str] | None = Field(default=None, repr=False)
-    """The values of the task's secrets, by their names."""
-
-
-class StartAnswer(Model):
-    """The answers of the start gate."""
-
-    grants: list[Grant]
-    """One for each attempt, in their order."""
-
-
 class Log(Model):
     """Bytes of output: as text, or in Base64."""
 
@@ -362,6 +329,45 @@ class End(Chunk):
         if self.status == Status.SUCCESS and self.reason:
             raise ValueError("reason: must be null for SUCCESS")
         return self
+
+
+class StartRequest(Model):
+    """Asks the start gate."""
+
+    boot: Boot
+    attempts: list[AttemptId] = Field(max_length=MAX_BATCH)
+    confirm: bool = False
+    """Whether they run already. The answers then come without tasks and secrets."""
+    ends: list[End] = Field(default_factory=list, max_length=MAX_BATCH)
+    """Results to store first, as in a ReportRequest."""
+
+    @model_validator(mode="after")
+    def _possible(self) -> Self:
+        # Otherwise a short request could ask for 200 copies of a large task.
+        if len(set(self.attempts)) < len(self.attempts):
+            raise ValueError("attempts: names an attempt twice")
+        if self.confirm and self.ends:
+            raise ValueError("ends: must be empty with confirm")
+        return self
+
+
+class Grant(Model):
+    """Whether an attempt may start."""
+
+    answer: str
+    """A value of common.domain.status.Answer. OK and SAME come with the task."""
+    task: dict[str, Any] | None = None
+    secret_values: dict[str, str] | None = Field(default=None, repr=False)
+    """The values of the task's secrets, by their names."""
+
+
+class StartAnswer(Model):
+    """The answers of the start gate."""
+
+    grants: list[Grant]
+    """One for each attempt, in their order."""
+    ends: list[str] | None = None
+    """As in a ReportAnswer. None with `confirm`, and from servers before 0.7.0, which ignore results."""
 
 
 class ReportRequest(Model):

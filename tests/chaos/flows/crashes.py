@@ -1,6 +1,8 @@
 """Lets a task-manager die at a crash point of steps and followers."""
 
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from common.process.failpoints import VARIABLE
@@ -17,6 +19,18 @@ def crash_settings(folder: Path) -> dict[str, str]:
     return {VARIABLE: f"@{folder / PLAN}"}
 
 
+@contextmanager
+def planned(folder: Path, point: str, action: str) -> Iterator[Path]:
+    """Arm a crash point during the block. Yields the file that the first process creates when it gets there."""
+    draft, reached = folder / f"{PLAN}.new", folder / f"crashed-{time.time()}"
+    draft.write_text(f"{point}:{action}:{reached}")
+    plan = draft.replace(folder / PLAN)
+    try:
+        yield reached
+    finally:
+        plan.unlink()
+
+
 class Crashes:
     """For a cluster with the `crash_settings` of this folder. `others` injects all other kinds of faults."""
 
@@ -26,14 +40,9 @@ class Crashes:
     def strike(self, kind: FaultKind) -> InjectedFault:
         if kind not in CRASHES:
             return self._others.strike(kind)
-        begun, draft = time.time(), self._folder / f"{PLAN}.new"
-        reached = self._folder / f"crashed-{begun}"
-        draft.write_text(f"{CRASHES[kind]}:kill:{reached}")
-        plan = draft.replace(self._folder / PLAN)
-        try:
+        begun = time.time()
+        with planned(self._folder, CRASHES[kind], "kill") as reached:
             until(lambda: reached.exists() and self._dead(), 3 * WITHIN, every=0.1, what=f"the fault '{kind}'")
-        finally:
-            plan.unlink()
         manager = self._dead()[0]
         self._healer.heal(manager)
         return InjectedFault(kind, manager, begun, time.time())

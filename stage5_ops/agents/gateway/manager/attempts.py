@@ -13,7 +13,7 @@ from pydantic_core import from_json
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.output import MARK_WITHIN, as_bytes, as_text
 from common.domain.result import LARGEST_VALUE
-from common.domain.status import Answer
+from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.logs import log_by_outcome
 from common.store.scripts import Scripts
@@ -44,15 +44,19 @@ class JoinedAttempts:
         self._scripts = Scripts(store.redis, store.keys, SCRIPTS)
 
     def start(self, who: Identity, request: protocol.StartRequest) -> protocol.StartAnswer:
-        """Ask the start gate."""
+        """Store the results that the request brings, and ask the start gate."""
         attempts = [Attempt(one.task_id, one.attempt) for one in request.attempts]
         if request.confirm:
             confirmed = self._store.confirm(attempts, who.agent, request.boot)
             return protocol.StartAnswer(grants=[protocol.Grant(answer=_told(answer)) for answer in confirmed])
-        answers = self._store.start(attempts, who.agent, request.boot)
+        if ends := self._read_ends(request.ends, who.agent):
+            results, answers = self._store.report_and_start(ends, attempts, who.agent, request.boot)
+            reported = self._record(ends, results, who.agent)
+        else:
+            reported, answers = [], self._store.start(attempts, who.agent, request.boot)
         outcomes = [(answer, one.task_id, one.attempt) for one, (answer, _) in zip(attempts, answers, strict=True)]
         log_by_outcome(log, "asked to start", outcomes, agent=who.agent, boot=request.boot)
-        return protocol.StartAnswer(grants=[_grant(answer, task) for answer, task in answers])
+        return protocol.StartAnswer(grants=[_grant(answer, task) for answer, task in answers], ends=reported)
 
     def output(self, who: Identity, request: protocol.OutputRequest) -> protocol.OutputAnswer:
         """Append output, without gaps, and up to the task's `outputLimit` and the mark at its cut."""
@@ -69,15 +73,20 @@ class JoinedAttempts:
 
     def report(self, who: Identity, request: protocol.ReportRequest) -> protocol.ReportAnswer:
         """Store results, and take back attempts that have not started."""
-        ends = [_checked(end, number, who.agent) for number, end in enumerate(request.ends)]
+        ends = self._read_ends(request.ends, who.agent)
         returned = [Attempt(one.task_id, one.attempt, who.agent, request.boot) for one in request.returned]
         return protocol.ReportAnswer(
-            ends=self._finish(ends, who.agent) if ends else [],
+            ends=self._record(ends, self._store.report(ends, who.agent), who.agent) if ends else [],
             returned=self._hand_back(returned, who.agent) if returned else [],
         )
 
-    def _finish(self, ends: Sequence[FinishedAttempt], agent: str) -> list[str]:
-        results = self._store.report(self._with_fitting_logs(ends), agent)
+    def _read_ends(self, ends: Sequence[protocol.End], agent: str) -> list[FinishedAttempt]:
+        return self._with_fitting_logs([_checked(end, number, agent) for number, end in enumerate(ends)])
+
+    def _record(
+        self, ends: Sequence[FinishedAttempt], results: Sequence[tuple[Answer, Status | None]], agent: str
+    ) -> list[str]:
+        """Log and count how the store has answered results. Returns the answers for the agent."""
         log_by_outcome(log, "applied", stored(ends, results))
         answers = [answer for answer, _ in results]
         self._store.observe(ENDS, [end for end, answer in zip(ends, answers, strict=True) if answer is Answer.OK])

@@ -1,0 +1,76 @@
+"""Exchange: a busy agent sends its results with the request that starts its next tasks. Internal.
+
+Both halves can be repeated. After any failure they go separately, so that neither can block the other.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+from common.domain.attempt import Attempt, FinishedAttempt
+from common.domain.status import Answer
+from common.process.failpoints import failpoint
+from stage1_mvp.agent.batching import Reporter
+from stage1_mvp.agent.running_tasks import RunningTasks
+from stage2_zk.agent.inbox import AssignedAttempts
+from stage5_ops.agents.joined.backend import GatewayBackend, read_grants
+from stage5_ops.agents.joined.client import GatewayClient, Revoked
+from stage5_ops.agents.joined.report import log_answers
+from stage5_ops.base.agent_api.conversion import attempt_ids, end_to_wire
+from stage5_ops.base.agent_api.protocol import MAX_BATCH, START, Refused, StartAnswer, StartRequest
+
+
+class _NotStored(Exception):
+    """The results stay with the Reporter, which sends them in requests of their own."""
+
+
+class Exchange:
+    """Use its `start` for the start gate, in one thread."""
+
+    def __init__(
+        self,
+        client: GatewayClient,
+        backend: GatewayBackend,
+        assigned: AssignedAttempts,
+        runs: RunningTasks,
+        reporter: Reporter,
+    ) -> None:
+        self._client, self._backend = client, backend
+        self._assigned, self._runs, self._reporter = assigned, runs, reporter
+
+    def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
+        """Ask for permission to start attempts, and report what has ended. Raises Unavailable."""
+        another_follows = False
+        try:
+            answer = self._with_results(attempts, boot)
+            grants = read_grants(answer.grants) if answer else self._backend.start(attempts, agent, boot)
+            another_follows = len(self._assigned) > 0 and self._runs.can_hold(len(attempts) + 1)
+            self._runs.end_together = another_follows and all(task.get("reuse") for _, task in grants)
+            return grants
+        finally:
+            self._reporter.hold_results(hold=another_follows and self._backend.takes_results)
+
+    def _with_results(self, attempts: Sequence[Attempt], boot: str) -> StartAnswer | None:
+        """Returns None if the start gate has to be asked without results."""
+        if self._backend.takes_results and len(attempts) <= MAX_BATCH:
+            with suppress(_NotStored, Refused, Revoked):
+                return self._reporter.deliver_by(lambda ends: self._send(attempts, boot, ends))
+            self._reporter.hold_results(hold=False)
+        return None
+
+    def _send(self, attempts: Sequence[Attempt], boot: str, ends: Sequence[FinishedAttempt]) -> StartAnswer:
+        # Until this or a later answer shows otherwise.
+        self._backend.takes_results = False
+        if sum(len(end.log.text) + len(end.result.returned_json) for end in ends) > START.largest:
+            raise _NotStored
+        request = StartRequest(boot=boot, attempts=attempt_ids(attempts), ends=list(map(end_to_wire, ends)))
+        if len(request.encode()) > START.largest:
+            raise _NotStored
+        answer = self._client.call(START, request)
+        failpoint("exchange-answered")
+        if answer.ends is None:
+            # An older task-manager has answered. It repeats its grants when it is asked again.
+            raise _NotStored
+        log_answers(request.ends, answer.ends)
+        self._backend.takes_results = True
+        return answer
