@@ -7,7 +7,7 @@ from tests.stage1.guards import guards_command, tested_by
 
 OUTAGE, BOOTS = "stage5_ops/agents/unreachable/agent/outage.py", "stage5_ops/agents/unreachable/agent/boots.py"
 WAIT, GATEWAY = "common/store/scripts/stage5/wait.lua", "stage5_ops/agents/gateway"
-SANDBOX = "stage5_ops/agents/sandbox"
+SANDBOX, EXCHANGE = "stage5_ops/agents/sandbox", "stage5_ops/agents/joined/exchange.py"
 
 
 GUARDS = (
@@ -83,6 +83,11 @@ GUARDS = (
         ("output is only for own attempts", f"{GATEWAY}/scripts/append_output.lua", " or found[3] ~= by", ""),
         ("output has no gaps", f"{GATEWAY}/scripts/append_output.lua", "if offset > have then", "if false then"),
         ("output has a limit", f"{GATEWAY}/scripts/append_output.lua", "math.max(0, most - offset))", "#text)"),
+    ),
+    *tested_by(
+        "joined_agent/test_exchange.py",
+        ("results that a server ignored are sent again", EXCHANGE, "if answer.ends is None:", "if False:"),
+        ("a failing result blocks no start", EXCHANGE, "takes_results = False", "takes_results = True"),
     ),
     *tested_by(
         "joined/test_scheduling.py",
