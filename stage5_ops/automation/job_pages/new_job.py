@@ -7,13 +7,14 @@ from functools import cache
 from typing import Any, get_args
 from zoneinfo import available_timezones
 
-from common.domain.errors import Unavailable
+from common.domain.errors import DtsError
 from common.domain.notify import Event
 from common.domain.phrases import id_of, values_of
 from common.domain.stage5.parameter_values import typed_value
 from common.domain.text import with_unix_lines
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.domain.yaml_files import yaml_text
+from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.automation.job_pages.draft import Draft, Finding
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest
@@ -125,10 +126,14 @@ class NewJobForm:
 def choices_of(visit: PageRequest, form: NewJobForm) -> dict[str, Iterable[object]]:
     """Return what the form offers. A machine or label that was chosen stays, even if it is unknown by now."""
     machines, labels = set(form.machines), {form.sent.get("where", "").partition(":")[2]}
-    with suppress(Unavailable):
-        for agent in visit.overview()["agents"]:
-            machines.add(agent["agent"])
-            labels.update(f"{name}={value}" for name, value in (agent["labels"] or {}).items() if name != AGENT_LABEL)
+    agents: list[Mapping[str, Any]] = []
+    with suppress(DtsError):
+        agents += visit.overview()["agents"]
+        # The overview has no labels for a machine that is off.
+        agents += Enrollment.on(visit.context.service).list_joined_agents()
+    for agent in agents:
+        machines.add(agent["agent"])
+        labels.update(f"{name}={value}" for name, value in (agent["labels"] or {}).items() if name != AGENT_LABEL)
     fixed = {"zones": _zones(), "types": TYPES, "rows": range(PARAMETER_ROWS)}
     return {"machines": sorted(machines), "labels": sorted(labels - {""}), **fixed}
 
