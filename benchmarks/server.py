@@ -26,9 +26,11 @@ from urllib.parse import urlsplit
 import click
 import psutil
 
+from common.process.environment import without_settings
 from dts_tools.bench.server import BenchServer
 from dts_tools.bench.server_speed import CALL, COMMAND, PAUSE, REST
 from tests.server.running import ServerProcess
+from tests.stage5.processes import run_dts
 from tests.upgrade.releases import unpack
 
 MIB = 1_048_576
@@ -67,7 +69,8 @@ def command(server: ServerProcess, scale: float) -> Rows:
     for _ in range(1 + round(7 * scale)):
         _pause(PAUSE)
         began, before = time.monotonic(), _children_seconds()
-        server.succeeds("run", JOB)
+        # A client has none of the server's settings. Checking them would double its time.
+        run_dts(["run", JOB], without_settings(server.env), server.home).check_returncode()
         times.append(time.monotonic() - began)
         used.append(_children_seconds() - before)
     # The first one compiles modules.
