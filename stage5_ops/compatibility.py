@@ -9,6 +9,7 @@ from typing import Any
 
 from common.clock import Clock
 from common.domain.errors import DtsError
+from stage5_ops.base.runs import shown_state
 from stage5_ops.console.alarms import Alarm, is_lost, is_stopping, late, outage
 from stage5_ops.console.caching_service import Stale
 
@@ -164,3 +165,8 @@ def _calendars(seen: Mapping[str, Any]) -> Iterator[Alarm]:
 def _abbreviate(names: Sequence[str]) -> str:
     others = len(names) - 3
     return ", ".join(names[:3]) + (f" + {others}" if others > 0 else "")
+
+
+def shown_with(status: str, warnings: Sequence[object] | bool | None) -> str:
+    """Return the name of a status in texts and styles, where a success with warnings has its own."""
+    return shown_state({"status": status, "warnings": warnings})

@@ -1018,6 +1018,7 @@ RENAMED = {
     },
     "stage5_ops.system.pages.pairs": {"pairs_in": "parse_pairs"},
     "stage5_ops.console.render_cache": {"Sheets": "RenderCache"},
+    "stage5_ops.console.task_summary": {"shown_with": "stage5_ops.compatibility:shown_with"},
     "stage5_ops.console.security": {
         "Ended": "NoSession",
         "finish": "finish_response",

@@ -152,7 +152,7 @@ GUARDS = (
     ),
     *tested_by(
         "runners/test_runs.py",
-        ("runner: no stored error", f"{RUNNERS}/views.py", "if result and result.error:", "if False:"),
+        ("runner: no stored error", f"{RUNNERS}/views.py", "if result:", "if False:"),
         ("runner: no names in an approval", f"{RUNNERS}/views.py", "if job and job.approval:", "if False:"),
         ("runner: no foreign settings", f"{RUNNERS}/views.py", "_SPEC if own_job else _FOREIGN_SPEC", "_SPEC"),
     ),

@@ -115,7 +115,7 @@ def test_an_empty_console_shows_the_first_steps_with_its_own_address(
     page = browser.get("/", **{"X-Forwarded-Proto": "https"}).text
     for step in ('href="/tasks/new?', 'href="/schedules/new"', "dts login https://localhost\n", "dts schedule import"):
         assert step in page
-    for path in ("/tasks", "/schedules", "/workflows"):
+    for path in ("/tasks", "/schedules", "/runs"):
         assert "dts login http://localhost\n" in browser.get(path).text
     viewer = logged_in(api, issue(backend.service, "guest", "viewer", None, "cli")["token"])
     assert 'href="/schedules/new"' not in viewer.get("/").text
