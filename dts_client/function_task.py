@@ -5,8 +5,8 @@ from dataclasses import fields
 from functools import cache
 from typing import Any, Generic, TypeVar, cast
 
-from dts_client import interception
 from dts_client.client import Client
+from dts_client.interception import hooks
 from dts_client.resources import item_path
 from dts_client.status import Status
 from dts_client.task import Task
@@ -39,7 +39,7 @@ class FunctionTask(Task, Generic[R_co]):
         while True:
             # A request that waits would occupy one of the loop's few threads, and could not be cancelled.
             # The test mode needs one, to report a task that can't end.
-            task = await asyncio.to_thread(client.wait, self.task_id, 2 if interception.answer else 0)
+            task = await asyncio.to_thread(client.wait, self.task_id, 2 if hooks.answer else 0)
             if task.status.final or (left := end - time.monotonic()) <= 0:
                 return await asyncio.to_thread(self._value, task, timeout)
             pause = min(pause * 1.5, LOOK_EVERY, left)

@@ -11,7 +11,6 @@ from email.utils import parsedate_to_datetime
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
-from dts_client import interception
 from dts_client.clock import Clock
 from dts_client.environment import advice_in_task
 from dts_client.errors import (
@@ -27,6 +26,7 @@ from dts_client.errors import (
     Unready,
     Untrusted,
 )
+from dts_client.interception import NO_SERVER, hooks
 from dts_client.pool import Pool, Request, Response, without_login
 from dts_client.tls import trusting
 from dts_client.tracing import trace_headers
@@ -66,8 +66,8 @@ class Http:
     """
 
     def __init__(self, urls: str, token: str, clock: Clock, ca: str | os.PathLike[str] | None = None) -> None:
-        if interception.answer and not urls:
-            urls = interception.NO_SERVER
+        if hooks.answer and not urls:
+            urls = NO_SERVER
         self._bases = [_base(url.strip()) for url in urls.split(",") if url.strip()]
         if not self._bases:
             advice = advice_in_task() or ", or run `dts login URL`"

@@ -6,7 +6,14 @@ from typing import Any
 NO_SERVER = "http://test-mode.invalid"
 """The address of a client that was created in the test mode, and was given none."""
 
-answer: Callable[[str, str, Mapping[str, str], bytes | None], Any] | None = None
-"""Replaces the network. Takes the method, path, headers and body, and returns a JSON document."""
-before_sending: Callable[[str, Mapping[str, str]], None] | None = None
-"""Called with the API's address and the headers of each real request."""
+
+class Hooks:
+    """Each is None outside of tests."""
+
+    answer: Callable[[str, str, Mapping[str, str], bytes | None], Any] | None = None
+    """Replaces the network. Takes the method, path, headers and body, and returns a JSON document."""
+    before_sending: Callable[[str, Mapping[str, str]], None] | None = None
+    """Called with the API's address and the headers of each real request."""
+
+
+hooks = Hooks()

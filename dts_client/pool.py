@@ -15,8 +15,8 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 
-from dts_client import interception
 from dts_client.errors import BadSetting, NotConnected, Unanswered
+from dts_client.interception import NO_SERVER, hooks
 from dts_client.proxy import ascii_host, proxy_advice, proxy_to_server
 from dts_client.tls import handshake_error, trusting
 
@@ -69,14 +69,14 @@ class Pool:
     def request(self, request: Request) -> Iterator[Response]:
         """Send a request once. Raises NotConnected or Untrusted if nothing was sent, otherwise Unanswered."""
         path = quote(self._prefix + request.path, safe="%/?:@!$&'()*+,;=", errors="surrogatepass")
-        if replacement := interception.answer:
+        if replacement := hooks.answer:
             document = replacement(request.method, path.partition("?")[0], request.headers, request.body)
             yield Response(200, {}, iter([json.dumps(document).encode()]))
             return
-        if self._base == interception.NO_SERVER:
+        if self._base == NO_SERVER:
             raise BadSetting("this client was created in the test mode and has no server; add the fixture `dts_tasks`")
-        if interception.before_sending:
-            interception.before_sending(self._base, request.headers)
+        if hooks.before_sending:
+            hooks.before_sending(self._base, request.headers)
         connection, complete = self._reuse() or self._connect(), False
 
         def body(answer: HTTPResponse) -> Iterator[bytes]:

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dts_client import interception
 from dts_client.errors import BadSetting
+from dts_client.interception import hooks
 from dts_client.login import saved_login
 
 if TYPE_CHECKING:
@@ -43,5 +43,5 @@ def pytest_configure(config: pytest.Config) -> None:
             warnings.warn(f"this test uses your saved login for {url}. {advice}", SavedLoginWarning, stacklevel=1)
 
     patch = pytest.MonkeyPatch()
-    patch.setattr(interception, "before_sending", warn)
+    patch.setattr(hooks, "before_sending", warn)
     config.add_cleanup(patch.undo)

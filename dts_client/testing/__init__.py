@@ -3,9 +3,9 @@
 from collections.abc import Callable, Mapping
 from typing import Any, Self
 
-from dts_client import interception
 from dts_client.client import Client
 from dts_client.function_task import FunctionTask, default_client, function_task
+from dts_client.interception import NO_SERVER, hooks
 from dts_client.names import name_of
 from dts_client.task import task_of
 from dts_client.testing.routes import NeedsServer, Routes
@@ -25,18 +25,18 @@ class LocalTasks:
         self._routes = Routes(self._runner)
 
     def __enter__(self) -> Self:
-        self._outer, interception.answer = interception.answer, self._routes.answer
+        self._outer, hooks.answer = hooks.answer, self._routes.answer
         return self
 
     def __exit__(self, *_: object) -> None:
-        interception.answer = self._outer
+        hooks.answer = self._outer
         # It may have been created without an address.
         default_client.cache_clear()
 
     @property
     def submitted(self) -> list[FunctionTask[Any]]:
         """All tasks as they are now, oldest first. A `map` is listed as its items, once it has started."""
-        client, records = Client(interception.NO_SERVER), list(self._runner.records.values())
+        client, records = Client(NO_SERVER), list(self._runner.records.values())
         return [function_task(task_of(record.task), client) for record in records if not record.expanded]
 
     def of(self, function: str | Callable[..., object]) -> list[FunctionTask[Any]]:
