@@ -20,13 +20,15 @@ import socket
 import ssl
 import time
 from collections.abc import Callable
+from contextlib import closing, suppress
 from typing import Any, TypeVar
 
 import rpyc
 from pydantic_core import PydanticSerializationError, from_json, to_json
-from rpyc.core import consts
+from rpyc.core import brine, consts
 from rpyc.core.channel import Channel
 from rpyc.core.stream import SocketStream
+from rpyc.lib import Timeout
 
 from common.domain import errors
 from common.domain.errors import DtsError, Unanswered, Unavailable
@@ -170,7 +172,10 @@ class ProtocolError(Exception):
 
 
 class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no types
-    """One side of the connection. One thread may use it at a time. Its root answers calls, or is None."""
+    """One side of the connection. One thread may use it at a time. Its root answers calls, or is None.
+
+    `ask` and `serve_all` leave out rpyc's locks and callbacks for shared connections, which cost more than most calls.
+    """
 
     def ask(self, method: str, body: bytes, within: float) -> bytes:
         """Call the other side's `method`.
@@ -178,10 +183,34 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
         Raises EOFError if the connection broke, TimeoutError after `within` seconds, and ProtocolError. Then the call
         may have run, and the connection must be closed.
         """
-        answer = self.async_request(CALL, method, body, timeout=within).value
+        number = self._get_seq_id()
+        self._send(consts.MSG_REQUEST, number, (CALL, self._box((method, body))))
+        kind, answered, package = self._receive(within)
+        if kind == consts.MSG_EXCEPTION:
+            raise self._unbox_exc(package)
+        if (kind, answered) != (consts.MSG_REPLY, number):
+            raise ProtocolError("the message is not the answer to this call")
+        answer = self._unbox(package)
         if not isinstance(answer, bytes):
             raise ProtocolError("the answer is not bytes")
         return answer
+
+    def serve_all(self) -> None:
+        """Answer calls until the connection ends. Raises ProtocolError."""
+        with closing(self), suppress(EOFError):
+            while True:
+                kind, number, call = self._receive(None)
+                if kind != consts.MSG_REQUEST:
+                    raise ProtocolError("the message is not a call")
+                self._dispatch_request(number, call)
+
+    def _receive(self, within: float | None) -> tuple[int, Any, Any]:
+        """Return the kind, the number and the content of the next message."""
+        if not self._channel.poll(within):
+            raise TimeoutError
+        data = self._channel.recv()
+        number, content = brine.load(data[1:])
+        return data[0], number, content
 
     def close(self) -> None:
         """Close at once, without a message to the other side, which may not respond any more."""
@@ -253,10 +282,17 @@ class _TimeoutStream(SocketStream):  # type: ignore[misc]  # rpyc has no types
         self._ahead = b""
         """Data that was read together with the previous message."""
 
-    def poll(self, timeout: float) -> bool:
+    def poll(self, timeout: float | Timeout | None) -> bool:
         # TLS may have decrypted more than was read. The socket itself has no data then.
         here = self._ahead or (isinstance(self.sock, ssl.SSLSocket) and self.sock.pending())
-        return bool(here) or bool(super().poll(timeout))
+        return bool(here) or self._wait(select.POLLIN, timeout.timeleft() if isinstance(timeout, Timeout) else timeout)
+
+    def _wait(self, ready: int, seconds: float | None) -> bool:
+        if (descriptor := self.sock.fileno()) < 0:
+            raise EOFError("the connection is closed")
+        there = select.poll()
+        there.register(descriptor, ready)
+        return bool(there.poll(None if seconds is None else max(0.0, seconds) * 1000))
 
     def read(self, count: int) -> bytes:
         until, parts, got = time.monotonic() + self._timeout, [self._ahead], len(self._ahead)
@@ -283,9 +319,7 @@ class _TimeoutStream(SocketStream):  # type: ignore[misc]  # rpyc has no types
             try:
                 return act()
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
-                there = select.poll()
-                there.register(self.sock, _WANTS.get(type(error), ready))
-                if there.poll(max(0.0, until - time.monotonic()) * 1000):
+                if self._wait(_WANTS.get(type(error), ready), until - time.monotonic()):
                     continue
                 reason = "the rest of a message did not arrive, or was not accepted, in time"
             except OSError as error:
