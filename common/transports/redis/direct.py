@@ -23,6 +23,10 @@ class DirectExecutor:
         self._keeps = keeps and type(pool) is ConnectionPool
         self._idle: deque[Any] = deque()
 
+    def __getattr__(self, name: str) -> Any:
+        """For pipelines, it takes the place of its pool."""
+        return getattr(self._pool, name)
+
     def run(
         self, words: Sequence[Any], after: Sequence[Any] = (), meanwhile: Callable[[], object] | None = None
     ) -> Any:
@@ -40,7 +44,7 @@ class DirectExecutor:
     def run_all(self, commands: Sequence[Sequence[Any]], meanwhile: Callable[[], object] | None = None) -> list[Any]:
         """Send commands at once, and return their answers. That of a refused one is its ResponseError."""
         packed = [b"".join(map(pack_command, map(tuple, commands)))]
-        connection = self._take()
+        connection = self.get_connection()
 
         def exchange() -> list[Any]:
             connection.send_packed_command(packed)
@@ -62,25 +66,26 @@ class DirectExecutor:
         try:
             return list(connection.retry.call_with_retry(exchange, lambda _: connection.disconnect()))
         finally:
-            self._give_back(connection)
+            self.release(connection)
 
     @contextmanager
     def connection(self) -> Iterator[Any]:
         """Lend a connection, for a command that is never repeated."""
-        connection = self._take()
+        connection = self.get_connection()
         try:
             yield connection
         finally:
-            self._give_back(connection)
+            self.release(connection)
 
-    def _give_back(self, connection: Any) -> None:
+    def release(self, connection: Any) -> None:
+        """Take back a connection of `get_connection`."""
         if self._keeps and not connection.should_reconnect():
             self._idle.append(connection)
         else:
             # This closes the connection if the server has announced that it leaves.
             self._pool.release(connection)
 
-    def _take(self) -> Any:
+    def get_connection(self) -> Any:
         """Return a connection that is ready, and that no other thread uses."""
         try:
             connection = self._idle.pop()
@@ -88,7 +93,7 @@ class DirectExecutor:
             return self._pool.get_connection()
         if connection.pid != os.getpid():
             # It belongs to the process from which this one was forked.
-            return self._take()
+            return self.get_connection()
         if not _is_ready(connection):
             connection.disconnect()
             # The pool connects it again.

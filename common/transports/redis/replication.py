@@ -15,7 +15,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
 from redis import Redis
-from redis.client import NEVER_DECODE
+from redis.client import NEVER_DECODE, Pipeline
 from redis.exceptions import NoScriptError, ResponseError
 
 from common.domain.errors import Unanswered
@@ -26,7 +26,10 @@ REPLICAS_OPTION = "replicas"
 MOST = 10
 FREQUENT = {"EVALSHA", "BRPOP", "EXISTS", "LRANGE"}
 """Commands whose answers redis-py does not convert."""
-COMMON = {"GET", "HGET", "HGETALL", "HMGET", "HSET", "SMEMBERS", "TIME", "XADD", "XREAD", "ZCARD", "ZRANGE"}
+COMMON = {
+    *("BLMPOP", "GET", "HGET", "HGETALL", "HMGET", "HSET", "SMEMBERS"),
+    *("TIME", "XADD", "XREAD", "ZCARD", "ZMSCORE", "ZRANGE"),
+}
 """Other commands that are sent for each task or each second. redis-py converts some of their answers."""
 WRITES = {
     *("SET", "APPEND", "DEL", "UNLINK", "RENAME", "PERSIST", "HSET", "HSETNX", "HDEL", "HINCRBY"),
@@ -82,6 +85,12 @@ class ReplicatedClient(Redis):
             convert = self.response_callbacks.get(args[0])  # type: ignore[no-untyped-call]
             return convert(answer, **options) if convert else answer
         return super().execute_command(*args, **options)  # type: ignore[no-untyped-call]
+
+    def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> Pipeline:
+        """Return a pipeline on one of the kept connections. Taking one from the pool costs as much as a command."""
+        pipe = super().pipeline(transaction, shard_hint)
+        pipe.connection_pool = self.direct  # type: ignore[assignment]
+        return pipe
 
     @cached_property
     def in_cluster(self) -> bool:
