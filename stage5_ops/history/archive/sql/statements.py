@@ -1,6 +1,7 @@
 """Internal. Statements that write many rows, for both databases."""
 
 from collections.abc import Mapping, Sequence
+from functools import cache
 from typing import Any
 
 import sqlalchemy as sa
@@ -20,11 +21,18 @@ def insert(connection: sa.Connection, table: sa.Table, rows: Rows) -> None:
 
 def upsert(connection: sa.Connection, table: sa.Table, rows: Rows, *, add: bool = False) -> None:
     """Insert rows. Where the primary key exists, replace the other given columns, or add to them."""
-    if not rows:
-        return
+    if rows:
+        dialect = connection.dialect
+        statement = _upsert(dialect.name, table, tuple(rows[0]), add=add, can_return=dialect.insert_returning)
+        connection.execute(statement, rows)
+
+
+@cache
+def _upsert(dialect: str, table: sa.Table, names: tuple[str, ...], *, add: bool, can_return: bool) -> Any:
+    """Cached, because building a statement takes longer than writing a few rows."""
     # Each dialect takes a while to import, and a process needs only one.
     statement: Any
-    if connection.dialect.name == "sqlite":
+    if dialect == "sqlite":
         from sqlalchemy.dialects import sqlite
 
         statement = sqlite.insert(table)
@@ -33,18 +41,16 @@ def upsert(connection: sa.Connection, table: sa.Table, rows: Rows, *, add: bool 
 
         statement = postgresql.insert(table)
     new = statement.excluded
-    values = {
-        name: table.c[name] + new[name] if add else new[name] for name in rows[0] if not table.c[name].primary_key
-    }
+    values = {name: table.c[name] + new[name] if add else new[name] for name in names if not table.c[name].primary_key}
     if values:
         statement = statement.on_conflict_do_update(index_elements=list(table.primary_key), set_=values)
     else:
         statement = statement.on_conflict_do_nothing()
-    if table is tasks and connection.dialect.name == "sqlite" and connection.dialect.insert_returning:
+    if table is tasks and dialect == "sqlite" and can_return:
         # With RETURNING, SQLAlchemy puts many rows into one statement. FTS5 writes a segment after each statement.
         # SQLite has RETURNING from 3.35 on.
         statement = statement.returning(tasks.c.id)
-    connection.execute(statement, rows)
+    return statement
 
 
 def delete_in(connection: sa.Connection, column: sa.Column[Any], values: Sequence[Any]) -> None:
