@@ -14,6 +14,7 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from weakref import WeakSet
 
@@ -42,6 +43,10 @@ RECEIVE_WITHIN = 30.0
 """The time limit for a request to arrive, in seconds from its first byte."""
 SEND_WITHIN = 10.0
 """The time limit for a client to accept each part of an answer, in seconds."""
+LINGER = 0.02
+"""How many seconds a thread waits for the next request of its connection, which saves two changes of thread."""
+SMALL = 16_384
+"""Answers of up to so many bytes are sent together with their headers, so that the client wakes up only once."""
 BACKLOG = 1024
 CONNECTIONS = 2000
 REST_WHEN_FULL = 0.1
@@ -168,9 +173,9 @@ class Connection(socket.socket):
             except BlockingIOError:
                 if self._limit == 0.0:
                     raise
-            if self._limit is not None and not self._ready(select.POLLIN, self._limit):
+            if self._limit is not None and not _is_ready(self, select.POLLIN, self._limit):
                 raise TimeoutError("timed out")
-            if self._limit is None and not self._ready(select.POLLIN, self._until - time.monotonic()):
+            if self._limit is None and not _is_ready(self, select.POLLIN, self._until - time.monotonic()):
                 raise _cut()
 
     def sendall(self, data: Any, flags: int = 0, /) -> None:
@@ -179,13 +184,14 @@ class Connection(socket.socket):
             try:
                 rest = rest[super().send(rest, flags) :]
             except BlockingIOError:
-                if not self._ready(select.POLLOUT, SEND_WITHIN):
+                if not _is_ready(self, select.POLLOUT, SEND_WITHIN):
                     raise _cut() from None
 
-    def _ready(self, what: int, seconds: float) -> bool:
-        there = select.poll()
-        there.register(self, what)
-        return bool(there.poll(None if seconds == float("inf") else max(0.0, seconds) * 1000))
+
+def _is_ready(connection: socket.socket, what: int, seconds: float) -> bool:
+    there = select.poll()
+    there.register(connection, what)
+    return bool(there.poll(None if seconds == float("inf") else max(0.0, seconds) * 1000))
 
 
 def _cut() -> OSError:
@@ -276,11 +282,20 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             self._ended.wait(REST_WHEN_FULL)
 
     def handle(self, conn: Any) -> Any:
-        keep_alive = self._handle_https(conn, self._certificate) if self._certificate else super().handle(conn)
+        while True:
+            keep_alive = self._handle_https(conn, self._certificate) if self._certificate else super().handle(conn)
+            if keep_alive is not True or not self._sends_more(conn):
+                break
         if keep_alive is not _DEFER and not keep_alive:
             # Not in the loop that all connections share, because the client can take long to close its side.
             util.close_graceful(conn.sock)
         return keep_alive
+
+    def _sends_more(self, conn: Any) -> bool:
+        """Wait a moment for the next request, unless another connection may need this thread."""
+        if not self.alive or self.nr_conns >= self.cfg.threads or conn.parser.unreader.buf.getvalue():
+            return False
+        return _is_ready(conn.sock, select.POLLIN, LINGER)
 
     def _handle_https(self, conn: Any, certificate: ServerCertificate) -> Any:
         """Serve the requests that have arrived. Until there is one, the connection waits without a thread."""
@@ -337,7 +352,24 @@ class _Served:
         environ["wsgi.input"] = _Body(environ["wsgi.input"])
         if isinstance(environ["gunicorn.socket"], TlsConnection):
             environ["wsgi.url_scheme"] = "https"
-        return self._app(environ, start_response)
+        body, response = self._app(environ, start_response), start_response.__self__
+        if not 0 < (response.response_length or 0) <= SMALL:
+            return body
+        try:
+            _send_whole(response, b"".join(body))
+        finally:
+            if hasattr(body, "close"):
+                body.close()
+        return ()
+
+
+def _send_whole(response: Any, body: bytes) -> None:
+    """Send headers and body with one system call. gunicorn would use two."""
+    parts: list[bytes] = []
+    connection, response.sock = response.sock, SimpleNamespace(sendall=parts.append)
+    response.write(body)
+    response.sock = connection
+    connection.sendall(b"".join(parts))
 
 
 class _Body:

@@ -285,3 +285,32 @@ def test_a_new_worker_never_changes_the_umask_of_other_threads(monkeypatch: pyte
     finally:
         umask(before)
     assert set(seen) == {0o027}
+
+
+def test_headers_and_a_small_body_are_sent_together(api: ApiClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    sent, send = list[bytes](), server.Connection.sendall
+
+    def record(connection: server.Connection, data: bytes) -> None:
+        sent.append(data)
+        send(connection, data)
+
+    monkeypatch.setattr(server.Connection, "sendall", record)
+    body = answered(raw(api, ASK)).read()
+    assert [data.partition(b"\r\n\r\n")[2] for data in sent] == [body]
+
+
+def test_a_connection_does_not_keep_the_last_thread(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(server, "LINGER", 120)
+    with server.listen(Settings(api_listen="127.0.0.1:0")) as listener:
+        worker = Worker(Flask("empty"), listener, 1, 0, 60)
+        thread = threading.Thread(target=worker.init_process, daemon=True)
+        thread.start()
+        connect = partial(socket.create_connection, listener.getsockname(), 30)
+        with connect() as first:
+            first.sendall(ASK)
+            assert answered(first).read()
+            with connect() as second:
+                second.sendall(ASK)
+                assert answered(second).read()
+        worker.stop()
+        thread.join(60)
