@@ -175,7 +175,11 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
 
 
 def compose_api(
-    settings: Settings, client: Callable[..., Redis], beside: Sequence[Callable[..., Service]] = ()
+    settings: Settings,
+    client: Callable[..., Redis],
+    beside: Sequence[Callable[..., Service]] = (),
+    *,
+    task_service: Callable[[ManagerClient, Resources], RemoteService] = lambda managers, _: RemoteService(managers),
 ) -> RegisteredProcess:
     """Create one boot of a task-api. For `client` see above; only a registry in Redis needs it.
 
@@ -191,7 +195,7 @@ def compose_api(
 
     resources = Resources(settings, client, settings.api)
     metrics, first = process_metrics(resources, "api")
-    service = RemoteService(resources.opened(ManagerClient(settings, resources.registry, resources.clock)))
+    service = task_service(resources.opened(ManagerClient(settings, resources.registry, resources.clock)), resources)
     ready, more = partial(why_not_ready, service), routes(metrics, resources.registry)
     app = create_app(service, settings, resources.clock, resources.ids, ready=ready, more=more)
     measured = RequestMetrics(metrics)

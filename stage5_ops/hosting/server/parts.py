@@ -27,6 +27,7 @@ from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.base.data_directory import SECRET_KEYS, DataDirectory
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.cgroups import enter_agent_group
+from stage5_ops.hosting.server.direct_waiting import DirectWaiting
 from stage5_ops.hosting.server.local_agent.api_socket import ApiSocket
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.local_agent.run import run_local_agent
@@ -77,7 +78,8 @@ def _later_metrics_port(settings: Settings, by: int) -> Settings:
 
 def _run_api(settings: Settings, client: Client, data: Path | None) -> None:
     signals = running.start(settings, logging.getLogger("dts.api"), "api")
-    running.run(partial(compose_api, settings, client, [partial(ApiSocket, data)] if data else []), signals)
+    beside = [partial(ApiSocket, data)] if data else []
+    running.run(partial(compose_api, settings, client, beside, task_service=DirectWaiting), signals)
 
 
 def run_agent(data: Path, identity: LocalIdentity, settings: Settings, cgroup: Path | None) -> None:

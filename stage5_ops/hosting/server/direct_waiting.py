@@ -1,0 +1,62 @@
+"""DirectWaiting: the API of `dts server` waits for tasks and assignments at the store itself. Internal.
+
+These calls were most of the RPC calls of a run. All changes of tasks, secrets and the archive stay with task-managers.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+from redis import ResponseError
+
+from common.rpc.client import RpcClient
+from common.startup.resources import Resources
+from common.store.reading import Progress, decode_progress
+from common.transports.redis.client import redis_errors
+from stage4_api.manager.service import RemoteService
+from stage5_ops.agents.gateway.operations import Gateway
+from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.presence.store import REACHABLE_EVERY
+from stage5_ops.base.agent_api.protocol import POLL
+from stage5_ops.history.archive.keys import STUB
+
+
+class DirectWaiting(RemoteService):
+    """Gives the same answers as a task-manager. Thread-safe, but only one thread may call `agent_wakeups`."""
+
+    def __init__(self, managers: RpcClient, resources: Resources) -> None:
+        super().__init__(managers)
+        self._store, self._clock, self._manager = resources.store(), resources.clock, RemoteService(managers)
+        self._own_gateway, self._gateway = Gateway(self._store), Gateway.on(self._manager)
+        self._wakeups = Wakeups(self._store.redis, self._store.keys)
+        self._proof_due = float("-inf")
+
+    def watch(self, task_id: str, kind: str, watcher: str) -> Progress | None:
+        return self._store.watch(task_id, kind, watcher)
+
+    def hints(self, watcher: str, wait: float) -> list[str]:
+        return self._store.hints(watcher, wait)
+
+    def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
+        """A task-manager answers for several tasks, and for one that is missing, damaged or archived."""
+        if len(task_ids) == 1:
+            key = self._store.keys.task(task_ids[0])
+            with redis_errors(), suppress(ResponseError):
+                found: Any = self._store.redis.hmget(key, ["status", "updatedAt", "attempt", STUB])
+                status, updated_at, attempt, stub = found
+                if status and stub is None:
+                    return [decode_progress(task_ids[0], status, updated_at, attempt)]
+        return self._manager.progress(task_ids)
+
+    def agent_request(self, path: str, credential_hash: str, body: str, lease: float) -> tuple[str, str]:
+        """See Gateway.agent_request. A poll only reads."""
+        gateway = self._own_gateway if path == POLL.path else self._gateway
+        return gateway.agent_request(path, credential_hash, body, lease)
+
+    def agent_wakeups(self, cursor: str, wait: float) -> tuple[str, list[str]]:
+        """See Gateway.agent_wakeups. Only a call through a task-manager proves that agents can reach the server."""
+        now = self._clock.monotonic()
+        if cursor and now < self._proof_due:
+            return self._wakeups.after(cursor, max(0.001, min(wait, self._proof_due - now)))
+        self._proof_due = now + REACHABLE_EVERY / 2
+        return self._gateway.agent_wakeups(cursor, wait)
