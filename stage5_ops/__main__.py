@@ -110,7 +110,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     metrics, first = process_metrics(resources, "scheduler")
     joined, seen = JoinedScheduling(resources), LeaderMetrics(metrics)
     export_joined_load(metrics, joined.loads)
-    leader = Leader(resources, joined.orders, StoreMetrics(metrics), narrow=SecretLabels)
+    leader = Leader(resources, joined.orders, StoreMetrics(metrics), narrow=SecretLabels, marks_late=True)
 
     def duties(term: Term) -> Sequence[Service]:
         live, pulse = joined.live(), joined.heartbeats(term)

@@ -46,17 +46,17 @@ class Assigner(Service):
         """`assigned` is called whenever agents may have got tasks. `activity` is stirred when the bell rings."""
         self._store, self._dispatches, self._term = store, dispatches, term
         self._choices, self._assigned = choices, assigned
-        self._batches = ReadyBatches(store, term, choices, bell=bell, clock=clock, activity=activity or Activity(store))
+        self.batches = ReadyBatches(store, term, choices, bell=bell, clock=clock, activity=activity or Activity(store))
         self._unsent: list[Attempt] = []
 
     def step(self) -> float:
         self._send()  # in case the last step could not
-        return self._batches.offer_next(self._assign, interruptible=bool(self.interrupt))
+        return self.batches.offer_next(self._assign, interruptible=bool(self.interrupt))
 
     def _assign(self, ready: Sequence[Task]) -> list[Answer]:
         """Choose agents for these tasks, store the choice, then send it. Returns the answers of the store."""
         chosen, waiting = self._choices.choose(ready)
-        self._batches.store_reasons(waiting)
+        self.batches.store_reasons(waiting)
         if not chosen:
             return []
         answers = self._store_assignments(chosen)
@@ -100,7 +100,7 @@ class Assigner(Service):
             self._log(logging.INFO, "dispatched", theirs, agent=agent)
         self._unsent = []
         failpoint("assignment-logged")
-        self._batches.mark_later(given)
+        self.batches.mark_later(given)
 
     def _log(self, level: int, what: str, attempts: Iterable[Attempt], **more: str) -> None:
         if log.isEnabledFor(level):

@@ -37,6 +37,9 @@ Assign = Callable[[Sequence[Task]], Sequence[Answer]]
 class ReadyBatches:
     """Reads ready tasks in batches, and delays or skips the writes that no task waits for."""
 
+    marks_late = False
+    """Whether marking always waits MARK_WITHIN seconds. If the store syncs each write, a mark delays the start."""
+
     def __init__(
         self,
         store: TaskStore,
@@ -95,17 +98,19 @@ class ReadyBatches:
         most = min(LIMIT, max(room, FEW))
         ready = self._store.ready(most)
         if not ready:
-            self._mark_all()
+            self._mark_early()
             self._empty_until = now + READ_ANYWAY
             return 0
         answers = assign(self._store.in_detail(ready) if self._choices.mixed else ready)
         if not answers:
             return LOOK_AGAIN
         if len(ready) < most:
-            self._mark_all()
+            self._mark_early()
         return LOOK_AGAIN if Answer.FENCED in answers else 0
 
-    def _mark_all(self) -> None:
+    def _mark_early(self) -> None:
+        if self.marks_late:
+            return
         self._mark([attempt for _, attempts in self._unmarked for attempt in attempts])
         self._unmarked.clear()
 

@@ -41,12 +41,14 @@ class Leader:
         *,
         managed: bool = True,
         narrow: Callable[[TaskStore], Narrow] | None = None,
+        marks_late: bool = False,
     ) -> None:
         """`dispatches` sends orders to agents. For `witness` see TaskStore.
 
         `managed`: whether task-managers store the results, and not the agents themselves.
-        `narrow` creates that argument of Placement.
+        `narrow` creates that argument of Placement. For `marks_late` see ReadyBatches.
         """
+        self._marks_late = marks_late
         self._unneeded = STORED_BY_AGENT if managed else frozenset()
         # Report a mistake in the settings now, and not when this scheduler leads.
         check_strategy(resources.settings.strategy, load_strategies(resources.settings.strategies))
@@ -112,6 +114,7 @@ class Leader:
             assigned=self.activity.begin,
             activity=self.activity,
         )
+        assigner.batches.marks_late = self._marks_late
         judge.interrupt, schedules.interrupt = self._needs_bell.interrupt, self._schedules_bell.interrupt
         assigner.interrupt = self._bell.interrupt
         return [

@@ -133,6 +133,20 @@ def test_while_more_tasks_are_ready_only_those_that_do_not_start_soon_are_marked
     assert "dispatched" not in [entry["verb"] for entry in harness.store.history(started)]
 
 
+def test_a_leader_that_marks_late_also_waits_with_a_single_task(
+    harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage2_zk.scheduler.batching.MARK_WITHIN", 100)
+    harness.assigner.batches.marks_late = True
+    harness.agent("agent-1")
+    harness.look()
+    (task_id,) = harness.submit(1)
+    for status in (Status.SCHEDULED, Status.SCHEDULED, Status.DISPATCHED):
+        harness.assigner.step()
+        assert harness.task(task_id).status is status
+        harness.clock.ahead += 60
+
+
 def test_tasks_that_were_just_sent_are_not_marked_together_with_older_ones(
     harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
