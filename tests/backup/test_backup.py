@@ -17,6 +17,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
+from stage5_ops.access.tokens.keys import TokenKeys
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.backup import paused, snapshot
 from stage5_ops.hosting.backup.errors import BackupError, TargetInUse
@@ -94,6 +95,15 @@ def test_other_namespaces_databases_and_programs_are_left_out(
     dts("restore", file, "--redis-url", target.url, namespace="new:")
     assert [task.task_id for task in TaskStore(target.client(), Keys("new:")).page().tasks] == ["ours"]
     assert TaskStore(target.client(), Keys("neighbour:")).get("theirs")
+
+
+def test_a_restore_brings_back_no_login_link(source: RedisProcess, target: RedisProcess, file: Path) -> None:
+    links = TokenKeys(Keys("")).links
+    driver_on(source.client(), "").submit()
+    source.client().hset(links, "sales", "{}")
+    dts("backup", file, "--redis-url", source.url)
+    dts("restore", file, "--redis-url", target.url)
+    assert not target.client().exists(links)
 
 
 def test_a_wrong_namespace_gives_no_empty_backup(source: RedisProcess, file: Path) -> None:

@@ -3,6 +3,7 @@
 from common.store.keys import Keys
 from dts_tools.doctor.keyspace import KeyKind, KeySpace
 from stage5_ops.access.login.keys import LoginKeys
+from stage5_ops.access.tokens.keys import TokenKeys
 from stage5_ops.history.archive.keys import ArchiveKeys
 
 _OF_PROCESSES = (KeyKind.LEASE, KeyKind.MEMBERS, KeyKind.INFOS, KeyKind.OFFICE)
@@ -16,7 +17,7 @@ class KeySelection:
     def __init__(self, keys: Keys) -> None:
         self._space = KeySpace(keys)
         self.pattern = self._space.pattern
-        self._logins = LoginKeys(keys).prefix
+        self._logins = (LoginKeys(keys).prefix, TokenKeys(keys).links)
         self._transient = {
             *(keys.epoch, keys.current_epoch, keys.announced_features, keys.heartbeats, keys.hold, keys.clock),
             *(keys.bell, keys.needs_bell, keys.schedules_bell, ArchiveKeys(keys).lock),
@@ -35,7 +36,7 @@ class KeySelection:
             # Orders are for the boots of the old system, and the leader repeats those that are needed.
             return name.endswith(":dead")
         if name.startswith(self._logins):
-            # A restore would bring back sessions that were ended after the backup.
+            # A restore would bring back sessions that were ended after the backup, and links that were used.
             return False
         return kind not in _OF_PROCESSES and name not in self._transient
 
