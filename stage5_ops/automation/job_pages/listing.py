@@ -5,19 +5,17 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, TypedDict
 
-from common.domain.timestamps import to_seconds_or_zero
 from common.process.tokens import Role
 from common.service.operations import Document, Operations, reads
-from common.service.schedule_documents import command_of, outcomes, run_document
+from common.service.schedule_documents import command_of, run_document
 from common.service.schedules import listed_schedules, matching_schedules
 from common.store.results import last_known_state, run_id_of
 from common.store.scheduling import StoredSchedule
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.base.machines import machines_of
 from stage5_ops.base.runs import BriefRunDocument, Run
-from stage5_ops.history.runs.reader import RUNS_SHOWN
+from stage5_ops.history.runs.reader import RUNS_SHOWN, RunReader, read_json
 
 WORKFLOWS_SHOWN = 3
 """How many workflows of a schedule are listed. Each takes a read of all its tasks."""
@@ -42,15 +40,15 @@ class StoreJobListing(Operations):
     def jobs_and_schedules(self, limit: int, cursor: str, search: str, failing: bool) -> Listing:
         """Like `jobs`, with the schedules that are not part of a job between them, for the console."""
         jobs = StoreJobs(self._store).jobs(limit + 1, cursor, search, failing)
-        found, bad = matching_schedules(self._store, self._separate_schedules(), search)
+        found, bad = matching_schedules(self._store, list(read_json(self._store, "separate_schedules")), search)
         briefs = {job["jobId"]: job for job in jobs["jobs"]}
         records = {record.fields.get("scheduleId", "") + _AFTER_JOB: record for record in (bad if failing else found)}
         rest = sorted(place for place in (*briefs, *records) if place > cursor)
         page = rest[:limit]
         stored = JobStore(self._store).read([place for place in page if place in briefs])
         rows: dict[str, Document] = {job.job_id: {**briefs[job.job_id], **_plan_of(job)} for job in stored if job}
-        for row in rows.values():
-            row["lastResult"] = self._missed(row) if row.get("schedule") else None
+        for job_id, time in RunReader(self._store).missed(list(rows)).items():
+            rows[job_id]["lastResult"] = {"outcome": "missed", "time": time}
         schedules = self._schedule_rows([records[place] for place in page if place in records])
         rows |= {row["scheduleId"] + _AFTER_JOB: row for row in schedules}
         return {
@@ -59,21 +57,6 @@ class StoreJobListing(Operations):
             "total": jobs["total"] + len(found),
             "failing": jobs["failing"] + len(bad),
         }
-
-    def _missed(self, job: Document) -> Document | None:
-        """Return the last time of a job's own schedule if it was missed, and the job has not run since."""
-        ran = to_seconds_or_zero(job["runs"][0]["createdAt"] or "") if job["runs"] else 0
-        for last in outcomes(self._store.schedule_history(job["jobId"], 3), 1):
-            if last["outcome"] == "missed" and to_seconds_or_zero(last.get("until") or last["time"]) > ran:
-                return last
-        return None
-
-    def _separate_schedules(self) -> list[str]:
-        ids = self._store.schedule_ids()
-        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
-            for schedule_id in ids:
-                pipe.hexists(self._store.keys.schedule(schedule_id), "ownedByJob")
-            return [schedule_id for schedule_id, owned in zip(ids, pipe.execute(), strict=True) if not owned]
 
     def _schedule_rows(self, records: Sequence[StoredSchedule]) -> list[Document]:
         schedules = listed_schedules(self._store, records)

@@ -64,7 +64,7 @@ class StoreJobs(Operations):
         """List the jobs, sorted by id, each with its last runs and its next time.
 
         Returns a page of `jobs` whose id or description has the words in `search`, and the next `cursor` or ''. `total`
-        is how many match, and `failing` how many of those failed last, are stuck, or can't start a scheduled run.
+        is how many match, and `failing` how many of those failed last, are stuck, or did not start a scheduled run.
         With the argument `failing`, only these are listed. With `patterns`, other jobs are treated as missing.
         """
         ids = [one for one in self._jobs.ids() if patterns is None or matches(patterns, one)]

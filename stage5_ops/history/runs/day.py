@@ -20,8 +20,8 @@ from stage5_ops.base.machines import machines_of
 from stage5_ops.base.runs import shown_state
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.archive.reading.workflows import WorkflowReads
-from stage5_ops.history.runs.reader import decode_found
-from stage5_ops.history.runs.recent import Failure, Owner, RecentTask, by_owner, failures, read_json, recent_tasks
+from stage5_ops.history.runs.reader import decode_found, read_json
+from stage5_ops.history.runs.recent import Failure, Owner, RecentTask, by_owner, failures, recent_tasks
 
 DAY, PERIOD = 86_400, 1800
 """In seconds. A row shows the newest run of each period, and one that has failed and one that runs."""

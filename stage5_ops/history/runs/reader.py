@@ -36,7 +36,6 @@ class RunReader:
 
     def __init__(self, store: TaskStore) -> None:
         self._store = store
-        self._script = store.redis.register_script(source("read_runs", f"{__package__}.scripts"))
 
     def page(self, job_id: str, limit: int, cursor: str = "") -> RunPage:
         """Return up to `limit` runs of a job after `cursor`. Raises InvalidTask if the cursor is invalid.
@@ -64,13 +63,19 @@ class RunReader:
         return [pages[job_id].runs for job_id in job_ids]
 
     def failing(self, job_ids: Sequence[str]) -> list[str]:
-        """Return those jobs whose newest ended run failed, whose newest is stuck, or whose schedule can't start one."""
-        pages = self._of_jobs(job_ids, RunQuery("ended", RUNS_SHOWN)).items()
+        """Return those jobs whose newest ended run failed, whose newest is stuck, or whose schedule started none."""
+        pages = self._of_jobs(self._suspects(job_ids), RunQuery("ended", RUNS_SHOWN)).items()
         failed = {job for job, page in pages if page.trouble or any(run.status is Status.FAILED for run in page.runs)}
+        failed.update(job for job, page in pages if page.still_missed)
         if held_up := list(set(job_ids).intersection(self._store.stuck_ids("jobs"))):
             newest = zip(held_up, self.newest(held_up, whole=False), strict=True)
             failed.update(job for job, runs in newest if runs and not runs[0].finished_at)
         return [job for job in job_ids if job in failed]
+
+    def missed(self, job_ids: Sequence[str]) -> dict[str, str]:
+        """Return the time that each job's schedule has missed since its last result, if any."""
+        pages = self._of_jobs(self._suspects(job_ids), RunQuery("ended", RUNS_SHOWN))
+        return {job: page.missed for job, page in pages.items() if page.still_missed}
 
     def find(self, run_id: str) -> RunRef | None:
         """Return the task with this id, or else the workflow. Raises CorruptTask."""
@@ -144,6 +149,21 @@ class RunReader:
         outer = self.jobs_of(RunRef("workflow", fields["workflow"])) if in_workflow else []
         return [fields["job"], *outer] if "job" in fields else outer
 
+    def _suspects(self, job_ids: Sequence[str]) -> list[str]:
+        """Leave out jobs that have no run, or whose newest succeeded, unless their schedule has a problem."""
+        store, well = self._store, dict[str, float]()
+        for batch in batches(job_ids, BATCH):
+            places = zip(batch, read_json(store, "last_successes", " ".join(batch)), strict=True)
+            well |= {job: place for job, place in places if place is not False}
+        if isinstance(store, WorkflowReads) and (border := store.source.border()):
+            older = [job for job, place in well.items() if place <= border]
+            with suppress(ArchiveUnavailable):
+                newest = store.source.ask(lambda database: database.runs_of_jobs(older, 1)) if older else {}
+                for job, rows in newest.items():
+                    if rows and rows[0].status != Status.SUCCESS:
+                        del well[job]
+        return [job for job in job_ids if job not in well]
+
     def _of_jobs(self, job_ids: Sequence[str], query: RunQuery) -> dict[str, RunPage]:
         live = self._in_redis(job_ids, query)
         with suppress(ArchiveUnavailable):
@@ -151,21 +171,27 @@ class RunReader:
         return live
 
     def _in_redis(self, job_ids: Sequence[str], query: RunQuery) -> dict[str, RunPage]:
-        final = ",".join(status for status in Status if status.final)
-        args: list[str | int] = [final, "", query.count, *query.after, query.detail]
         found: list[Any] = []
-        with redis_errors():
-            for batch in batches(job_ids, BATCH):
-                found += json.loads(self._script(keys=self._store.keys.indexes, args=[*args, *batch]))
+        for batch in batches(job_ids, BATCH):
+            found += read_json(self._store, "read_runs", query.count, *query.after, query.detail, *batch)
         return {
             job_id: RunPage(
                 [decode_found({**run, "job": job_id}) for run in page["runs"]],
                 page["more"],
                 page["trouble"],
                 json.loads(page["moved"]),
+                page["missed"],
             )
             for job_id, page in zip(job_ids, found, strict=True)
         }
+
+
+def read_json(store: TaskStore, script: str, *args: str | int) -> Any:
+    """Run a script of this folder. Raises Unavailable."""
+    final = ",".join(status for status in Status if status.final)
+    run = store.redis.register_script(source(script, f"{__package__}.scripts"))
+    with redis_errors():
+        return json.loads(run(store.keys.indexes, [final, "", *args]))
 
 
 def decode_found(found: Mapping[str, Any]) -> Run:

@@ -1,9 +1,8 @@
 """The tasks that run or have failed lately, by their job or schedule. Internal."""
 
-import json
 from collections.abc import Iterator, Sequence
-from functools import cache
-from typing import Any, NamedTuple, TypedDict
+from contextlib import suppress
+from typing import NamedTuple, TypedDict
 
 from common.domain.query import Query
 from common.domain.schedules.runs import TAG
@@ -13,11 +12,10 @@ from common.domain.task import Task
 from common.domain.timestamps import to_ms_or_zero
 from common.domain.workflows.expansion import name_of
 from common.store.results import FAILURES
-from common.store.scripts import source
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.runs import RunRef
-from stage5_ops.history.runs.reader import RunReader
+from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+from stage5_ops.history.runs.reader import RunReader, read_json
 
 
 class Owner(NamedTuple):
@@ -55,18 +53,6 @@ class Failure(TypedDict):
     owner: str
 
 
-def read_json(store: TaskStore, script: str, *args: str | int) -> Any:
-    """Run a script of this folder. Raises Unavailable."""
-    final = ",".join(status for status in Status if status.final)
-    with redis_errors():
-        return json.loads(store.redis.register_script(_source(script))(store.keys.indexes, [final, "", *args]))
-
-
-@cache
-def _source(script: str) -> str:
-    return source(script, f"{__package__}.scripts")
-
-
 def recent_tasks(
     store: TaskStore, status: Status, since: int, patterns: Sequence[str] | None, *, archived: bool = False
 ) -> list[RecentTask]:
@@ -74,7 +60,9 @@ def recent_tasks(
     rows = {row[0]: row for row in read_json(store, "recent_tasks", status, since * 1000, FAILURES)}
     if archived:
         tasks = store.find(Query((status,), since=since), FAILURES).tasks
-        rows = {task.task_id: _row(task) for task in tasks} | rows
+        left = {task.workflow for task in tasks if task.workflow and task.task_id not in rows}
+        jobs = {stored.workflow_id: stored.fields.get("job", "") for stored in store.workflows(list(left)) if stored}
+        rows = {task.task_id: _row(task, jobs.get(task.workflow, "")) for task in tasks} | rows
     found = []
     for task_id, at_ms, name, agent, workflow, schedule, job, outer in rows.values():
         run = RunRef("workflow", workflow) if workflow else RunRef("task", task_id)
@@ -90,11 +78,11 @@ def recent_tasks(
     return found
 
 
-def _row(task: Task) -> tuple[object, ...]:
-    """Return a task as recent_tasks.lua would. Its own job stands for that of its workflow."""
+def _row(task: Task, outer: str) -> tuple[object, ...]:
+    """Return a task as recent_tasks.lua would. `outer` is the job of its workflow."""
     job, schedule = task.job.job_id if task.job else "", task.spec.tags.get(TAG, "")
     name = task.spec.name or task.task_id
-    return task.task_id, to_ms_or_zero(task.updated_at), name, task.agent, task.workflow, schedule, job, job
+    return task.task_id, to_ms_or_zero(task.updated_at), name, task.agent, task.workflow, schedule, job, outer
 
 
 def by_owner(tasks: Sequence[RecentTask]) -> dict[Owner, list[RecentTask]]:
@@ -115,7 +103,7 @@ def failures(store: TaskStore, groups: Sequence[Sequence[RecentTask]]) -> Iterat
         if not isinstance(task, Task):
             continue
         owner, run, result = group[0].owner, group[0].run, task.result
-        number = fields.get("jobNumber") or (task.job and task.job.job_id == owner.id and task.job.number)
+        number = fields.get("jobNumber") or (owner.kind == "job" and _archived_number(store, run, task))
         in_workflow = run.kind == "workflow"
         name = run.id if in_workflow and owner.kind == "name" else owner.id
         yield Failure(
@@ -131,3 +119,11 @@ def failures(store: TaskStore, groups: Sequence[Sequence[RecentTask]]) -> Iterat
             at=task.updated_at,
             owner=owner.id,
         )
+
+
+def _archived_number(store: TaskStore, run: RunRef, task: Task) -> int:
+    """Return the number of a task's run. A step can be a run of another job, with its own number."""
+    with suppress(ArchiveUnavailable):
+        whole = store.workflows([run.id])[0] if run.kind == "workflow" else task
+        return whole.job.number if whole and whole.job else 0
+    return 0

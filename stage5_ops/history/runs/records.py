@@ -33,6 +33,14 @@ class RunPage:
     """Why the job's own schedule can't start runs."""
     moved: Mapping[str, Sequence[int]] = field(default_factory=dict)
     """The place and the creation (ms) of each run that was created before the clock went back."""
+    missed: str = ""
+    """The last time of the job's own schedule, if it was missed."""
+
+    @property
+    def still_missed(self) -> bool:
+        """Whether none of the runs is newer than a missed time."""
+        ran = (to_ms_or_zero(run.created_at or run.finished_at) for run in self.runs)
+        return bool(self.missed) and to_ms_or_zero(self.missed) > max(ran, default=0)
 
     def place(self, member: str, created_ms: int) -> IndexEntry:
         """Return the position of a run in the index of the job."""

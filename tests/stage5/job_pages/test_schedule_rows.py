@@ -56,8 +56,11 @@ def test_a_missed_time_is_shown_until_the_job_runs(browser: Browser, backend: Co
         put(backend, job_id, PLAIN | {"schedule": {"cron": "@daily"}})
         entry = '{"outcome":"missed","time":"2020-01-01T00:00:00Z"}'
         backend.store.redis.rpush(backend.store.keys.schedule_history(job_id), entry)
+        backend.store.redis.hincrby(backend.store.keys.schedule(job_id), "missed")
     play(backend, "repeated", "+")
     assert re.findall(">(Missed|Success)<", browser.get("/jobs").text) == ["Missed", "Success"]
+    for path in ("/jobs?failing=1", "/"):
+        assert re.findall("badge[^>]*>(Missed|Success)<", browser.get(path).text) == ["Missed"]
 
 
 def test_the_machines_of_all_steps_are_named_once() -> None:

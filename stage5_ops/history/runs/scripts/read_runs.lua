@@ -4,7 +4,7 @@
 --         6 what to return: 'ended': only the newest run that has ended; 'brief'; 'whole': also their parameters
 --         then the ids of the jobs
 -- Returns JSON, per job: {runs, more: `<time>:<name>` of the last run if older ones follow, trouble: why its own
---         schedule can't start runs, moved: the job's field `movedRuns`}
+--         schedule can't start runs, missed: its last time if that was missed, moved: the job's field `movedRuns`}
 --         A run has `run` (its name in the index), fields like those of its hash, and `tasks`: the different
 --         states of its tasks; a workflow may have `warnedTasks`: {name, warnings} of each.
 --         A deleted run follows if it is the only one that is known to have ended.
@@ -41,7 +41,8 @@ local function of_job(id)
         warnings = fields(job, 'purgedWarnings')[1] or nil }
     end
   end
-  return { runs = found, more = more, trouble = fields(space .. 'schedule:' .. id, 'trouble')[1] or '',
+  local trouble, missed = schedule_state(id)
+  return { runs = found, more = more, trouble = trouble, missed = missed or '',
     moved = fields(job, 'movedRuns')[1] or '{}' }
 end
 

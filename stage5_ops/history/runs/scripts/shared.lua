@@ -1,5 +1,5 @@
 -- Included in the scripts of this folder.
--- Defines read_run
+-- Defines read_run, schedule_state
 
 local function add_task(run, key, seen, member)
   local status, attempt, cause, started, finished, reason, code, warnings, approval = unpack(fields(key,
@@ -56,4 +56,18 @@ local function read_run(name, detail)
       unpack(fields(key, 'jobRevision', 'jobParams', 'jobStartedBy'), 1, 3)
   end
   return run.tasks[1] and run
+end
+
+-- Returns why a job's own schedule can't start runs, or ''; and its last time if that was missed.
+local function schedule_state(id)
+  local key, time = space .. 'schedule:' .. id, nil
+  local trouble, missed = unpack(fields(key, 'trouble', 'missed'), 1, 2)
+  -- Changes of the schedule can follow its last outcome.
+  for _, text in ipairs((missed or '0') ~= '0' and redis.call('LRANGE', key .. ':history', -3, -1) or {}) do
+    local outcome = string.match(text, '"outcome":"(%l+)"')
+    if outcome then
+      time = outcome == 'missed' and (string.match(text, '"until": ?"(.-)"') or string.match(text, '"time": ?"(.-)"'))
+    end
+  end
+  return trouble or '', time
 end

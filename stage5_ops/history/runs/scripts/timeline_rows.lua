@@ -2,11 +2,7 @@
 -- ARGV    3 and 4 these times (ms)
 -- Returns JSON: a list of {job or '', schedule or ''}. A job can occur several times.
 local since, before, found = iso(tonumber(ARGV[3])), iso(tonumber(ARGV[4])), {}
-for _, id in ipairs(redis.call('SMEMBERS', space .. 'jobs:all')) do
-  if redis.call('ZCOUNT', space .. 'job:' .. id .. ':runs', ARGV[3], '+inf') > 0 then
-    found[#found + 1] = { id, '' }
-  end
-end
+local planned = {}
 for _, id in ipairs(redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
   local key = space .. 'schedule:' .. id
   local following, owned = unpack(fields(key, 'next', 'ownedByJob'), 1, 2)
@@ -16,10 +12,15 @@ for _, id in ipairs(redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
     active = active or (string.match(text, '^{"at":"([^"]*)","outcome":"fired"') or '') >= since
   end
   if active and owned then
-    found[#found + 1] = { id, id }
+    found[#found + 1], planned[id] = { id, id }, true
   elseif active then
     local _, spec = pcall(cjson.decode, fields(key, 'spec')[1])
     found[#found + 1] = { type(spec) == 'table' and type(spec.job) == 'string' and spec.job or '', id }
+  end
+end
+for _, id in ipairs(redis.call('SMEMBERS', space .. 'jobs:all')) do
+  if not planned[id] and redis.call('ZCOUNT', space .. 'job:' .. id .. ':runs', ARGV[3], '+inf') > 0 then
+    found[#found + 1] = { id, '' }
   end
 end
 return cjson.encode(found)

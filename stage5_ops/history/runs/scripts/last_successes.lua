@@ -1,0 +1,30 @@
+-- last_successes: sorts out the jobs that are plainly well, so that few have to be read in full. Writes nothing.
+-- ARGV    3 the ids of the jobs, separated by spaces
+-- Returns JSON, per job: the place (ms) of its newest run, which succeeded; 0: Redis has no run; false: it may be failing
+local function succeeded(name)
+  if string.sub(name, 1, 5) == 'task:' then
+    return fields(space .. name, 'status')[1] == 'SUCCESS'
+  end
+  local run = read_run(name, 'ended')
+  return run and #run.tasks == 1 and run.tasks[1][1] == 'SUCCESS'
+end
+
+local function last_success(id)
+  local job = space .. 'job:' .. id
+  local trouble, missed = schedule_state(id)
+  local moved, purged = unpack(fields(job, 'movedRuns', 'purgedStatus'), 1, 2)
+  if trouble ~= '' or missed or moved then
+    return false
+  end
+  local name = redis.call('ZREVRANGE', job .. ':runs', '0', '0')[1]
+  if not name then
+    return purged ~= 'FAILED' and 0
+  end
+  return succeeded(name) and tonumber(redis.call('ZSCORE', job .. ':runs', name)) or false
+end
+
+local found = {}
+for id in string.gmatch(ARGV[3], '%S+') do
+  found[#found + 1] = last_success(id)
+end
+return cjson.encode(found)

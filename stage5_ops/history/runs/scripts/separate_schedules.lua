@@ -1,0 +1,9 @@
+-- separate_schedules: returns the schedules that are not part of a job. Writes nothing.
+-- Returns JSON: their ids
+local found = {}
+for _, id in ipairs(redis.call('ZRANGE', space .. 'schedules:next', 0, -1)) do
+  if not fields(space .. 'schedule:' .. id, 'ownedByJob')[1] then
+    found[#found + 1] = id
+  end
+end
+return cjson.encode(found)
