@@ -7,7 +7,7 @@ from functools import lru_cache
 
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState
-from common.domain.workflows.steps import STATE_OF, STATES, page_of, step_name
+from common.domain.workflows.steps import STATE_OF, STATES, page_number, page_of, step_name
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow, TaskOutline
 
@@ -58,8 +58,8 @@ class Sampler:
         items: dict[str, dict[str, str]] = {}
         for task in sorted(outlines, key=lambda task: (STATES.index(_state(task)), task.mark != "warned")):
             items.setdefault(step_name(task.name), {})[task.name] = _state(task)
-        for step, states in items.items():
-            wanted.update(page_of(list(states), page if step == opened else 1))
+        for states in items.values():
+            wanted.update(page_of(list(states), page_number(list(states), opened, page)))
             # One item of each state, because the status of the step and of the workflow follows from them.
             wanted.update({state: name for name, state in states.items()}.values())
         counts = Counter([*(step.status for step in steps), *(task.status for task in outlines)])

@@ -78,9 +78,12 @@ def get_workflow_steps(context: Context, request: Request) -> Reply:
     return Reply(read_steps(context, request.path["workflowId"], request.query))
 
 
-def read_steps(context: Context, workflow_id: str, wanted: models.StepListing) -> Document:
-    """Return the workflow with its steps. Raises Problem if it or the wanted step does not exist. Internal."""
-    part = (wanted.step, wanted.page, wanted.since)
+def read_steps(context: Context, workflow_id: str, wanted: models.StepListing, task: str = "") -> Document:
+    """Return the workflow with its steps. Raises Problem if it or the wanted step does not exist. Internal.
+
+    With the name of a `task`, its step has the page that lists it.
+    """
+    part = (task or wanted.step, wanted.page, wanted.since)
     try:
         found = context.service.workflow_steps(workflow_id, *part, wanted.values == "true")
     except UnknownMethod:

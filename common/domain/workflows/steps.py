@@ -55,6 +55,7 @@ def with_steps(
 ) -> dict[str, Any]:
     """Return the workflow with `steps` instead of `tasks`. Each fan-out has its first page, the `opened` one `page`.
 
+    If `opened` names a task of a fan-out, like install.70, that fan-out has the page with this task.
     With the timestamp `since`, fan-outs also have all tasks that are running, or have run since that time.
     If the workflow has only some tasks of a step, `items` has the states of all (common.service.workflow_samples).
     """
@@ -64,7 +65,7 @@ def with_steps(
             states = (items or {}).get(step["name"]) or {task["name"]: state_of(task) for task in step["tasks"]}
             step["counts"] = dict(Counter(states.values()))
             step["pages"] = (len(states) + PAGE - 1) // PAGE
-            step["page"] = min(page, step["pages"]) if step["name"] == opened else 1
+            step["page"] = page_number(list(states), opened, page)
             listed = set(page_of(list(states), step["page"]))
             step["tasks"] = [
                 {**task, "needs": step["needs"]}
@@ -74,10 +75,16 @@ def with_steps(
     return {name: value for name, value in workflow.items() if name != "tasks"} | {"steps": steps}
 
 
+def page_number(names: Sequence[str], opened: str, page: int) -> int:
+    """Return the page to list of a fan-out with these tasks; the last one if there are fewer. See `with_steps`."""
+    if opened in names:
+        return names.index(opened) // PAGE + 1
+    return min(page, (len(names) - 1) // PAGE + 1) if step_name(names[0]) == opened else 1
+
+
 def page_of(names: Sequence[str], page: int) -> Sequence[str]:
-    """Return the names on a page, or on the last one if there are fewer pages."""
-    first = min(page - 1, (len(names) - 1) // PAGE) * PAGE
-    return names[first : first + PAGE]
+    """Return the names on a page."""
+    return names[(page - 1) * PAGE : page * PAGE]
 
 
 def listed_tasks(steps: Iterable[Entry]) -> list[Any]:

@@ -36,9 +36,10 @@ def show_task(visit: PageRequest) -> Response:
     if task is None:
         raise task_not_found(task_id)
     if workflow_id := task.get("workflow"):
-        wanted = _listing().model_copy(update={"step": step_name(name_of(task_id, workflow_id))})
+        name = name_of(task_id, workflow_id)
+        wanted = _listing().model_copy(update={"step": step_name(name)})
         with suppress(Problem, Unavailable):
-            workflow = read_steps(visit.context, workflow_id, wanted)
+            workflow = read_steps(visit.context, workflow_id, wanted, name)
     return _page(visit, workflow or task, task)
 
 

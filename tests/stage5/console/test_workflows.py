@@ -61,6 +61,7 @@ def test_a_fan_out_is_one_row_that_opens_in_pages(browser: Browser, backend: Con
     closed, first, last = (browser.get(f"/workflows/w{part}").text for part in ("", "?step=sums", "?step=sums&page=2"))
     assert [page.count('class="step" href="/tasks/w.sums.') for page in (closed, first, last)] == [0, 50, 2]
     assert "52 waiting" in closed
+    assert 'href="/tasks/w.sums.51#step" aria-current="true"' in browser.get("/tasks/w.sums.51").text
     assert 'href="/workflows/w?step=sums&amp;page=2#step"' in first
     assert browser.get("/workflows/w?step=none").status == 404
     assert browser.get("/workflows/w?step=sums&page=x").status == 400
