@@ -18,6 +18,8 @@ def test_a_sample_gives_the_answers_of_all_items(flows: Flows, monkeypatch: pyte
     def answers(few: int) -> list[Any]:
         monkeypatch.setattr(workflow_samples, "FEW", few)
         pages = [flows.service.workflow_steps("w", "check", page) for page in (1, 2, 9)]
+        pages.append(flows.service.workflow_steps("w", "check.5"))
+        assert "'w.check.5'" in str(pages[-1])
         return [*pages, flows.service.workflow_steps("w", since="1970"), flows.service.workflows(5)]
 
     flows.submit({"check": {"forEach": list("abcdefg"), "atOnce": 1, "stopAfter": 1}})

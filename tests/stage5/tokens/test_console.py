@@ -113,12 +113,12 @@ def test_an_empty_console_shows_the_first_steps_with_its_own_address(
 ) -> None:
     browser = logged_in(api, admin)
     page = browser.get("/", **{"X-Forwarded-Proto": "https"}).text
-    for step in ('href="/tasks/new?', 'href="/schedules/new"', "dts login https://localhost\n", "dts schedule import"):
+    for step in ('href="/tasks/new?', 'href="/new-job"', "dts login https://localhost\n", "dts schedule import"):
         assert step in page
     for path in ("/tasks", "/schedules", "/runs"):
         assert "dts login http://localhost\n" in browser.get(path).text
     viewer = logged_in(api, issue(backend.service, "guest", "viewer", None, "cli")["token"])
-    assert 'href="/schedules/new"' not in viewer.get("/").text
+    assert 'href="/new-job"' not in viewer.get("/").text
     backend.submit("t")
     until(lambda: "First steps" not in browser.get("/").text)
 
