@@ -20,10 +20,9 @@ LARGEST = 100_000
 PICTURES = {
     "jobs": ("/jobs", "en", False),
     "overview": ("/", "en", False),
-    "schedules": ("/schedules", "en", False),
-    "task": ("/tasks/reindex-2026-11-28", "en", False),
-    "tasks-dark": ("/tasks?status=RUNNING&status=FAILED", "en", True),
-    "system-zh": ("/system", "zh-CN", False),
+    "run": ("/jobs/release/runs/2", "en", False),
+    "editor-dark": ("/jobs/release/edit", "en", True),
+    "overview-zh": ("/", "zh-CN", False),
 }
 """The name of each picture: path, language, and whether it is dark."""
 
@@ -41,25 +40,38 @@ def test_the_manual_shows_all_pictures_and_names_all_pages() -> None:
 
 @pytest.fixture(scope="module")
 def console() -> Iterator[str]:
-    with sample_console() as (url, _):
+    with sample_console() as url, pytest.MonkeyPatch.context() as patch:
+        # A busy machine must not look like an outage.
+        patch.setattr("stage5_ops.console.caching_service.WITHIN", PATIENCE)
         yield url
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", PICTURES if os.environ.get("DTS_PICTURES") else ["tasks-dark"])
+@pytest.mark.parametrize("name", PICTURES if os.environ.get("DTS_PICTURES") else ["run"])
 def test_a_picture_can_be_made(console: str, chrome: Chrome, name: str) -> None:
     path, language, dark = PICTURES[name]
     scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
     chrome.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
-    screen = {"width": 1180, "height": 1010, "deviceScaleFactor": 1, "mobile": False}
+    screen = {"width": 1180, "height": 800, "deviceScaleFactor": 1, "mobile": False}
     chrome.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", screen)
     chrome.get(f"{console}/language?to={language}")
     chrome.get(console + path)
     assert chrome.execute_script("return document.documentElement.lang") == language
-    live = "return document.querySelector('#pulse').dataset.how === 'live'"
+    live = "return !document.querySelector('.stale, #pulse:not([data-how=live])')"
     until(lambda: chrome.execute_script(live), PATIENCE, EVERY)
     taken = chrome.execute_cdp_cmd("Page.captureScreenshot", {"format": "webp", "quality": 80})
     picture = base64.b64decode(taken["data"])
     assert 5000 < len(picture) <= LARGEST
     if folder := os.environ.get("DTS_PICTURES"):
         (Path(folder) / f"console-{name}.webp").write_bytes(picture)
+
+
+@pytest.mark.long
+def test_the_timeline_has_local_times_in_its_tooltips(console: str, chrome: Chrome) -> None:
+    chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Kolkata"})
+    try:
+        tooltip = """return document.querySelector('[data-key="job:import-prices"] circle title')?.textContent"""
+        chrome.get(console)
+        assert until(lambda: chrome.execute_script(tooltip), PATIENCE, EVERY).endswith(":45")
+    finally:
+        chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})
