@@ -63,6 +63,7 @@ class Pool:
         self._headers = {"Host": host_header, "User-Agent": "dts-client"}
         self._connect_within, self._answer_within = connect_within, answer_within
         self._idle: list[HTTPConnection] = []
+        self._pid = os.getpid()
         weakref.finalize(self, _close_all, self._idle)
 
     @contextmanager
@@ -107,6 +108,10 @@ class Pool:
         _close_all(self._idle)
 
     def _reuse(self) -> HTTPConnection | None:
+        if self._pid != os.getpid():
+            # The forks of a web server would read each other's answers.
+            self.close()
+            self._pid = os.getpid()
         for connection in _take_each(self._idle):
             with selectors.DefaultSelector() as selector:
                 selector.register(connection.sock, selectors.EVENT_READ)

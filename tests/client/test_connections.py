@@ -1,6 +1,8 @@
 """The client's connections, with a server that sends the bytes that each test chooses."""
 
 import socket
+import subprocess
+import sys
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing
@@ -60,6 +62,24 @@ def test_a_connection_is_used_until_the_server_closes_it(wire: Wire) -> None:
             second = wire.post()
             answer(connection)
             assert second.result() == {}
+
+
+def test_a_fork_does_not_use_the_connection_of_its_parent(wire: Wire) -> None:
+    program = f"""
+import os
+from dts_client.clock import SystemClock
+from dts_client.http import Http
+http = Http("http://{wire.address}", "", SystemClock())
+http.ask("GET", "/before", again=False)
+if os.fork():
+    os.wait()
+http.ask("GET", "/after", again=False)
+"""
+    with subprocess.Popen([sys.executable, "-c", program]) as process:
+        answer(parent := wire.accept())
+        answer(wire.accept())
+        answer(parent)
+        assert process.wait(WITHIN) == 0
 
 
 def test_the_path_is_encoded_once_and_the_host_has_no_login(wire: Wire) -> None:
