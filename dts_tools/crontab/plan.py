@@ -168,7 +168,7 @@ class _Planner:
             for name, stored in self._stored.items():
                 same = line.name in stored.words if name == old else line.words == stored.words
                 if same and f"{name}-".startswith(f"{old}-") and name not in taken:
-                    return name
+                    return str(name)
         return free_id(line.schedule_id, taken)
 
     def _may_be_ours(self, stored: _Job) -> bool:

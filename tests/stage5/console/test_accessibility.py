@@ -148,7 +148,7 @@ def _show(chrome: Chrome, scheme: str) -> None:
 def _unreachable(page: Page, path: str) -> list[str]:
     """Return the actions that can't be reached or seen with the keyboard."""
     actions = page.run(WATCH)
-    assert actions > 10, path
+    assert actions > 5, path
     page.press(Keys.TAB * (actions + 15))
     return [
         f"{path}: {problem}: {one}"

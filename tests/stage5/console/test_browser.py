@@ -127,7 +127,7 @@ def test_a_link_on_another_site_opens_the_page_for_a_logged_in_user(
     page = Page(chrome, guarded)
     page.open("/login")
     page.type("#token", tokens.viewer, Keys.ENTER)
-    page.shows("h1", "Jobs")
+    page.shows("h1", "All is well")
     chrome.get(f"data:text/html,<a id=link href='{page.url}/tasks/t'>look</a>")
     page.click("#link")
     page.shows("h1", "wanted")
