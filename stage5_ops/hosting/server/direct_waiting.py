@@ -26,8 +26,8 @@ class DirectWaiting(RemoteService):
 
     def __init__(self, managers: RpcClient, resources: Resources) -> None:
         super().__init__(managers)
-        self._store, self._clock, self._manager = resources.store(), resources.clock, RemoteService(managers)
-        self._own_gateway, self._gateway = Gateway(self._store), Gateway.on(self._manager)
+        self._store, self._clock, self._remote = resources.store(), resources.clock, RemoteService(managers)
+        self._own_gateway, self._gateway = Gateway(self._store), Gateway.on(self._remote)
         self._wakeups = Wakeups(self._store.redis, self._store.keys)
         self._proof_due = float("-inf")
 
@@ -46,7 +46,7 @@ class DirectWaiting(RemoteService):
                 status, updated_at, attempt, stub = found
                 if status and stub is None:
                     return [decode_progress(task_ids[0], status, updated_at, attempt)]
-        return self._manager.progress(task_ids)
+        return self._remote.progress(task_ids)
 
     def agent_request(self, path: str, credential_hash: str, body: str, lease: float) -> tuple[str, str]:
         """See Gateway.agent_request. A poll only reads."""
