@@ -56,6 +56,7 @@ from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
 from stage5_ops.agents.values.wiring import support_values
 from stage5_ops.base.overview import FullCluster
+from stage5_ops.base.work_watch import WorkWatch
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.parts import parts_of
 from stage5_ops.history.archive.reading.store import manager_store
@@ -121,10 +122,10 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
             0.4,
         )
         return [
-            *(leader.slowed(scan, 1.0) for scan in joined.scans(leader.store, term)),
+            *(leader.slowed(scan) for scan in joined.scans(leader.store, term)),
             *bus_services(leader, joined.orders, term, live, pulse),
             rebalance,
-            seen.of_term(term, live.agents),
+            leader.slowed(seen.of_term(term, live.agents), 2.0),
             *([Ping(settings.ping_url, leader.store, resources.registry, term)] if settings.ping_url else []),
         ]
 
@@ -170,6 +171,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
         *plugin_services(resources, store),
         *rpc_services(resources, RpcMetrics(metrics).measured(methods(service))),
     ]
+    services.insert(0, WorkWatch(store.redis, services))
     manager = RegisteredProcess(resources, "manager", services, "answers calls, and stores what agents report")
     return announce_features(manager, services)
 

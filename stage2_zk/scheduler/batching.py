@@ -61,8 +61,9 @@ class ReadyBatches:
 
     def offer_next(self, assign: Assign, *, interruptible: bool) -> float:
         """Wait for ready tasks, and call `assign` if there are any. Returns the seconds to rest afterwards."""
-        listens = self._clock.monotonic() < self._empty_until
-        if listens and not self._bell(LONG_WAIT if interruptible and self._activity.quiet() else LISTEN):
+        quiet = interruptible and self._activity.quiet()
+        listens = quiet or self._clock.monotonic() < self._empty_until
+        if listens and not self._bell(LONG_WAIT if quiet else LISTEN) and not (quiet and self._activity.look()):
             return 0
         self._empty_until = 0.0
         try:

@@ -11,6 +11,8 @@ POLL_INTERVAL = 0.2
 """Seconds between two checks of the store."""
 QUIET_INTERVAL = 2.0
 """The same while it is quiet. New tasks ring the bell, so this only finds those whose ring was lost."""
+QUIET_REST = 4.0
+"""Seconds between two scans of agents while it is quiet."""
 QUIET_AFTER = 3.0
 """After how many seconds without tasks it is quiet."""
 
@@ -86,7 +88,7 @@ class SlowWhenQuiet(Service):
     def __init__(self, service: Service, activity: Activity, rest: float) -> None:
         self.name, self._service = service.name, service
         self._activity, self._rest = activity, rest
-        self.wakeup = threading.Event()
+        self.wakeup = service.wakeup or threading.Event()
         activity.wakeups.append(self.wakeup)
 
     def step(self) -> float:

@@ -17,7 +17,7 @@ from common.strategies.lookup import check_strategy, load_strategies
 from stage1_mvp.agent.intake import Intake, pushed_tasks
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan
 from stage2_zk.scheduler.assigner import Assigner
-from stage2_zk.scheduler.idle import QUIET_INTERVAL, Activity, SkipWhenIdle, SlowWhenQuiet, WaitingTaskScans
+from stage2_zk.scheduler.idle import QUIET_INTERVAL, QUIET_REST, Activity, SkipWhenIdle, SlowWhenQuiet, WaitingTaskScans
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import Narrow, Placement
 from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
@@ -79,7 +79,7 @@ class Leader:
         """Return this scan of tasks that agents have. Without such tasks it rests `rest` seconds at a time."""
         return self.slowed(SkipWhenIdle(scan, self.activity, rest), UNTIL_WOKEN)
 
-    def slowed(self, service: Service, rest: float) -> Service:
+    def slowed(self, service: Service, rest: float = QUIET_REST) -> Service:
         """Return this service of a term. While all tasks have ended, it rests `rest` seconds at a time."""
         return SlowWhenQuiet(service, self.activity, rest)
 
@@ -118,15 +118,16 @@ class Leader:
         judge.interrupt, schedules.interrupt = self._needs_bell.interrupt, self._schedules_bell.interrupt
         assigner.interrupt = self._bell.interrupt
         return [
-            RedisFailoverScan(self._leases, term),
-            live,
+            self.slowed(RedisFailoverScan(self._leases, term), QUIET_INTERVAL),
+            self.slowed(live),
             self.resting(LostAgentScan(store, resources.registry, term, agents=live.agents, settled=settled)),
             self.resting(StuckTaskScan(store, dispatches, term, spare=spare)),
             self.resting(OverdueTaskScan(store, term, grace=settings.grace)),
             CrashLoopScan(store, term, agents=live.agents, clock=resources.clock),
             self.slowed(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock), UNTIL_WOKEN),
             judge,
-            self.slowed(due, QUIET_INTERVAL),
+            # While it is quiet, an assigner with long waits looks for tasks after each of them.
+            self.slowed(due, UNTIL_WOKEN if assigner.interrupt else QUIET_INTERVAL),
             schedules,
             PurgeScan(store, term.leader),
             Intake(pushed_tasks(resources, self._pushed, "leader"), store, term.leader, resources.ids),

@@ -19,10 +19,11 @@ def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, p
     reports = LastReports(resources.status_updates, store, f"{resources.boot}-{term.epoch}", clock)
     return [
         *leader.duties(term, live, pulse.busy, pulse.may_have, reports.settled),
-        leader.slowed(pulse, 1.0),
-        QueueWarmer(orders, agents=live.agents),
+        # Redis keeps one heartbeat of each agent. In Kafka they would pile up.
+        leader.slowed(pulse, 1.0 if resources.settings.kafka else 3.0),
+        leader.slowed(QueueWarmer(orders, agents=live.agents), 2.0),
         ReconciliationScan(store, orders, term, pulse, clock),
         leader.slowed(CommandSender(store, orders, pulse, clock, leader.activity.under_way), 2.0),
-        SilentAgentScan(store, term, pulse, agents=live.agents, clock=clock),
+        leader.slowed(SilentAgentScan(store, term, pulse, agents=live.agents, clock=clock), 2.0),
         QueueJanitor(resources.bus, store, agents=live.agents, after=resources.settings.forget, clock=clock),
     ]

@@ -11,6 +11,7 @@ from common.process.service import ServiceHost
 from common.process.settings import Settings
 from common.startup.resources import Resources
 from common.store.leases import Leases
+from common.store.wakeup import WakeupSignal
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.leader import Leader
 from stage2_zk.scheduler.live_agents import GROUP
@@ -20,9 +21,9 @@ from tests.stage2.conftest import EPOCH, RecordingDispatch
 
 @pytest.fixture
 def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[Leader]:
-    """A quiet leader with one agent. Only a bell can make it look for delayed tasks."""
+    """A quiet leader with one agent."""
     monkeypatch.setattr("stage2_zk.scheduler.idle.QUIET_AFTER", 0.0)
-    monkeypatch.setattr("stage2_zk.scheduler.leader.QUIET_INTERVAL", 3600.0)
+    monkeypatch.setattr("stage2_zk.scheduler.batching.LONG_WAIT", 0.1)
     resources = Resources(Settings(), redis_at.client, "scheduler-1")
     Leases(resources.redis(), resources.keys).take("agent-1", "b", 600.0, {})
     resources.registry.register(GROUP, "agent-1", {"boot": "b", "slots": 1, "types": ["SHELL"]})
@@ -40,6 +41,20 @@ def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[L
 
 
 @pytest.mark.parametrize("delay", [0, 0.2])
-def test_the_first_task_wakes_a_quiet_leader(leader: Leader, delay: float) -> None:
+def test_the_first_task_wakes_a_quiet_leader(leader: Leader, delay: float, monkeypatch: pytest.MonkeyPatch) -> None:
+    look = leader.activity.look
+    # Only a bell can end the quiet.
+    monkeypatch.setattr(leader.activity, "look", lambda: not leader.activity.quiet() and look())
     leader.store.submit([Submission.of(content="true", delay=delay)], "test", leader.resources.ids)
     until(lambda: leader.store.counts()[Status.DISPATCHED] and not leader.activity.quiet())
+
+
+@pytest.mark.parametrize("delay", [0, 0.2])
+def test_a_quiet_leader_finds_a_task_whose_ring_was_lost(
+    delay: float, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
+) -> None:
+    wait = WakeupSignal.wait
+    monkeypatch.setattr(WakeupSignal, "wait", lambda bell, seconds: wait(bell, seconds) is None)
+    leader = request.getfixturevalue("leader")
+    leader.store.submit([Submission.of(content="true", delay=delay)], "test", leader.resources.ids)
+    until(lambda: leader.store.counts()[Status.DISPATCHED], within=30)

@@ -12,7 +12,7 @@ from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.term import Term
 from common.process.logs import task_fields
-from common.process.service import Service
+from common.process.service import LONG_WAIT, Service
 from common.service import stage5
 from common.service.admission import scheduled_run
 from common.store.scheduling import DueSchedule, ScheduleChange, ScheduleChangeResult, StoredSchedule
@@ -58,10 +58,11 @@ class ScheduleScan(Service):
         if self._clock.monotonic() >= self._next_review:
             self._next_review = self._clock.monotonic() + REVIEW_EVERY
             self._review()
-        left = LISTEN if first is None else max(0.001, first - now)
+        listen = LONG_WAIT if self.interrupt and not self._unreviewed else LISTEN
+        left = listen if first is None else max(0.001, first - now)
         if self._bell is None or left <= EVERY + INEXACT:
             return min(EVERY, left)
-        self._bell(min(LISTEN, left - INEXACT))
+        self._bell(min(listen, left - INEXACT))
         return 0
 
     def _act(self, all_due: Sequence[DueSchedule], now: float) -> None:

@@ -58,7 +58,7 @@ class CommandSender(Service):
         ]
 
     def _drains(self, now: float) -> list[Order]:
-        if now < self._drains_at:
+        if now < self._drains_at or not self._heartbeats.fresh():
             return []
         self._drains_at = now + DRAINS_EVERY
         shut = self._store.shut()

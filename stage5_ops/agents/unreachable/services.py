@@ -3,23 +3,25 @@
 from collections.abc import Sequence
 
 from common.domain.batches import batches
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN, Service
 from common.startup.resources import Resources
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from common.transports.redis.client import redis_errors
+from stage5_ops.base.work_watch import WatchedService
 
 EVERY = 2.0
 """Seconds between two rounds."""
 
 
-class UnreachableScan(Service):
+class UnreachableScan(WatchedService):
     """Keeps tasks:unreachable up to date. It only affects what is shown, and never releases a task."""
 
     name = "unreachable"
 
     def __init__(self, store: TaskStore) -> None:
+        super().__init__(store.keys.unreachable)
         self._store, self._scripts = store, Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
     def step(self) -> float:
@@ -29,7 +31,7 @@ class UnreachableScan(Service):
         used = [keys.unreachable, keys.task_prefix, keys.agent("")]
         for batch in batches(task_ids, BATCH):
             self._scripts.call("forget_unreachable", "", used, batch)
-        return EVERY
+        return UNTIL_WOKEN if self.may_rest else EVERY
 
 
 def manager_services(_resources: Resources, store: TaskStore) -> Sequence[Service]:

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from functools import partial
 
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN, Service
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.vault import Vault
@@ -11,6 +11,7 @@ from stage5_ops.automation.notifications.delivery.sender import NotificationSend
 from stage5_ops.automation.notifications.notifier import REST, Notifier
 from stage5_ops.automation.notifications.planner import NotificationPlanner
 from stage5_ops.automation.notifications.store import NotificationStore
+from stage5_ops.base.work_watch import WatchedService
 
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
@@ -22,17 +23,18 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     return [Notifications(NotificationStore(store), planner, notifier)]
 
 
-class Notifications(Service):
+class Notifications(WatchedService):
     """Runs the planner and then the notifier, if one command shows that either may have work."""
 
     name = "notifications"
 
     def __init__(self, store: NotificationStore, planner: NotificationPlanner, notifier: Notifier) -> None:
+        super().__init__(*store.work_keys())
         self._store, self._planner, self._notifier = store, planner, notifier
 
     def step(self) -> float:
         if not self._store.any_work():
-            return REST
+            return UNTIL_WOKEN if self.may_rest else REST
         try:
             rest = self._planner.step()
         finally:

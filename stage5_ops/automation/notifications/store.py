@@ -57,10 +57,14 @@ class NotificationStore:
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
         self._due_by_version = [self._keys.notifications_due_0_3, self._keys.notifications_due_0_6]
 
+    def work_keys(self) -> list[str]:
+        """Return the keys that `any_work` checks."""
+        return [self._notes, self._keys.notifications_due, *self._due_by_version]
+
     def any_work(self) -> bool:
         """Return whether there are notes, or notifications that are not sent yet."""
         with redis_errors():
-            return bool(self._redis.exists(self._notes, self._keys.notifications_due, *self._due_by_version))
+            return bool(self._redis.exists(*self.work_keys()))
 
     def notable(self, limit: int) -> list[str]:
         """Return the oldest notes on which nobody has decided, as JSON."""

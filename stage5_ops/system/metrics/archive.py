@@ -9,14 +9,17 @@ from prometheus_client import CollectorRegistry, Gauge
 from common.clock import Clock
 from common.domain.errors import DtsError
 from common.domain.overview import Health
-from common.process.service import Service
 from common.store.tasks import TaskStore
 from stage5_ops.base.overview import ArchiveState, FullCluster
+from stage5_ops.base.work_watch import WatchedService
 from stage5_ops.history.archive.backlog import Backlog, read_backlog
+from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.parts import Part
 
 LOOK_EVERY = 2.0
 """Seconds between two reads of the backlog, and between two probes."""
+IDLE = 5.0
+"""The same while the archive works, and no task waits for it."""
 ANSWER_WITHIN = 10.0
 """After so many seconds without an answer, a part counts as unavailable."""
 
@@ -53,12 +56,13 @@ class Prober:
         self._state = self._state | {"why": why, "took": took, "free": self.part.free_bytes()}
 
 
-class ArchiveMonitor(Service):
+class ArchiveMonitor(WatchedService):
     """Reads the backlog, which is the same for all task-managers, and probes the parts from this one."""
 
     name = "archive-monitor"
 
     def __init__(self, own: CollectorRegistry, store: TaskStore, parts: Sequence[Part], clock: Clock) -> None:
+        super().__init__(ArchiveKeys(store.keys).queue)
         self._store, self._probers = store, [Prober(part, clock) for part in parts]
         self._backlog: Backlog | None = None
         gauge = partial(Gauge, registry=own)
@@ -84,7 +88,8 @@ class ArchiveMonitor(Service):
             self._failed.set(backlog.failed)
             self._written.set(backlog.archived)
         self._backlog = backlog
-        return LOOK_EVERY
+        works = all(prober.health()["ok"] for prober in self._probers)
+        return IDLE if self.may_rest and works else LOOK_EVERY
 
     def latest(self) -> ArchiveState:
         """Return the `archive` of an overview. Thread-safe; does not block."""

@@ -11,7 +11,7 @@ from stage5_ops.base.agent_api.protocol import DRAINED, PollAnswer, PollRequest
 
 log = logging.getLogger("dts.gateway")
 
-LISTEN = 0.5
+LISTEN = 1.0
 """How long one step waits for wake-ups, in seconds. It is short, so that the process can stop soon."""
 AGAIN = 0.2
 """Seconds before task-managers are asked again after an error."""

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from common.clock import Clock
 from common.domain.errors import DtsError
-from common.process.service import Service
 from common.transports.redis.client import redis_errors
+from stage5_ops.base.work_watch import WatchedService
 from stage5_ops.history.archive.binding import OtherArchive, keep_others_out
 from stage5_ops.history.archive.moving.link import BATCH
 
@@ -39,16 +39,17 @@ class _Duty:
     error: str = ""
 
 
-class Archiver(Service):
+class Archiver(WatchedService):
     """A step that fails pauses for longer each time, while the others go on. An outage is logged once."""
 
     name = "archiver"
 
     def __init__(self, mover: "Mover", clock: Clock) -> None:
+        super().__init__(mover.link.keys.queue)
         self._mover, self._clock = mover, clock
         self.refused: Callable[[], object] = lambda: None
         """Called if the archive turns out not to be the store's, so that the process can stop."""
-        scan = max(0.1, min(5.0, mover.timing.retention / 2))
+        self._scan = scan = max(0.1, min(LOCK_SECONDS / 2, mover.timing.retention / 2))
         self._attach = _Duty(self._check_archive, 30.0)
         self._count = _Duty(lambda: mover.count() > 0, 0.0)
         self._write = _Duty(lambda: mover.writer.write_batch()[1], min(EVERY, scan))
@@ -87,8 +88,10 @@ class Archiver(Service):
             self._mover.lock(0)
             return 2 * EVERY
         rest = max(0.0, min(EVERY, min(one.due for one in duties) - self._clock.monotonic()))
+        if not rest or any(duty.failures for duty in duties):
+            return rest
         # Without a backlog or an error, duties that are due at nearly the same time share one renewal of the lock.
-        return self._write.every if rest and not any(duty.failures for duty in duties) else rest
+        return self._scan if self.may_rest else self._write.every
 
     def close(self) -> None:
         if self._attached:

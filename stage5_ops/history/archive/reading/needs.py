@@ -8,9 +8,10 @@ import logging
 import secrets
 
 from common.domain.errors import CorruptTask, Unavailable
-from common.process.service import Service
+from common.process.service import UNTIL_WOKEN
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
+from stage5_ops.base.work_watch import WatchedService
 from stage5_ops.history.archive.keys import DELETED, STUB, ArchiveKeys
 from stage5_ops.history.archive.reading.source import key_of, lost_row
 from stage5_ops.history.archive.reading.store import ArchivedStore
@@ -28,19 +29,20 @@ ABANDONED_AFTER = 300
 """After how many seconds Redis deletes the part of a log that a killed task-manager has left."""
 
 
-class NeedsRestorer(Service):
+class NeedsRestorer(WatchedService):
     """All task-managers run it; doing the same twice is harmless."""
 
     name = "archive-needs"
 
     def __init__(self, store: ArchivedStore) -> None:
         self._store, self._keys = store, ArchiveKeys(store.keys)
+        super().__init__(self._keys.wanted)
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
     def step(self) -> float:
         with redis_errors():
             if not self._store.redis.exists(self._keys.wanted):
-                return IDLE
+                return UNTIL_WOKEN if self.may_rest else IDLE
         done = [self._try(task_id) for task_id in self._scripts.call("wanted", "", [self._keys.wanted], [BATCH])]
         return 0 if "OK" in done else AFTER_ERROR if "FAILED" in done else IDLE
 
