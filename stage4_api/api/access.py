@@ -18,7 +18,7 @@ from common.process.plugins import Hook
 from common.process.settings import Settings
 from common.process.tokens import NAME, Role, Token, Tokens
 from common.service.tasks import TaskService
-from dts_client.tls import is_loopback
+from stage4_api.api.hosts import is_local as is_local  # noqa: PLC0414  a released name
 from stage4_api.api.problems import (
     FORBIDDEN,
     FOREIGN_CALLER,
@@ -267,11 +267,6 @@ def bearer_token(headers: Headers) -> str:
     """Return the secret in the header Authorization; '' if it has none."""
     scheme, _, secret = headers.get("Authorization", "").partition(" ")
     return secret.removeprefix(MARK).strip() if scheme.lower() == "bearer" else ""
-
-
-def is_local(host: str) -> bool:
-    """Return whether a host name always means this machine."""
-    return is_loopback(host) or host.endswith(".localhost")
 
 
 def _host_of(text: str) -> str:

@@ -14,7 +14,7 @@ from typing import Any
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
-from stage4_api.api.access import is_local
+from stage4_api.api.hosts import is_local
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.server.addresses import Address
 

@@ -1,6 +1,7 @@
 """The parts that the server runs, each in a fork of its process. They are the roles of stage 5. Internal.
 
-This module loads all their code before the forks, so that they share its memory and start at once.
+This module loads their code before the forks, so that they share its memory. Only the API loads Flask and the console,
+while the manager loads the SQL library on another core.
 """
 
 import logging
@@ -9,7 +10,6 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -28,15 +28,12 @@ from stage5_ops.base.data_directory import SECRET_KEYS, DataDirectory
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.cgroups import enter_agent_group
 from stage5_ops.hosting.server.direct_waiting import DirectWaiting
-from stage5_ops.hosting.server.local_agent.api_socket import ApiSocket
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.local_agent.run import run_local_agent
 from stage5_ops.system.problems.outside.outage import OutageFile
 from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
 
 Client = Callable[..., Redis]
-API_MODULES = ("stage4_api.api.process", "stage5_ops.system.pages.blueprint", "stage5_ops.system.metrics.api")
-"""Modules that the API would otherwise load at each of its starts."""
 
 
 def roles(settings: Settings, valkey: Valkey | None, data: Path | None) -> dict[str, Callable[[], None]]:
@@ -44,9 +41,7 @@ def roles(settings: Settings, valkey: Valkey | None, data: Path | None) -> dict[
 
     `data` is the directory for the socket of the local agent, if there is one.
     """
-    for module in API_MODULES:
-        import_module(module)
-    for part in ("operations", "services", "pages"):
+    for part in ("operations", "services"):
         plugin_modules(part)
     client = _client(settings, valkey)
     return {
@@ -77,6 +72,8 @@ def _later_metrics_port(settings: Settings, by: int) -> Settings:
 
 
 def _run_api(settings: Settings, client: Client, data: Path | None) -> None:
+    from stage5_ops.hosting.server.local_agent.api_socket import ApiSocket
+
     signals = running.start(settings, logging.getLogger("dts.api"), "api")
     beside = [partial(ApiSocket, data)] if data else []
     running.run(partial(compose_api, settings, client, beside, task_service=DirectWaiting), signals)
