@@ -21,8 +21,8 @@ QUIET_AFTER = 1.0
 """For how many seconds after an attempt began services stay awake, so that not each of many has to wake them."""
 GATHER_WITHIN = 0.001
 """How long a busy agent waits for more free slots before it takes tasks, in seconds."""
-TOGETHER_WITHIN = 0.002
-"""How long it waits for all slots with `end_together`, in seconds. A request to a server takes about as long."""
+TOGETHER_WITHIN = 0.005
+"""How long it waits at most after `expect_short`, in seconds. A request to a server takes about as long."""
 
 
 class CancelToken:
@@ -100,8 +100,6 @@ class RunningTasks:
         """Called before attempts begin. Those that it cancels don't run."""
         self.on_ended: Callable[[RunningTask, Result], Result] = lambda _, result: result
         """Called when an attempt has ended. Returns the result to report."""
-        self.end_together = False
-        """Internal. Whether the running attempts probably end within a moment of each other."""
         self._lock = threading.Lock()
         # One condition for each event, so that an event wakes only the threads that wait for it.
         self._room, self._idle, self._some_held = (threading.Condition(self._lock) for _ in range(3))
@@ -109,6 +107,7 @@ class RunningTasks:
         self._ended: list[tuple[RunningTask, Result]] = []
         self._executing = 0
         self._slots = 0
+        self._free_soon = 0
         self._wanted = 0
         """How many free slots a thread waits for; 0 if none waits."""
         self._ending: Reason | None = None
@@ -213,15 +212,20 @@ class RunningTasks:
         """
         with self._lock:
             self._slots = slots
-            if self.end_together:
-                self.end_together = False
-                self._wait_until_free(slots, TOGETHER_WITHIN)
+            if self._free_soon:
+                self._wait_until_free(self._free_soon, TOGETHER_WITHIN)
+                self._free_soon = 0
             if (free := self._free()) > slots // 4:
                 return free
             self._wait_until_free(1, seconds)
             # Taking one task costs as much as taking many. So if most slots are busy, wait a moment for more of them.
             self._wait_until_free(slots // 4, GATHER_WITHIN)
             return self._free()
+
+    def expect_short(self) -> None:
+        """Internal. Let the next `wait_for_room` wait a moment for all attempts that are added until then."""
+        with self._lock:
+            self._free_soon = self._free()
 
     def can_hold(self, more: int) -> bool:
         """Internal. Return whether so many more attempts may start before any result is stored."""

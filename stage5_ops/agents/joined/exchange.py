@@ -45,7 +45,8 @@ class Exchange:
             answer = self._with_results(attempts, boot)
             grants = read_grants(answer.grants) if answer else self._backend.start(attempts, agent, boot)
             another_follows = len(self._assigned) > 0 and self._runs.can_hold(len(attempts) + 1)
-            self._runs.end_together = another_follows and all(task.get("reuse") for _, task in grants)
+            if another_follows and all(task.get("reuse") for _, task in grants):
+                self._runs.expect_short()
             return grants
         finally:
             self._reporter.hold_results(hold=another_follows and self._backend.takes_results)
