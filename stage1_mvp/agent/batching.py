@@ -42,6 +42,7 @@ class Reporter(Service):
     """
 
     name = "reporter"
+    wakeup: threading.Event
 
     def __init__(
         self,
