@@ -6,7 +6,14 @@ from pathlib import Path
 
 from tests.house.pages import ROOT
 
-RELEASES = {"0.1.0": "b60d140", "0.2.0": "ff6bda3", "0.3.0": "74263486", "0.4.0": "9bda7c26", "0.5.0": "2290c4e7"}
+RELEASES = {
+    "0.1.0": "b60d140",
+    "0.2.0": "ff6bda3",
+    "0.3.0": "74263486",
+    "0.4.0": "9bda7c26",
+    "0.5.0": "2290c4e7",
+    "0.6.0": "f6caf97c",
+}
 """The commit of each release."""
 
 
