@@ -12,6 +12,7 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.attempt import Attempt
 from common.domain.ids import IdGenerator
+from common.domain.phrases import decode_phrases
 from common.domain.result import Reason, failure
 from common.domain.status import Answer, Status
 from common.domain.task import Task
@@ -96,7 +97,8 @@ class Site(Team):
         while self.store.promote("leader") or resolver.resolve_due():
             pass
         Followers(self.store, "m1").step()
-        for why in set(self.redis.hvals(keys.after_troubles)) - {"too many tasks wait"}:
+        troubles = {next(iter(decode_phrases(why)), why) for why in self.redis.hvals(keys.after_troubles)}
+        for why in troubles - {"too many tasks wait"}:
             self.redis.delete(keys.after_due, keys.after_troubles)
             raise Refused(why)
 
