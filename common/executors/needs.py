@@ -1,7 +1,9 @@
 """Fills $TASK_NEEDS with the results of the tasks that a task needs. Internal."""
 
 import select
+import threading
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future, wait
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -18,6 +20,8 @@ T = TypeVar("T")
 
 AGAIN = 0.2
 """Seconds before Redis is asked again."""
+CHECK_EVERY = 0.05
+"""Seconds between two checks for a cancellation while a request waits for its answer."""
 LATE_OUTPUT = 10.0
 """Seconds to wait for output that is still on its way to Redis, for all needed tasks together."""
 MISSING_END = b"\n... the end of this output did not reach dts ...\n"
@@ -42,6 +46,26 @@ def with_warning(result: Result, warnings: Sequence[str]) -> Result:
         return result
     more = f" (and {len(warnings) - 1} more)" if len(warnings) > 1 else ""
     return replace(result, error="; ".join(filter(None, (result.error, f"warning: {warnings[0]}{more}"))))
+
+
+def unless_cancelled(cancelled: Cancellation, request: Callable[[], T]) -> T:
+    """Make a request in another thread. Raises Unavailable if the attempt is cancelled before the answer.
+
+    If an attempt outlasted the lease, the fence would kill the agent's `wait` tasks too.
+    """
+    answer: Future[T] = Future()
+
+    def ask() -> None:
+        try:
+            answer.set_result(request())
+        except BaseException as error:  # noqa: BLE001 - raised in the caller's thread
+            answer.set_exception(error)
+
+    threading.Thread(target=ask, name="request", daemon=True).start()
+    while not wait([answer], CHECK_EVERY).done:
+        if cancelled.is_set():
+            raise Unavailable("the attempt was cancelled")
+    return answer.result()
 
 
 class NeedsWriter:
@@ -97,7 +121,7 @@ class NeedsWriter:
     def _ask(self, read: Callable[[], T]) -> T:
         while not self._cancelled.is_set():
             try:
-                return read()
+                return unless_cancelled(self._cancelled, read)
             except Unavailable:
                 self._pause()
         raise _CancelledError

@@ -9,6 +9,7 @@ from common.clock import Clock
 from common.contracts import Cancellation
 from common.domain.errors import Rejected, Unavailable
 from common.domain.task import Task
+from common.executors.needs import unless_cancelled
 from stage5_ops.agents.artifacts.server import KnownLimits, Server
 from stage5_ops.base.agent_api import artifact_protocol as protocol
 from stage5_ops.base.agent_api.artifact_protocol import REASONS, File, NeededFiles, NeededListAnswer, Own
@@ -92,7 +93,7 @@ class _Download:
     def _ask(self, call: Call[Q, A], request: Q) -> A:
         while not self._cancelled.is_set():
             try:
-                return self._server.call(call, request)
+                return unless_cancelled(self._cancelled, lambda: self._server.call(call, request))
             except (Unavailable, Rejected) as error:
                 if isinstance(error, Refused) and error.code != "NOT_YOURS":
                     raise

@@ -12,6 +12,7 @@ from common.contracts import Cancellation, Output
 from common.domain.errors import Rejected, Unavailable
 from common.domain.result import Result
 from common.domain.task import Task
+from common.executors.needs import unless_cancelled
 from dts_client.bundle_format import MAX_PACKED, InvalidBundle
 from stage5_ops.agents.artifacts.server import Server
 from stage5_ops.base.agent_api.artifact_protocol import FILES_PIECE, FilesPieceAnswer, FilesPieceRequest
@@ -70,7 +71,7 @@ class Download:
         request = FilesPieceRequest(task_id=task.task_id, attempt=task.attempt, boot=task.boot, offset=offset)
         while not self._cancelled.is_set():
             try:
-                return self._server.call(FILES_PIECE, request)
+                return unless_cancelled(self._cancelled, lambda: self._server.call(FILES_PIECE, request))
             except (Unavailable, Rejected) as error:
                 # If the attempt is not ours any more, it is cancelled soon.
                 if isinstance(error, Refused) and error.code != "NOT_YOURS":
