@@ -50,8 +50,17 @@ class ArchiveLoad(BackgroundLoad):
     def wait_until_all_have_left(self) -> None:
         """Wait until all ended tasks are only in the archive."""
         redis, keys = self._store.redis, self._store.keys
+
+        def all_have_left() -> bool:
+            left = redis.zrange(keys.all, 0, 20)
+            for key in map(keys.task, left):
+                # A revoked agent never finishes its upload, which would keep the task for an hour.
+                if 0 < int(redis.hget(key, "artifactsAt") or 0) < (redis.time()[0] - 60) * 1000:
+                    redis.hset(key, "artifactsAt", 0)
+            return not left
+
         try:
-            until(lambda: not redis.zcard(keys.all), LEAVING, every=0.2)
+            until(all_have_left, LEAVING, every=0.2)
         except WaitTimeout:
             left = redis.zrange(keys.all, 0, 4)
             self.wrong.append(
