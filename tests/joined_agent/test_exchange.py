@@ -36,6 +36,8 @@ class Busy(Joined):
         self.reporter = Reporter(self.runs, self.report, outbox, spooler, clock=self.clock, hurry=threading.Event())
         self.runs.deliver = self.reporter.deliver
         exchange = Exchange(self.client, self.backend, self.assigned, self.runs, self.reporter)
+        self.polls = threading.Event()
+        exchange.on_all_started = self.polls.set
         self.inbox = AssignedInbox(self.assigned, exchange.start, self.report, decode=self.backend.decode)
         self.assigned.add(self.assign(name)[:2] for name in "abc")
         assert self.start_next() == ["a"]
@@ -69,6 +71,14 @@ def test_only_the_last_result_needs_a_request_of_its_own(agent: Busy) -> None:
     assert [path for path, _ in agent.sent] == [START.path, START.path, REPORT.path]
     assert {agent.task(name).status for name in "abc"} == {Status.SUCCESS}
     assert not agent.runs.held()
+
+
+def test_the_next_poll_is_due_when_the_last_waiting_task_has_started(agent: Busy) -> None:
+    for name in "bc":
+        assert not agent.polls.is_set()
+        agent.end()
+        assert agent.start_next() == [name]
+    assert agent.polls.is_set()
 
 
 def test_after_a_lost_answer_the_result_is_on_disk_and_the_task_starts_once(agent: Busy, tmp_path: Path) -> None:

@@ -33,7 +33,7 @@ def agent(redis: Redis) -> Joined:
 
 def polling(agent: Joined, runs: RunningTasks | None = None) -> tuple[OrderPoller, Orders]:
     orders = Orders(agent.assigned, runs or RunningTasks(), agent.report, threading.Event())
-    return OrderPoller(agent.client, BOOT, orders.follow, agent.clock, slots=2), orders
+    return OrderPoller(agent.client, BOOT, orders.follow, agent.clock), orders
 
 
 @pytest.mark.parametrize(
@@ -194,10 +194,10 @@ def test_a_cancellation_that_overtakes_the_start_is_not_lost(agent: Joined) -> N
     assert run.cancelled.is_set()
 
 
-def test_polls_pause_only_while_many_tasks_wait_at_the_agent(agent: Joined) -> None:
+def test_polls_pause_only_while_tasks_wait_at_the_agent(agent: Joined) -> None:
     poller, _ = polling(agent)
-    agent.assign("first")
     assert poller.step() == 0
-    for number in range(10):
-        agent.assign(f"more-{number}")
+    agent.assign("first")
+    poller.wakeup.set()
     assert poller.step() == BUSY_REST
+    assert not poller.wakeup.is_set(), "that wake-up was for earlier tasks"

@@ -71,7 +71,7 @@ def compose(
     support_sandbox(process, users)
     assigned = AssignedAttempts(agent, boot)
     orders = Orders(assigned, process.runs, report, signals.stop)
-    poller = OrderPoller(polling, boot, orders.follow, clock, settings.slots)
+    poller = OrderPoller(polling, boot, orders.follow, clock)
     orders.hang_up, process.readiness.return_waiting = poller.hang_up, orders.return_waiting
     leases.heartbeat = partial(_heartbeat, process, assigned, orders, LoadMeter(fence_link.pid, process.workplace.path))
     # Once the new lease proves that earlier boots have ended, their tasks run again, unless their results are stored.
@@ -79,6 +79,7 @@ def compose(
     orders.on_stop = partial(leases.set_unready, agent, boot, STOPPING)
     spooler, reporter = process.reporting(report)
     exchange = Exchange(asking, backend, assigned, process.runs, reporter)
+    exchange.on_all_started = poller.wakeup.set
     wait = support_wait(process, assigned, exchange.start, backend.confirm)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
     # results are reported, and newly assigned tasks are returned.

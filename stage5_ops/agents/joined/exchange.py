@@ -3,7 +3,7 @@
 Both halves can be repeated. After any failure they go separately, so that neither can block the other.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -37,6 +37,8 @@ class Exchange:
     ) -> None:
         self._client, self._backend = client, backend
         self._assigned, self._runs, self._reporter = assigned, runs, reporter
+        self.on_all_started: Callable[[], None] = lambda: None
+        """Called when the gate has answered for the last attempts that waited."""
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
         """Ask for permission to start attempts, and report what has ended. Raises Unavailable."""
@@ -47,6 +49,8 @@ class Exchange:
             another_follows = len(self._assigned) > 0 and self._runs.can_hold(len(attempts) + 1)
             if another_follows and all(task.get("reuse") for _, task in grants):
                 self._runs.expect_short()
+            if not self._assigned:
+                self.on_all_started()
             return grants
         finally:
             self._reporter.hold_results(hold=another_follows and self._backend.takes_results)

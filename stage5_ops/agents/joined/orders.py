@@ -25,7 +25,7 @@ LATE = 10.0
 REST = 0.3
 """Seconds between two steps of Orders."""
 BUSY_REST = 0.03
-"""Seconds between two polls while many attempts wait here. Each start changes the answer, so polls would not wait."""
+"""Seconds between two polls while attempts wait here. Each start changes the answer, so polls would not wait."""
 
 
 class Orders(Service):
@@ -88,12 +88,12 @@ class OrderPoller(Service):
 
     name = "server"
 
-    def __init__(
-        self, client: GatewayClient, boot: str, follow: Callable[[PollAnswer], None], clock: Clock, slots: int
-    ) -> None:
+    def __init__(self, client: GatewayClient, boot: str, follow: Callable[[PollAnswer], None], clock: Clock) -> None:
         self._client, self._boot, self._follow, self._clock = client, boot, follow, clock
-        self._version, self._hung_up, self._slots = "", False, slots
+        self._version, self._hung_up = "", False
         self.wait = LONGEST_WAIT
+        self.wakeup: threading.Event = threading.Event()
+        """Set it when no attempts wait any more."""
 
     def step(self) -> float:
         if self._hung_up:
@@ -116,11 +116,12 @@ class OrderPoller(Service):
             elif not self._hung_up:
                 raise
             return self._client.pause
+        self.wakeup.clear()
         self._follow(state)
         self._version = state.version
         if state.version == version:
             return self._unchanged(self._clock.monotonic() - began)
-        return BUSY_REST if len(state.assigned) > 4 * self._slots else 0
+        return BUSY_REST if state.assigned else 0
 
     def _unchanged(self, waited: float) -> float:
         if waited < self.wait / 2:
