@@ -1,6 +1,5 @@
 """ReadyBatches: saves the Assigner round trips. It decides when to read ready tasks, and how many. Internal."""
 
-from collections import deque
 from collections.abc import Callable, Sequence
 
 from common.clock import Clock
@@ -55,7 +54,7 @@ class ReadyBatches:
         self._read_at = 0.0
         self._empty_until = 0.0
         """Until when the queue stays empty if the bell does not ring, by the monotonic clock."""
-        self._unmarked: deque[tuple[float, list[Attempt]]] = deque()
+        self._unmarked: list[tuple[float, list[Attempt]]] = []
         """Attempts that were sent and are not marked as dispatched, with the monotonic time at which that is due."""
         self._stored_reasons: dict[str, str] = {}
 
@@ -88,9 +87,7 @@ class ReadyBatches:
     def _offer(self, assign: Assign) -> float:
         self._choices.look()
         now, room = self._clock.monotonic(), self._choices.room
-        while self._unmarked and now >= self._unmarked[0][0]:
-            self._mark(self._store.still_scheduled(self._unmarked[0][1]))
-            self._unmarked.popleft()
+        self._mark_due(now)
         if not room and now < self._read_at:
             # The queue is read only now and then, to store why the next tasks wait.
             return LOOK_AGAIN
@@ -107,7 +104,16 @@ class ReadyBatches:
             return LOOK_AGAIN
         if len(ready) < most:
             self._mark_early()
+            if answers.count(Answer.OK) == len(ready):
+                self._empty_until = now + READ_ANYWAY
         return LOOK_AGAIN if Answer.FENCED in answers else 0
+
+    def _mark_due(self, now: float) -> None:
+        if self._unmarked and now >= self._unmarked[0][0]:
+            # Those that are due soon share the round trip.
+            due = [attempts for at, attempts in self._unmarked if at < now + MARK_WITHIN / 3]
+            self._mark(self._store.still_scheduled([attempt for attempts in due for attempt in attempts]))
+            del self._unmarked[: len(due)]
 
     def _mark_early(self) -> None:
         if self.marks_late:

@@ -29,6 +29,21 @@ def test_ready_tasks_are_assigned_to_live_agents(harness: LeaderHarness) -> None
     assert len(harness.told.of("agent-1")) == 2
 
 
+@pytest.mark.parametrize(("ready", "listens"), [(2, True), (3, False)])
+def test_the_leader_waits_for_the_bell_only_if_it_has_assigned_all_ready_tasks(
+    harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch, ready: int, listens: bool
+) -> None:
+    monkeypatch.setattr("stage2_zk.scheduler.batching.READ_ANYWAY", 100)
+    harness.agent("agent-1", slots=2)
+    harness.look()
+    harness.submit(ready)
+    waits: list[float] = []
+    assigner = harness.assigner_with(LeastLoad(), lambda seconds: bool(waits.append(seconds)))
+    assigner.step()
+    assigner.step()
+    assert bool(waits) == listens
+
+
 def test_without_an_agent_tasks_wait_in_order(harness: LeaderHarness) -> None:
     tasks = harness.submit(3)
     harness.assigner.step()

@@ -49,7 +49,8 @@ def run_job(context: Context, request: Request) -> Reply:
     if seconds := preferred_wait(request):
         # The run is stored, so an error only ends the wait.
         with suppress(DtsError, Problem):
-            document["status"] = _status(context, run, seconds)
+            if not Status(document["status"]).final:
+                document["status"] = _status(context, run, seconds)
         headers["Preference-Applied"] = f"wait={seconds}"
     return Reply(document, 201 if new else 200, headers)
 
@@ -108,8 +109,9 @@ def _status(context: Context, run: RunRef, seconds: float = 0.0) -> Status:
         return Status(wait_for_steps(context, run.id, seconds)["status"])
     deadline = context.clock.monotonic() + seconds
     while True:
+        waited = context.wait_for_end(run.id, deadline)
         status = context.progress(run.id).status
-        if status.final or not context.wait_for_end(run.id, deadline):
+        if status.final or not waited:
             return status
 
 
