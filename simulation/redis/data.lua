@@ -710,12 +710,12 @@ return function()
     return #gone
   end
 
-  -- Streams: entries are only counted, because no role reads them.
-  -- Only XADD key * field value ..., and XRANGE key (id +. The ids are 0-1, 0-2 and so on.
-  function commands.XADD(key, _, ...)
+  -- Streams: only XADD key [MAXLEN ~ n] * field value ..., and XRANGE key (id +. They are never trimmed.
+  -- The ids are 0-1, 0-2 and so on.
+  function commands.XADD(key, first, ...)
     local stream = made(key, 'stream')
     stream.count = stream.count + 1
-    stream[stream.count] = { ... }
+    stream[stream.count] = { select(first == 'MAXLEN' and 4 or 1, ...) }
     pushed(key)
     return '0-' .. stream.count
   end

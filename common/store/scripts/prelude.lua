@@ -299,6 +299,12 @@ local function began(ago)
   return ago == '0' and stamp or iso(now - (tonumber(ago) or 0))
 end
 
+-- Leaves the further writes of this script out of the append-only file, so that no client waits for their sync.
+-- Only for hints, which a restart may lose. A server without this function writes them as usual.
+local function skip_disk()
+  pcall(redis.set_repl, redis.REPL_REPLICA)
+end
+
 -- Sends a hint to those who wait for this change of a task, and removes their watches (watch.lua). `watches` is the
 -- task's field of that name; callers read it with their other fields, so that tasks without it cost no command.
 -- A hint that Redis refuses must not stop the script: its watcher also polls.

@@ -15,6 +15,7 @@ if found[1] and not final[found[1]] then
   -- Watchers don't sign off, so the oldest make room. If one of them still waits, it finds the change by polling.
   local text = table.concat(watches, ' ', math.max(1, #watches - MOST + 1))
   if text ~= found[4] then
+    skip_disk()
     redis.call('HSET', KEYS[8], 'watches', text)
   end
 end

@@ -11,9 +11,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
-from typing import Any
 
-from redis import Redis, ResponseError
+from redis import Redis
 
 from common.process import running
 from common.process.plugins import plugin_modules
@@ -30,6 +29,7 @@ from stage5_ops.hosting.server.cgroups import enter_agent_group
 from stage5_ops.hosting.server.direct_waiting import DirectWaiting
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.local_agent.run import run_local_agent
+from stage5_ops.hosting.server.store_client import embedded_client
 from stage5_ops.system.problems.outside.outage import OutageFile
 from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
 
@@ -101,21 +101,4 @@ def run_watchdog(settings: Settings, valkey: Valkey | None, directory: DataDirec
 
 
 def _client(settings: Settings, valkey: Valkey | None) -> Client:
-    return partial(_embedded_client, valkey.url, valkey) if valkey else partial(connect, settings.redis_url)
-
-
-def _embedded_client(url: str, valkey: Valkey, **options: Any) -> Redis:
-    """Return a client that reports a full disk like a Redis that keeps running. With `appendfsync always` it exits."""
-    client = connect(url, **options)
-
-    class Connection(client.connection_pool.connection_class):  # type: ignore[misc,name-defined]  # chosen by `connect`
-        def _connect(self) -> Any:
-            try:
-                return super()._connect()
-            except OSError:
-                if valkey.disk_is_full():
-                    raise ResponseError("MISCONF the disk of the server's data directory is full") from None
-                raise
-
-    client.connection_pool.connection_class = Connection
-    return client
+    return partial(embedded_client, valkey) if valkey else partial(connect, settings.redis_url)

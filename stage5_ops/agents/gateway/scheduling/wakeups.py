@@ -6,8 +6,10 @@ from typing import Any
 from redis import Redis
 
 from common.store.keys import Keys
+from common.store.scripts import Scripts
 from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 from stage5_ops.agents.presence.keys import GatewayKeys
+from stage5_ops.agents.presence.store import SCRIPTS
 
 KEPT = 1000
 """About how many wake-ups are kept for readers that are late."""
@@ -21,12 +23,12 @@ class Wakeups:
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
         self._redis, self._key = redis, GatewayKeys(keys).wakeups
+        self._scripts = Scripts(redis, keys, SCRIPTS)
 
     def ring(self, agents: Iterable[str]) -> None:
         """Wake the polls of these agents."""
         if names := " ".join(sorted(set(agents))):
-            with redis_errors():
-                self._redis.xadd(self._key, {"agents": names}, maxlen=KEPT)
+            self._scripts.call("wake_polls", "", [self._key], [KEPT, names])
 
     def after(self, cursor: str, timeout: float) -> tuple[str, list[str]]:
         """Return the next cursor, and the agents that were rung after `cursor`. Waits up to `timeout` seconds, or two.
