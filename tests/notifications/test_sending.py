@@ -234,3 +234,15 @@ def test_only_a_test_shows_the_answer(harness: NotificationHarness, receiver: We
     harness.ends("job", notify=receiver.url)
     harness.notifies(after=1)
     assert "invalid_token" not in str(harness.sent()[-1])
+
+
+def test_a_backlog_is_sent_without_waiting_for_further_steps(
+    harness: NotificationHarness, receiver: WebhookReceiver
+) -> None:
+    count = 3 * notifier.AT_ONCE
+    for number in range(count):
+        harness.ends(f"task-{number}", notify={"url": receiver.url})
+    harness.begins_to_notify()
+    until(lambda: [sent["state"] for sent in harness.sent()] == ["sent"] * count)
+    harness.notifier.close()
+    assert len(receiver.ids) == len(set(receiver.ids)) == count

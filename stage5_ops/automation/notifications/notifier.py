@@ -5,6 +5,7 @@ import logging
 import random
 import threading
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 from common.clock import Clock
@@ -58,7 +59,7 @@ def retry_delay(tries: int, asked: float = 0.0) -> float:
 
 
 class Notifier(Service):
-    """Sends what is due, each in a thread of its own, so that a slow receiver delays no other.
+    """Sends what is due in several threads, so that a slow receiver delays no other.
 
     A notification that was sent when this process is killed is sent again, with the same webhook-id.
     """
@@ -68,21 +69,32 @@ class Notifier(Service):
     def __init__(self, store: TaskStore, courier: Sender, by: str, clock: Clock) -> None:
         self._store, self._courier, self._by, self._clock = NotificationStore(store), courier, by, clock
         self._threads: list[threading.Thread] = []
+        self._backlog = False
+        """Whether the last step left no thread free. Each then takes the next notification itself."""
 
     def step(self) -> float:
         self._threads = [thread for thread in self._threads if thread.is_alive()]
         free = AT_ONCE - len(self._threads)
         taken = self._store.deliver(free, HELD, self._by) if free else []
+        self._backlog = len(taken) == free
         for fields in taken:
-            thread = threading.Thread(target=self._send, args=[fields], name="notification", daemon=True)
+            thread = threading.Thread(target=self._keep_sending, args=[fields], name="notification", daemon=True)
             self._threads.append(thread)
             thread.start()
         return REST
 
     def close(self) -> None:
+        self._backlog = False
         end = self._clock.monotonic() + CLOSES_WITHIN
         for thread in self._threads:
             thread.join(max(0.0, end - self._clock.monotonic()))
+
+    def _keep_sending(self, first: Mapping[str, str]) -> None:
+        self._send(first)
+        # The next step meets the same error, and logs it.
+        with suppress(DtsError):
+            while self._backlog and (taken := self._store.deliver(1, HELD, self._by)):
+                self._send(taken[0])
 
     def _send(self, fields: Mapping[str, str]) -> None:
         try:
