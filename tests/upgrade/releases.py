@@ -13,6 +13,7 @@ RELEASES = {
     "0.4.0": "9bda7c26",
     "0.5.0": "2290c4e7",
     "0.6.0": "f6caf97c",
+    "0.7.0": "038ba6a8",
 }
 """The commit of each release."""
 
