@@ -115,7 +115,10 @@ class Context:
 class ApiModel(BaseModel):
     """A JSON object in a request or response: camelCase names, no unknown fields, no conversions."""
 
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, alias_generator=to_camel, allow_inf_nan=False)
+    # Most of them only describe answers for the OpenAPI document, so their validators are built at the first use.
+    model_config = ConfigDict(
+        strict=True, extra="forbid", frozen=True, alias_generator=to_camel, allow_inf_nan=False, defer_build=True
+    )
 
 
 class NoQuery(BaseModel):

@@ -186,7 +186,6 @@ class Server:
         running.setup_logging(settings, "server")
         run = roles(settings, supervisor.valkey, data if self._options.agent else None)
         # Otherwise the garbage collectors of the forks would write to the memory that they share, and so copy it.
-        gc.collect()
         gc.freeze()
         memory.trim()
         supervisor.add(

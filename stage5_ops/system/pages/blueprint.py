@@ -38,7 +38,6 @@ from stage5_ops.automation.late_runs.overview import NAMED
 from stage5_ops.base.runs import Run, RunRef, shown_state
 from stage5_ops.console import assets
 from stage5_ops.console.alarms import Alarm, is_lost, late
-from stage5_ops.console.alerts import alert_poller
 from stage5_ops.console.caching_service import CachingService
 from stage5_ops.console.catalogue import LANGUAGES
 from stage5_ops.console.cron_words import cron_words
@@ -114,7 +113,12 @@ def add_to(app: Api, settings: Settings) -> Console:
     service = CachingService(app.context.service, app.context.clock)
     # Pages have their own places, so that they are served while requests of the API wait for a server that is away.
     context = replace(app.context, service=service, working=BoundedSemaphore(settings.api_threads))
-    alerts = alert_poller(settings.prometheus_url, context.clock) if settings.prometheus_url else None
+    alerts = None
+    if settings.prometheus_url:
+        # Imported here, because other pages need no HTTP client.
+        from stage5_ops.console.alerts import alert_poller
+
+        alerts = alert_poller(settings.prometheus_url, context.clock)
     sheets, marks = RenderCache(context.clock), PageVersions(service, context.clock)
     follower = TaskWatcher(marks.read, context.clock, LOOK)
     app.followers.append(follower)
