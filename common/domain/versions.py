@@ -10,7 +10,6 @@ schedulers and task-managers of stage 5 announce. So earlier stages refuse such 
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from itertools import chain
 from operator import itemgetter
 
 from pydantic.alias_generators import to_camel
@@ -111,9 +110,12 @@ def features_used(
     """
     tasks = list(tasks)
     used = {name for task in tasks for name in fields_used(task) & _FIELD_FEATURES}
-    for part in chain(tasks, around):
-        if isinstance(part, WorkflowTaskSpec) and _uses_steps(part):
+    for task in tasks:
+        if isinstance(task, WorkflowTaskSpec) and _uses_steps(task):
             used.add(STEPS)
+        # `getattr` is slow for the fields that a model lacks.
+        used.update(name for name, attribute in _OF_ANY_PART.items() if task.__dict__.get(attribute))
+    for part in around:
         used.update(name for name, attribute in _OF_ANY_PART.items() if getattr(part, attribute, None))
     features = sorted(used)
     if newer := [value for value in notify if value and needs_0_3(value)]:

@@ -60,8 +60,11 @@ local function outcome(task, found, status, budget, jitter, reason)
 end
 
 -- Returns when the command ended, if its report has waited since then, as in an outage. It ran for `ran` ms.
+-- Short tasks are ruled out by comparing texts, because parsing the time is slow.
+local recently
 local function ended_earlier(started_at, ran)
-  local began_at = ran > 0 and instant(started_at or '')
+  recently = recently or iso(now - USUAL_DELAY)
+  local began_at = ran > 0 and started_at and started_at < recently and instant(started_at)
   return began_at and now - began_at - ran > USUAL_DELAY and iso(began_at + ran)
 end
 
