@@ -39,8 +39,7 @@ def run_job(context: Context, request: Request) -> Reply:
         run = _run_of(started, job_id)
         # An id that was made here was never answered before, so the run is new to the client.
         new = started["answer"] == Answer.OK or not request_id
-        document = {name: value for name, value in started.items() if name in _SHOWN}
-        document |= {"status": Status.PENDING} if new else {"status": _status_now(context, run), "existed": True}
+        status = Status.PENDING if new else _status_now(context, run)
     except Unanswered as error:
         advice = ": start it again with the same requestId" if request_id else f", with the id {run_id}"
         raise Problem(problems.UNANSWERED, f"{error}. The run may exist{advice}") from error
@@ -49,10 +48,11 @@ def run_job(context: Context, request: Request) -> Reply:
     if seconds := preferred_wait(request):
         # The run is stored, so an error only ends the wait.
         with suppress(DtsError, Problem):
-            if not Status(document["status"]).final:
-                document["status"] = _status(context, run, seconds)
+            if not status.final:
+                status = _status(context, run, seconds)
         headers["Preference-Applied"] = f"wait={seconds}"
-    return Reply(document, 201 if new else 200, headers)
+    document = {name: value for name, value in started.items() if name in _SHOWN} | {"status": status}
+    return Reply(document, 201, headers) if new else Reply(document | {"existed": True}, 200, headers)
 
 
 def list_job_runs(context: Context, request: Request) -> Reply:
