@@ -120,7 +120,7 @@ class _Run:
     handlers: dict[int, Callable[[], None]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.proving = Terminator(self.enclosure)
+        self.terminator = Terminator(self.enclosure)
 
     def to_its_end(self, cancelled_fd: int, waited: float) -> Result:
         self._next(self.command.timeout - waited, self._time_is_up)
@@ -152,7 +152,7 @@ class _Run:
         self.exited = True
         if self.exit_fd is not None:
             self.poll.unregister(self.exit_fd)
-        if not self.proving.killed:
+        if not self.terminator.killed:
             self._next(self.command.linger, self._kill)
 
     def _on_output(self) -> None:
@@ -169,20 +169,21 @@ class _Run:
             self._stop(reason)
         # A fenced agent can't wait for `grace`, because another agent may start the task. If the process has ended by
         # itself, its exit code counts, but its background processes are killed at once.
-        if (self.exited or reason is Reason.FENCED) and not self.proving.killed:
+        if (self.exited or reason is Reason.FENCED) and not self.terminator.killed:
             self._kill()
 
     def _time_is_up(self) -> None:
         self._stop(Reason.TIMEOUT)
 
     def _stop(self, reason: Reason) -> None:
+        """Send TERM to all processes of the task, and KILL after `grace` seconds."""
         if self.stopped_for is None:
             self.stopped_for = reason
-            self.proving.terminate(spare_main=self.command.only_waits)
+            self.terminator.terminate(spare_main=self.command.only_waits)
             self._next(self.command.grace, self._kill)
 
     def _kill(self) -> None:
-        self.proving.kill()
+        self.terminator.kill()
         self._next(self.insist_after, self._kill_again)
 
     def _kill_again(self) -> None:
@@ -201,8 +202,8 @@ class _Run:
         """
         if not self.exited:
             # The output raised an error, so it is not read any more.
-            self.proving.kill()
-        left = self.proving.clear()
+            self.terminator.kill()
+        left = self.terminator.clear()
         if left:
             self._warn(f"{left} processes are still there after SIGKILL")
         ended_at = time.monotonic()
@@ -213,7 +214,7 @@ class _Run:
             os.close(self.exit_fd)
         overrun = self.enclosure.overrun() if code else ""
         certain = self.enclosure.release(code) and not left
-        return code, overrun, self.proving.proof(ended_at=ended_at, certain=certain)
+        return code, overrun, self.terminator.proof(ended_at=ended_at, certain=certain)
 
     def _listen(self, fd: int, handler: Callable[[], None]) -> None:
         self.handlers[fd] = handler

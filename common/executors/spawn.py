@@ -128,7 +128,10 @@ class Spawned(Child):
 
 
 def spawn(command: Command, output: int) -> Process:
-    """Start a process in a new session, with its output to the descriptor `output`. Raises OSError or ValueError."""
+    """Start a process in a new session, with its output to the descriptor `output`. Raises OSError or ValueError.
+
+    Agents with control groups use the faster launcher in launch/ instead, where they can.
+    """
     popen = partial(command.user.popen, enter=command.own_cwd) if command.user else subprocess.Popen
     return Spawned(
         popen(
@@ -136,7 +139,7 @@ def spawn(command: Command, output: int) -> Process:
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=subprocess.STDOUT,
-            start_new_session=True,
+            start_new_session=True,  # so that one signal reaches the command and its children
             close_fds=True,
             pass_fds=command.descriptors,
             cwd=command.cwd,

@@ -119,7 +119,7 @@ GUARDS: Mapping[str, Guard] = {
         stage=4,
         prevents="I7",
         edits=[
-            Edit(SCRIPTS, "elseif found[3] ~= agent or found[4] ~= boot or not leased then", "elseif false then"),
+            Edit(SCRIPTS, "elseif its_agent ~= agent or its_boot ~= boot or not leased then", "elseif false then"),
             Edit("stage3_kafka/agent", "if message.body.boot == self._assigned.boot:", "if True:"),
         ],
         tasks=[TaskKind(0.5)],

@@ -47,16 +47,14 @@ class Intake(Service):
 
     def step(self) -> float:
         messages = self._waiting or self._queue.take(BATCH, LONG_WAIT if self.interrupt else TAKE_WITHIN)
-        if not messages:
-            # Invalid messages may have come. They are in the dead-letter list by now, so acknowledge them too.
-            self._queue.ack()
-            return 0
-        # (1) Redis keeps the messages until `ack`. If the agent dies here, its next boot gets them again.
-        self._waiting = messages  # kept in case `_submit` raises
-        self._waiting = self._submit(messages)
-        self._log_if_full_changed()
-        if self._waiting:
-            return LOOK_AGAIN
+        if messages:
+            # (1) Redis keeps the messages until `ack`. If the agent dies here, its next boot gets them again.
+            self._waiting = messages  # kept in case `_submit` raises
+            self._waiting = self._submit(messages)
+            self._log_if_full_changed()
+            if self._waiting:
+                return LOOK_AGAIN
+        # Even without messages, because `take` may have moved invalid ones to the dead-letter list.
         self._queue.ack()
         return 0
 

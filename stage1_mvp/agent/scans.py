@@ -35,6 +35,7 @@ class RecoveryScan(Service):
     def step(self) -> float:
         if not self._inherited.is_set():
             return 0.05
+        # This boot holds the lease, so the leases of this agent's earlier boots have ended.
         left = [task for task in self._store.with_agent(self._agent) if task.boot != self._boot]
         for task in left:
             # End its processes before the next attempt can start.

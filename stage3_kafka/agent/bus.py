@@ -55,6 +55,7 @@ class OrderListener(Service):
             return 0
         failpoint("work-received")
         for message in messages:
+            # The topic may still have orders for an earlier boot of this agent.
             if message.body.boot == self._assigned.boot:
                 self._carry_out(message.body)
         # If this process dies now, the leader sends the orders again.

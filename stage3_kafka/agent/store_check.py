@@ -47,8 +47,10 @@ class StoreCheck:
 
 
 def _answer(attempt: Attempt, fields: dict[str, str]) -> Answer:
+    """Return OK if the task's hash shows that this attempt is the current one, and has not started."""
     if not fields:
         return Answer.NOT_FOUND
-    if (fields.get("attempt"), fields.get("agent"), fields.get("boot")) != (str(attempt.attempt), *attempt[2:]):
+    stored = (fields.get("attempt"), fields.get("agent"), fields.get("boot"))
+    if stored != (str(attempt.attempt), attempt.agent, attempt.boot):
         return Answer.STALE_ATTEMPT
     return Answer.OK if fields.get("status") in READY else Answer.STALE_STATE

@@ -45,6 +45,7 @@ class Manager(Service):
 
     def step(self) -> float:
         within = self._acks.longest_wait(interruptible=bool(self.interrupt))
+        # If Redis is down, `_apply_all` raises. The next step then gets the same messages from `_unapplied`.
         messages = self._unapplied = self._unapplied or self._queue.take(MESSAGES, within)
         if messages:
             failpoint("updates-received")

@@ -167,6 +167,7 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
 
     def view(**path: str) -> Response:
         sent = flask.request
+        # Raises unless the token has the role that this route needs.
         token = access.token_of(sent.headers, route.role, sent.remote_addr or "", endpoint) if route.role else None
         name, jobs = (token.name, token.jobs or None) if token else ("", None)
         hides_urls.set(token is not None and not token.role.covers(Role.OPERATOR))
@@ -175,6 +176,7 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
         raw = read_body(sent, largest, route.body)
         admin = token.role is Role.ADMIN if token else access.open
         caller.set(replace(caller.get(), admin=admin))
+        # Raises if the body doesn't match the route's model, for example because of an unknown field.
         ids, body = parse_path(path, route.ids), parse_body(route.body, raw)
         request = Request(ids, query, body, sent.headers, by, name, jobs, admin)
         # Health checks are answered even if the API is busy.

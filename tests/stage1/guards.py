@@ -94,7 +94,7 @@ GUARDS = (
             ("elseif found.reported == attempt and mine then", "elseif false then"),
             ("elseif final[found.status] then", "elseif false then"),
             (
-                "elseif found.status ~= 'RUNNING' and (ARGV[at + 15] == '' or not begin[found.status]) then",
+                "elseif found.status ~= 'RUNNING' and (gated or not begin[found.status]) then",
                 "elseif false then",
             ),
         ),

@@ -34,6 +34,8 @@ LONGEST_REASON = 2_000
 MOST_METADATA = 4_000
 """The largest metadata of an offset, in bytes: Kafka's default for offset.metadata.max.bytes."""
 Headers = list[tuple[str, bytes]]
+_Unreadable = tuple[TopicPartition, int, bytes, str]
+"""An invalid message: its partition, offset and body, and the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,8 +137,20 @@ class KafkaQueue(Generic[T]):
                 # Existing messages are returned even with a timeout of 0; they only have to be fetched.
                 polled = consumer.poll(int(ANSWER_WITHIN * 1000), max_records=limit)
         self._notice(consumer, brought=bool(polled))
+        messages, unreadable = self._decoded(polled)
+        try:
+            self._dead_letter(unreadable)
+        except Exception:
+            # None of these messages was returned. They must be delivered again, or the next `ack` would include them.
+            for partition in polled.keys() & consumer.assignment():
+                consumer.seek(partition, polled[partition][0].offset)
+            raise
+        return messages
+
+    def _decoded(self, polled: Mapping[TopicPartition, Sequence[Any]]) -> tuple[list[Message[T]], list[_Unreadable]]:
+        """Return the valid messages among these records, and the invalid ones."""
         messages: list[Message[T]] = []
-        unreadable: list[tuple[TopicPartition, int, bytes, str]] = []
+        unreadable: list[_Unreadable] = []
         for partition, records in polled.items():
             self._taken.add(partition)
             for record in records:
@@ -151,14 +165,7 @@ class KafkaQueue(Generic[T]):
                     # reader for ever.
                     reason = str(error) if isinstance(error, BadMessage) else repr(error)
                     unreadable.append((partition, record.offset, body, reason[:LONGEST_REASON]))
-        try:
-            self._dead_letter(unreadable)
-        except Exception:
-            # None of these messages was returned. They must be delivered again, or the next `ack` would include them.
-            for partition in polled.keys() & consumer.assignment():
-                consumer.seek(partition, polled[partition][0].offset)
-            raise
-        return messages
+        return messages, unreadable
 
     def ack(self) -> None:
         self._bodies.clear()
@@ -243,7 +250,7 @@ class KafkaQueue(Generic[T]):
         ends = end_offsets(consumer, ours) if ours else {}
         return any((consumer.position(place, timeout_ms=1000) or 0) < end for place, end in ends.items())
 
-    def _dead_letter(self, letters: Sequence[tuple[TopicPartition, int, bytes, str]]) -> None:
+    def _dead_letter(self, letters: Sequence[_Unreadable]) -> None:
         """Store dead letters, each with position, original body and reason, before their messages are settled."""
         if not letters:
             return

@@ -30,20 +30,24 @@ class Election:
         self._restart()
 
     def stand(self) -> Leadership | None:
+        """Take part in the election. Returns the leadership if this candidate has the lowest node, otherwise None."""
         sent = self._clock.monotonic()
         session = self._link.session()
-        line = _candidates(self._link, self._office, self._woken)
-        own = next((path for path in line if path.startswith(self._prefix)), None)
+        candidates = _candidates(self._link, self._office, self._woken)
+        own = next((path for path in candidates if path.startswith(self._prefix)), None)
         if own is None:
-            # If the answer is lost, the next call finds the node.
+            # ZooKeeper appends the next number to the name. The next call finds the node, even if this answer is lost.
             self._link.create(self._prefix, self._candidate.encode(), sequence=True)
             return None
-        *before, ours = self._link.nodes(line[: line.index(own) + 1], self._woken)
+        *before, ours = self._link.nodes(candidates[: candidates.index(own) + 1], self._woken)
         if ours is None or ours.owner != session.id:
+            # The node is gone, or belongs to an expired session. The next call creates a new one.
             self._restart()
             return None
         if any(node and node.owner for node in before):
+            # A live candidate has a lower number.
             return None
+        # The epoch is the id of the transaction that created the node, so each leader has a larger one.
         return Leadership(ours.made, sent + TRUSTED * session.seconds)
 
     def resign(self) -> None:

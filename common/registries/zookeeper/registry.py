@@ -78,6 +78,10 @@ class _Presence:
         self._registered_before = False
 
     def prove(self) -> float | None:
+        """Create the node if this session lacks it. Returns until when it is certain to exist.
+
+        The time is monotonic. Returns None if a later boot has taken the node.
+        """
         while True:
             sent = self._clock.monotonic()
             session = self._link.session()
@@ -88,7 +92,7 @@ class _Presence:
                 self._registered_before = True
                 return sent + session.seconds - clock_margin(session.seconds)
             # The new node is read again, because only an existing one can be watched.
-            self._registered_before |= self._made(found)
+            self._registered_before |= self._create_or_replace(found)
 
     def leave(self) -> None:
         session = self._link.session()
@@ -102,7 +106,7 @@ class _Presence:
     def _is_later(self, found: Node) -> bool:
         return bool(decode(found.text).get("boot", self._boot) != self._boot)
 
-    def _made(self, found: Node | None) -> bool:
+    def _create_or_replace(self, found: Node | None) -> bool:
         """Create or replace the node. Returns False if it was changed meanwhile."""
         try:
             if found is None:

@@ -4,11 +4,13 @@
 --         then with 'new': field, value, ...
 -- Returns OK; SAME: 'new', but this boot has it already; FENCED: another boot has it, it has expired, or this boot was
 --         evicted; CONFLICT: stage 5 has given the name to another agent
+local lease, known_agents, evicted, last_seen = KEYS[8], KEYS[9], KEYS[10], KEYS[11]
 local boot, ttl = ARGV[3], tonumber(ARGV[4])
-local holder = redis.call('HGET', KEYS[8], 'boot')
-if redis.call('ZSCORE', KEYS[10], boot) then
+local holder = redis.call('HGET', lease, 'boot')
+if redis.call('ZSCORE', evicted, boot) then
   return 'FENCED'
 end
+-- Another boot has the lease, or it has expired and this boot's tasks may run elsewhere by now.
 if holder and holder ~= boot or not holder and ARGV[5] == 'renew' then
   return 'FENCED'
 end
@@ -16,12 +18,13 @@ if not holder and stage5.name_is_reserved(KEYS[12], 6) then
   return 'CONFLICT'
 end
 -- Renewing must work while Redis is full, so it adds nothing that is there already.
-if redis.call('SISMEMBER', KEYS[9], by) == 0 then
-  redis.pcall('SADD', KEYS[9], by)
+if redis.call('SISMEMBER', known_agents, by) == 0 then
+  redis.pcall('SADD', known_agents, by)
 end
 if not holder then
-  redis.call('HSET', KEYS[8], 'boot', boot, 'startedAt', stamp, unpack(ARGV, 6))
+  redis.call('HSET', lease, 'boot', boot, 'startedAt', stamp, unpack(ARGV, 6))
 end
-redis.call('PEXPIRE', KEYS[8], ttl)
-redis.pcall('HSET', KEYS[11], by, seen_entry(KEYS[8]))
+-- Redis deletes the lease unless the agent renews it in time.
+redis.call('PEXPIRE', lease, ttl)
+redis.pcall('HSET', last_seen, by, seen_entry(lease))
 return (holder and ARGV[5] == 'new') and 'SAME' or 'OK'

@@ -254,7 +254,7 @@ end
 -- Returns whether a leader's epoch is older than the newest one, which is stored in `key`. Stores a newer epoch there.
 local function fenced(key, epoch)
   local stored = redis.call('GET', key)
-  if stored == LAST_EPOCH then
+  if stored == LAST_EPOCH then -- only for upgrades from 0.2.0: the epoch has moved to another key
     key = key .. ':current'
     stored = redis.call('GET', key)
   end

@@ -80,6 +80,8 @@ local function report(task, history, log, held, at)
     unpack(ARGV, at, at + 11)
   local found = read(task)
   local mine = found.attempt == attempt and found.agent == agent and found.boot == boot
+  -- An agent that uses the start gate can report only on a RUNNING task.
+  local gated = ARGV[at + 15] == ''
   if not found.status then
     return { 'NOT_FOUND', '' }
   elseif found.reported == attempt and mine then
@@ -90,7 +92,7 @@ local function report(task, history, log, held, at)
     return { 'STALE_ATTEMPT', found.status }
   elseif not mine then
     return { 'FENCED', found.status }
-  elseif found.status ~= 'RUNNING' and (ARGV[at + 15] == '' or not begin[found.status]) then
+  elseif found.status ~= 'RUNNING' and (gated or not begin[found.status]) then
     return { 'STALE_STATE', found.status }
   end
   local have, length = append(log, tonumber(ARGV[at + 12]), ARGV[at + 13])

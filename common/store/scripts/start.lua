@@ -17,14 +17,14 @@ local k = 10
 local function start(task, history, id, attempt)
   local found = fields(task, 'status', 'attempt', 'agent', 'boot', 'startedAt', 'expiresAt', 'onAgentLost', 'watches',
     'unapproved', 'workflow')
-  local status = found[1]
+  local status, its_attempt, its_agent, its_boot = found[1], found[2], found[3], found[4]
   if not status then
     return 'NOT_FOUND'
   elseif final[status] then
     return 'TERMINAL'
-  elseif found[2] ~= attempt then
+  elseif its_attempt ~= attempt then
     return 'STALE_ATTEMPT'
-  elseif found[3] ~= agent or found[4] ~= boot or not leased then
+  elseif its_agent ~= agent or its_boot ~= boot or not leased then
     return 'FENCED'
   elseif room and room <= 0 then
     return 'FULL'

@@ -115,12 +115,12 @@ class KafkaConnections:
             producer = self._sending()
         sent = 0
         try:
-            waiting = []
+            confirmations = []
             for topic, key, value, headers in messages:
-                waiting.append(producer.send(topic, value, key, headers))
+                confirmations.append(producer.send(topic, value, key, headers))
                 sent += 1
-            for one in waiting:
-                one.get(SAFE_WITHIN + 1)
+            for confirmation in confirmations:
+                confirmation.get(SAFE_WITHIN + 1)
         except KafkaError as error:
             converted = translate_error(error)
             # A too large message is refused by the client, or by the broker, which then misses its sequence number.

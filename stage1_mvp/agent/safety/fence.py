@@ -87,12 +87,12 @@ class Fence:
         In each agent, which is a fork of this process, it returns the agent's end of the socket.
         """
         while True:
-            line = self._start()
+            link = self._start()
             if not self._pid:
-                return line
-            code, why = self._watch(line)
+                return link
+            code, why = self._watch(link)
             proof = end_descendants({self._pid} if code is None else set())
-            line.close()
+            link.close()
             if not proof.certain:
                 log.error("some processes of tasks still run, because this user can't kill them")
             if code is not None and (code >= 0 or self._stopping):
@@ -123,21 +123,21 @@ class Fence:
         os.close(self._wake)
         return theirs
 
-    def _watch(self, line: socket.socket) -> tuple[int | None, str]:
+    def _watch(self, link: socket.socket) -> tuple[int | None, str]:
         """Wait until the agent dies or misses its deadline. Returns its exit code, if it died, and the reason."""
         deadline = math.inf
         while True:
             wait = None if deadline == math.inf else max(0.0, deadline - time.monotonic())
-            ready, _, _ = select.select([line.fileno(), self._signals], [], [], wait)
+            ready, _, _ = select.select([link.fileno(), self._signals], [], [], wait)
             if self._signals in ready:
                 self._pass_on()
-            if line.fileno() in ready:
-                message = line.recv(NAME)
+            if link.fileno() in ready:
+                message = link.recv(NAME)
                 if not message:
-                    # It was killed. Otherwise it would have ended its tasks and exited.
+                    # The socket is closed, so the agent has exited or was killed.
                     return self._reap(block=True), "the agent died"
                 if len(message) == DEADLINE.size:
-                    (deadline,) = DEADLINE.unpack(message)
+                    (deadline,) = DEADLINE.unpack(message)  # later with each renewal of the lease
                 else:
                     self._boot = message.decode()
             elif time.monotonic() >= deadline:

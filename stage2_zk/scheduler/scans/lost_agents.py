@@ -97,6 +97,7 @@ class LostAgentScan(Service):
         return sorted({*self._store.agents(), *self._holders})
 
     def _gone(self, suspects: Sequence[Task]) -> list[Task]:
+        """Return the tasks whose boot has neither a lease in Redis nor an entry in the registry."""
         leases = self._store.leases(task.agent for task in suspects)
         unleased = [task for task in suspects if task.boot != leases[task.agent].get("boot")]
         # Without a cache, and only if necessary, because reading many members takes time.
@@ -105,7 +106,7 @@ class LostAgentScan(Service):
         return self._settled(gone) if gone else []
 
     def _take_back(self, tasks: Sequence[Task]) -> set[str]:
-        """Returns the ids of the tasks whose attempts are over, whoever ended them."""
+        """Requeue the tasks. Returns the ids of those whose attempts are over, whoever ended them."""
         answers = self._store.requeue(tasks, Reason.AGENT_LOST, self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
         for task, (answer, after) in zip(tasks, answers, strict=True):

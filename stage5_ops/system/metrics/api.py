@@ -76,12 +76,12 @@ class RequestMetrics:
 def routes(own: CollectorRegistry, registry: Registry) -> list[Route]:
     """Return the routes GET /metrics and GET /metrics/targets, for the role viewer."""
 
-    def metrics(_desk: Context, sent: Request) -> Response:
+    def metrics(_context: Context, sent: Request) -> Response:
         """The metrics of this process in the format of Prometheus."""
         encode, content_type = choose_encoder(sent.headers.get("Accept", ""))
         return Response(encode(own), content_type=content_type)
 
-    def targets(_desk: Context, _request: Request) -> Reply:
+    def targets(_context: Context, _request: Request) -> Reply:
         """The addresses of all processes that export metrics, for Prometheus' HTTP service discovery."""
         found = registry.members(provider_group(SERVICE))
         return Reply(
