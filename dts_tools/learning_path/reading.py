@@ -1,48 +1,78 @@
-"""Internal. The guide to a stage's real code. It is a section of the stage's README."""
+"""Internal. The guide to a stage's real code: excerpts of it, each with the tiny lines that it replaces."""
 
-import re
-from collections.abc import Iterator
+import tomllib
+from collections.abc import Callable
 from dataclasses import dataclass
+from importlib.resources import files
 from pathlib import Path
 
-from dts_tools.demo.engine.purposes import LINK, PATH, ROW
 from dts_tools.demo.engine.texts import load
-from dts_tools.demo.terminal.wrapping import paragraphs
 from dts_tools.lab.stages import stage
-from dts_tools.learning_path.directions import SOURCE_ROOT, TEXTS
+from dts_tools.learning_path.directions import SOURCE_ROOT
+from dts_tools.learning_path.source import Excerpt, Place, cut
+
+DATA = "dts_tools.learning_path.excerpts"
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """One idea in both versions. `problem` says what goes wrong in `tiny`, and `remedy` how `real` prevents it."""
+
+    id: str
+    title: str
+    problem: str
+    remedy: str
+    tiny: tuple[Excerpt, ...]
+    real: tuple[Excerpt, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class ReadingGuide:
-    """`text` is Markdown. `files` are in reading order, and relative to SOURCE_ROOT."""
+    """The comparisons of a stage in reading order, with texts in one language."""
 
     readme: Path
-    text: str
-    files: tuple[str, ...]
+    introduction: str
+    comparisons: tuple[Comparison, ...]
+    tiny_heading: str
+    real_heading: str
+
+    @property
+    def files(self) -> list[str]:
+        """The files of the real excerpts, relative to SOURCE_ROOT."""
+        return list(dict.fromkeys(excerpt.file for comparison in self.comparisons for excerpt in comparison.real))
 
 
 def reading_guide(number: int, language: str) -> ReadingGuide:
-    """Return the section on the code with its first subsection, which compares it with the tiny version."""
+    """Return the guide to a stage, with excerpts from the installed source. Raises ExcerptError."""
+    texts = load(DATA, language)
+    places = tomllib.loads((files(DATA) / "places.toml").read_text(encoding="utf-8"))[str(number)]
+    comparisons = tuple(
+        Comparison(
+            name,
+            title=texts(f"{number}.{name}.title"),
+            problem=texts(f"{number}.{name}.problem"),
+            remedy=texts(f"{number}.{name}.remedy"),
+            tiny=tuple(cut(Place(**place)) for place in sides["tiny"]),
+            real=tuple(cut(Place(**place)) for place in sides["real"]),
+        )
+        for name, sides in places.items()
+    )
     readme = SOURCE_ROOT / stage(str(number)).package / ("README.md" if language == "en" else f"README.{language}.md")
-    heading = f"\n## {load(TEXTS, language)('read.section')}\n"
-    section = readme.read_text(encoding="utf-8").partition(heading)[2].partition("\n## ")[0]
-    parts = re.split(r"(?m)^(?=### )", section)[:2]
-    files = tuple(file for cell, _ in ROW.findall(parts[0]) for file in PATH.findall(cell) if file.endswith(".py"))
-    return ReadingGuide(readme, LINK.sub(r"\1", "".join(parts)).strip(), files)
+    return ReadingGuide(readme, texts(f"{number}.introduction"), comparisons, texts("tiny"), texts("real"))
 
 
-def plain_lines(markdown: str, width: int) -> Iterator[str]:
-    """Lay out a guide for a terminal. Each cell of a table gets its own line, because columns would cut the paths."""
-    for block in markdown.split("\n\n"):
-        if block.startswith("```"):
-            yield from block.splitlines()[1:-1]
-        elif block.startswith("|"):
-            header, _, *rows = (row.strip("| ").split(" | ") for row in block.replace("`", "").splitlines())
-            yield " → ".join(header)
-            for first, *others in rows:
-                yield f"  {first}"
-                for cell in others:
-                    yield "    → " + "\n      ".join(paragraphs(cell, width - 6))
-        else:
-            yield from paragraphs(block.lstrip("# "), width)
-        yield ""
+def as_markdown(guide: ReadingGuide, code: Callable[[ReadingGuide, Comparison], str] | None = None) -> str:
+    """Return a guide as Markdown. `code` lays out both versions; by default, one is above the other."""
+    blocks = [guide.introduction]
+    for number, comparison in enumerate(guide.comparisons, 1):
+        blocks += [f"### {number}. {comparison.title}", f"{comparison.problem}\n{comparison.remedy}"]
+        blocks.append((code or _code_blocks)(guide, comparison))
+    return "\n\n".join(blocks)
+
+
+def _code_blocks(guide: ReadingGuide, comparison: Comparison) -> str:
+    return "\n\n".join(
+        f"{heading} (`{excerpt.label}`)\n\n```{Path(excerpt.file).suffix[1:]}\n{excerpt.code}\n```"
+        for heading, excerpts in ((guide.tiny_heading, comparison.tiny), (guide.real_heading, comparison.real))
+        for excerpt in excerpts
+    )

@@ -1,12 +1,15 @@
-"""Internal. Adds source code to the READMEs of stages 1 to 4: the tiny files in the page, and links to real files."""
+"""Internal. Adds source code to the READMEs of the stages: tiny files, excerpts of real files, and links to those."""
 
 import re
 from collections.abc import Iterable
 from pathlib import Path
 
 from dts_tools.demo.engine.texts import Texts
+from dts_tools.learning_path.reading import Comparison, ReadingGuide, as_markdown
+from dts_tools.learning_path.source import Excerpt
 from dts_tools.tiny.shows import TOUR, shows_of
 
+EXCERPTS = "<!-- `make docs` inserts the excerpts here -->"
 FAULT_ROW = re.compile(r"^(\| .+)( \| `dts tiny \d --show ([\w-]+)` \|)", re.MULTILINE)
 HEADING = re.compile(r"^(##+) ", re.MULTILINE)
 NAMED_FILE = re.compile(r"^```(?s:.*?)^```|(?<!\[)`((?:common|stage\d_\w+)/[\w/]+\.(?:py|lua))`", re.MULTILINE)
@@ -57,6 +60,26 @@ def with_code(root: Path, stage: int, readme: str, texts: Texts) -> str:
     listings = [_listing(root, file, {number for name, number in faults.values() if name == file}) for file in tiny]
     section = [f"{heading[1]} {texts('tiny_code')}", texts("marked"), *listings]
     return "\n\n".join([readme[: heading.start()], *section, readme[heading.start() :]])
+
+
+def with_excerpts(readme: str, guide: ReadingGuide) -> str:
+    """Return a README with the excerpts of `dts read`. Raises ValueError if it has no place for them."""
+    before, after = readme.split(EXCERPTS)
+    return before + as_markdown(guide, _side_by_side) + after
+
+
+def _side_by_side(guide: ReadingGuide, comparison: Comparison) -> str:
+    """Return both versions as the two columns of `.comparison` in docs/theme/site.css."""
+    columns = [
+        "\n".join([f"<div><p>{heading}</p>", *map(_excerpt_listing, excerpts), "</div>"])
+        for heading, excerpts in ((guide.tiny_heading, comparison.tiny), (guide.real_heading, comparison.real))
+    ]
+    return "\n".join(['<div class="comparison">', *columns, "</div>"])
+
+
+def _excerpt_listing(excerpt: Excerpt) -> str:
+    options = f'{Path(excerpt.file).suffix} title="{excerpt.file}" linenums="{excerpt.first}"'
+    return f"````{{{options}}}\n{excerpt.code}\n````"
 
 
 def source_page(root: Path, file: str) -> str:

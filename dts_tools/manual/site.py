@@ -21,9 +21,10 @@ import yaml
 
 from dts_tools import manual
 from dts_tools.demo.engine.texts import load
+from dts_tools.learning_path.reading import reading_guide
 from dts_tools.manual.chinese import join_lines
 from dts_tools.manual.links import broken_links
-from dts_tools.manual.listings import named_files, source_page, with_code
+from dts_tools.manual.listings import named_files, source_page, with_code, with_excerpts
 from dts_tools.manual.recordings import STAGES, record_demos
 from dts_tools.tiny.versions import VERSIONS
 
@@ -82,6 +83,8 @@ def extend_pages(source: Path, recorded: Collection[int]) -> None:
                 (source / file).parent.mkdir(parents=True, exist_ok=True)
                 (source / f"{file}.md").write_text(source_page(ROOT, file), encoding="utf-8")
             text = with_code(ROOT, stage, text, load("dts_tools.manual", language))
+        if stage:
+            text = with_excerpts(text, reading_guide(stage, language))
         if stage or name.startswith(("README.", "docs/teaching.", "docs/index.")):
             links = _demo_links([stage] if stage else STAGES, recorded, language, os.path.relpath(source, page.parent))
             heading = DEMO_HEADING.search(text) if stage else None

@@ -12,6 +12,7 @@ from click.testing import CliRunner
 import dts_client
 from dts_tools import manual
 from dts_tools.cli.root import root
+from dts_tools.learning_path.reading import reading_guide
 from dts_tools.manual.chinese import join_lines
 from dts_tools.manual.links import broken_links
 from dts_tools.manual.recordings import record_demos
@@ -91,6 +92,20 @@ def test_the_readmes_get_their_tiny_code_links_to_its_lines_and_their_demo(tmp_p
     assert "Demo 2 was not recorded" in (tmp_path / "stage2_zk/README.md").read_text()
 
 
+@pytest.mark.parametrize(("language", "name"), [("en", "README.md"), ("zh-CN", "README.zh-CN.md")])
+def test_the_readmes_get_the_excerpts_of_dts_read(tmp_path: Path, language: str, name: str) -> None:
+    for readme in ROOT.glob(f"stage*_*/{name}"):
+        (tmp_path / readme.parent.name).mkdir()
+        shutil.copy(readme, tmp_path / readme.parent.name)
+    extend_pages(tmp_path, recorded=[])
+    for stage in range(1, 6):
+        [page] = [file.read_text() for file in tmp_path.glob(f"stage{stage}_*/{name}")]
+        for comparison in reading_guide(stage, language).comparisons:
+            assert comparison.remedy in page
+            for excerpt in comparison.tiny + comparison.real:
+                assert f'title="{excerpt.file}" linenums="{excerpt.first}"}}\n{excerpt.code}\n' in page
+
+
 @pytest.mark.parametrize("demo", ["exit 1", "exec sleep 600", 'echo "<html>" >"$5"'])
 def test_a_demo_that_fails_or_stalls_is_left_out_with_a_warning(
     tmp_path: Path, demo: str, capsys: pytest.CaptureFixture[str]
@@ -109,7 +124,24 @@ def test_only_a_recording_that_is_older_than_the_code_is_made_again(
     capsys.readouterr()
     os.utime(recordings[2], (0, 0))
     assert record_demos(tmp_path, tmp_path, dts=dts) == recordings
-    assert capsys.readouterr().out == "Recording demo 2\n"
+    assert re.fullmatch(r"Recording demo 2\nDemo 2 recorded after \d+ s\n", capsys.readouterr().out)
+
+
+def test_a_demo_that_fails_beside_others_is_recorded_again_alone(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    second_try = 'if [ -e "$5.tried" ]; then echo "</html>" >"$5"; else touch "$5.tried"; exit 1; fi'
+    assert list(record_demos(ROOT, tmp_path, dts=("sh", "-c", second_try))) == [1, 2, 3, 4, 5]
+    printed = capsys.readouterr()
+    assert not printed.err
+    assert [line.split()[0] for line in printed.out.splitlines()[10:]] == ["Recording", "Demo"] * 5
+
+
+def test_each_try_of_a_demo_has_the_whole_time_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    limits: list[float] = []
+    monkeypatch.setattr("subprocess.run", lambda _command, **options: limits.append(options["timeout"]))
+    record_demos(ROOT, tmp_path)
+    assert limits == [600] * 10
 
 
 def _site(folder: Path, html: str) -> Path:

@@ -70,7 +70,7 @@ def test_the_readmes_have_the_same_path(page: str) -> None:
 def test_the_real_code_can_be_opened_from_any_folder(stage: int, language: str) -> None:
     printed = typed(f"dts read {stage} --lang {language}")
     files, readme = (shlex.split(line) for line in re.findall(r"^  less (.+)", printed, re.MULTILINE))
-    assert 1 <= len(files) <= 3
+    assert files
     assert all(Path(file).is_file() for file in files + readme)
     assert files == json.loads(typed(f"dts read {stage} --json"))["files"]
     assert printed.endswith(what_next(PathStep(stage, "read"), language) + "\n")

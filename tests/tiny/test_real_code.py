@@ -1,82 +1,162 @@
-"""The README of each stage leads from its tiny version to three short files of real code."""
+"""`dts read` shows short excerpts of the real code beside the tiny lines that they replace."""
 
-import ast
+import json
 import re
+import tomllib
+from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
+from rich.cells import cell_len
 
-from dts_tools.tiny.versions import VERSIONS
+from dts_tools.cli.root import root
+from dts_tools.demo.engine.texts import LANGUAGES, load
+from dts_tools.learning_path.layout import DIVIDER, WIDE, guide_lines
+from dts_tools.learning_path.reading import DATA, reading_guide
+from dts_tools.learning_path.source import ExcerptError, Place, cut
 from tests.house.pages import ROOT
 
-MOST_LINES = 425
+MOST_LINES = 25
+STAGES = range(1, 6)
+PYTHON = """\
+class Agent:
+    @property
+    def step(self):
+        return 1
 
-pytestmark = pytest.mark.parametrize("stage", VERSIONS)
+def step():
+    return 2
 
-
-def test_three_files_have_about_as_many_lines_as_the_readme_says(stage: int) -> None:
-    files = _main_files(stage)
-    lines = sum(len((ROOT / file).read_text().splitlines()) for file in files)
-    assert len(files) == 3
-    assert lines <= MOST_LINES, "move tuning into a file beside them"
-    for page in ("README.md", "README.zh-CN.md"):
-        (stated,) = re.findall(r"(\d+) (?:lines|行)", _sections(stage, page)[0])
-        assert abs(lines - int(stated)) <= 40
-
-
-def test_the_table_names_code_that_exists(stage: int) -> None:
-    tiny, real = _columns(stage)
-    assert [(name, file) for name, file in tiny if name not in (ROOT / file).read_text()] == []
-    assert [(name, file) for name, file in real if name not in _definitions(file)] == []
-    assert set(_main_files(stage)) <= {file for _, file in real}
-
-
-def test_each_new_part_of_the_tiny_version_has_a_row(stage: int) -> None:
-    earlier = {code for number in range(1, stage) for code in _tiny_parts(number).values()}
-    new = {place for place, code in _tiny_parts(stage).items() if code not in earlier}
-    assert new
-    assert new <= set(_columns(stage)[0])
+def twice(): ...
+def twice(): ...
+"""
+LUA = """\
+local unused
+-- Checks a value.
+local function check(value)
+  if value then
+    return 1
+  end
+end
+"""
 
 
-def test_both_languages_name_the_same_places(stage: int) -> None:
-    assert _columns(stage, "README.zh-CN.md") == _columns(stage)
+@pytest.fixture
+def sources(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Replace the source of dts by three small files."""
+    for name, text in {"a.py": PYTHON, "a.lua": LUA, "broken.py": "def ("}.items():
+        (tmp_path / name).write_text(text)
+    monkeypatch.setattr("dts_tools.learning_path.source.SOURCE_ROOT", tmp_path)
 
 
-def _sections(stage: int, page: str = "README.md") -> list[str]:
-    """Return the beginning of the section on the code, and its subsections."""
-    (path,) = ROOT.glob(f"stage{stage}_*/{page}")
-    return re.split(r"\n## (?:The code|代码结构)\n", path.read_text())[1].split("\n### ")
+@pytest.mark.parametrize("stage", STAGES)
+def test_a_stage_has_six_short_excerpts_of_each_version(stage: int) -> None:
+    comparisons = reading_guide(stage, "en").comparisons
+    assert len(comparisons) == 6, "the stage's READMEs say six"
+    for comparison in comparisons:
+        assert {"tiny" in excerpt.file for excerpt in comparison.tiny} == {True}
+        assert {"tiny" in excerpt.file for excerpt in comparison.real} == {False}
+        for side in (comparison.tiny, comparison.real):
+            lines = sum(len(excerpt.code.splitlines()) for excerpt in side)
+            assert lines <= MOST_LINES, f"{comparison.id}: move tuning out of {side[0].label}"
 
 
-def _main_files(stage: int) -> list[str]:
-    return re.findall(r"^\| `(\S+)` \|", _sections(stage)[0], re.MULTILINE)
+@pytest.mark.parametrize(
+    ("stage", "calls"),
+    [
+        (1, ["redis.call('RPOP'", "subprocess.Popen", "redis.call('PEXPIRE'", "end_descendants("]),
+        (2, ["ephemeral=True", "sequence=True", "asked < newest"]),
+        (3, ["producer.send(", "consumer.poll(", "consumer.commit("]),
+        (4, ["flask.request", "app.add_url_rule(", "rpyc.Connection"]),
+        (5, [".observe(", "trace_id", "alert: NoLeader", "PageRoute("]),
+    ],
+)
+def test_the_excerpts_show_the_idea_of_their_stage(stage: int, calls: list[str]) -> None:
+    code = "".join(excerpt.code for pair in reading_guide(stage, "en").comparisons for excerpt in pair.real)
+    assert [call for call in calls if call not in code] == []
 
 
-def _columns(stage: int, page: str = "README.md") -> list[list[tuple[str, str]]]:
-    """Return (name, file) of the places in the tiny version, and of those in the real code."""
-    rows = [line.split("|")[1:-1] for line in _sections(stage, page)[1].splitlines() if line.startswith("|")][2:]
-    assert all(_places(tiny) and _places(real) and fault.strip() for tiny, real, fault in rows)
-    return [[place for row in rows for place in _places(row[column])] for column in (0, 1)]
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_each_excerpt_has_a_title_and_two_sentences_in_each_language(language: str) -> None:
+    folder = ROOT / DATA.replace(".", "/")
+    places, texts = tomllib.loads((folder / "places.toml").read_text()), dict(load(DATA, language).items())
+    ids = [f"{stage}.{name}" for stage in places for name in places[stage]]
+    sentences = [f"{name}.{part}" for name in ids for part in ("problem", "remedy")]
+    others = ["tiny", "real", *(f"{stage}.introduction" for stage in STAGES), *(f"{name}.title" for name in ids)]
+    assert (folder / f"{language}.toml").is_file()
+    assert {name for name, text in texts.items() if text} == {*sentences, *others}
+    assert [name for name in sentences if len(re.findall(r"。|\.(?:\s|$)", texts[name])) != 1] == []
 
 
-def _places(cell: str) -> list[tuple[str, str]]:
-    """Return (name, file) for each name in a cell. Each file follows its names."""
-    words = re.findall(r"`([^`]+)`", cell)
-    return [
-        (name, next(file for file in words[at:] if "/" in file)) for at, name in enumerate(words) if "/" not in name
-    ]
+@pytest.mark.usefixtures("sources")
+@pytest.mark.parametrize(
+    ("place", "label", "code"),
+    [
+        (Place("a.py", "step"), "a.py:6-7", "def step():\n    return 2"),
+        (Place("a.py", "Agent.step"), "a.py:2-4", "@property\ndef step(self):\n    return 1"),
+        (Place("a.py", first="return 2"), "a.py:7", "return 2"),
+        (Place("a.lua", first="if value", last="end"), "a.lua:4-6", "if value then\n  return 1\nend"),
+        (Place("a.lua", "check"), "a.lua:2-7", LUA.partition("\n")[2].strip()),
+    ],
+)
+def test_an_excerpt_is_found_by_its_name_or_its_quoted_lines(place: Place, label: str, code: str) -> None:
+    assert (cut(place).label, cut(place).code) == (label, code)
 
 
-def _definitions(file: str) -> dict[str, str]:
-    """Return the code of each function, class and `Class.method`."""
-    found = {}
-    for node in ast.parse((ROOT / file).read_text()).body:
-        if isinstance(node, ast.FunctionDef | ast.ClassDef):
-            found[node.name] = ast.unparse(node)
-            methods = [child for child in node.body if isinstance(child, ast.FunctionDef)]
-            found |= {f"{node.name}.{method.name}": ast.unparse(method) for method in methods}
-    return found
+@pytest.mark.usefixtures("sources")
+@pytest.mark.parametrize(
+    ("place", "error"),
+    [
+        (Place("a.py", "Agent.gone"), "0 times"),
+        (Place("a.py", "twice"), "2 times"),
+        (Place("a.py", first="return"), "2 times"),
+        (Place("a.py", first="return 2", last="class"), "0 times"),
+        (Place("a.lua", "gone"), "0 times"),
+        (Place("gone.py", "step"), "can't read gone.py"),
+        (Place("broken.py", "step"), "can't read broken.py"),
+    ],
+)
+def test_a_missing_or_ambiguous_excerpt_is_an_error(place: Place, error: str) -> None:
+    with pytest.raises(ExcerptError, match=error):
+        cut(place)
 
 
-def _tiny_parts(stage: int) -> dict[tuple[str, str], str]:
-    files = {program.file for program in VERSIONS[stage].programs}
-    return {(name, file): code for file in files for name, code in _definitions(file).items() if "." not in name}
+@pytest.mark.usefixtures("sources")
+def test_a_learner_who_has_changed_a_file_gets_its_name_and_advice() -> None:
+    done = CliRunner().invoke(root, ["read", "1", "--lang", "en"])
+    assert done.exit_code == 1
+    assert "stage1_mvp/tiny_agent.py" in done.stderr
+    assert "undo that change" in done.stderr
+
+
+@pytest.mark.parametrize("columns", [40, 80, WIDE - 1, WIDE, 250])
+@pytest.mark.parametrize(("stage", "language"), [(2, "zh-CN"), (5, "en")])
+def test_a_terminal_of_any_width_shows_all_the_code(stage: int, language: str, columns: int) -> None:
+    guide = reading_guide(stage, language)
+    lines = [line.plain for line in guide_lines(guide, columns)]
+    assert max(map(cell_len, lines)) <= columns
+    assert any(DIVIDER in line for line in lines) == (columns >= WIDE)
+    shown = "".join("".join(line.split(DIVIDER)[side] for side in (0, -1) for line in lines).split())
+    for excerpt in (excerpt for pair in guide.comparisons for excerpt in pair.tiny + pair.real):
+        numbered = "".join(f"{number}{line}" for number, line in enumerate(excerpt.code.split("\n"), excerpt.first))
+        assert excerpt.label + "".join(numbered.split()) in shown
+
+
+def test_a_pipe_gets_whole_lines_without_colours(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "200")
+    printed = CliRunner().invoke(root, ["read", "1"]).stdout
+    [line] = [line for line in (ROOT / "stage1_mvp/tiny_agent.py").read_text().splitlines() if "subprocess.run" in line]
+    assert f"  {line.strip()}\n" in printed
+    assert "\x1b" not in printed
+    assert DIVIDER not in printed
+
+
+def test_the_json_has_the_excerpts_beside_its_released_fields() -> None:
+    document = json.loads(CliRunner().invoke(root, ["read", "2", "--json"]).stdout)
+    assert list(document) == ["stage", "files", "readme", "text", "excerpts"]
+    assert list(document["excerpts"][0]) == ["id", "title", "problem", "remedy", "tiny", "real"]
+    for excerpt in (excerpt for pair in document["excerpts"] for excerpt in pair["real"]):
+        lines = (ROOT / excerpt["file"]).read_text().splitlines()[excerpt["first"] - 1 : excerpt["last"]]
+        assert excerpt["code"].split() == " ".join(lines).split()
+        assert excerpt["code"] in document["text"]
+        assert any(file.endswith(excerpt["file"]) for file in document["files"])

@@ -1,44 +1,57 @@
 """`dts read`: prints the guide to a stage's real code. Internal."""
 
 import shlex
+import shutil
+import sys
+from dataclasses import asdict
 
 import click
 
 from dts_tools.cli.commands.demo import LANGUAGES
 from dts_tools.cli.options import json_option
-from dts_tools.output.console import page_console, print_json
+from dts_tools.output.console import colour_wanted, on_terminal, page_console, print_json
 
 
-@click.command(short_help="Show which files of a stage's real code to read.")
+@click.command(short_help="Show a stage's real code beside its tiny version.")
 @click.argument("stage", type=click.IntRange(1, 5))
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the texts.  [default: from $LANG]")
 @json_option
 def read(stage: int, lang: str | None, as_json: bool) -> None:
-    """Show the few files that hold the idea of STAGE, 1 to 5, and where they are on this machine.
+    """Show short excerpts of the real code of STAGE, 1 to 5, each with the tiny lines that it replaces.
 
-    For each part of the tiny version, it names the real code and the fault that the extra code prevents.
+    Two sentences say what goes wrong in the tiny version, and how the real code prevents it. The two versions are side
+    by side if the terminal has at least 160 columns.
 
     \b
     Examples:
       dts read 2
+      dts read 2 | less
       vim $(dts read 2 --json | jq -r '.files[]')
 
-    Exit codes: 0 shown · 2 there is no such stage.
+    Exit codes: 0 shown · 1 an excerpt is missing, because its file was changed · 2 there is no such stage.
     """
     from dts_tools.demo.engine.texts import language_of, load
     from dts_tools.learning_path.directions import TEXTS, source_path, what_next
-    from dts_tools.learning_path.reading import plain_lines, reading_guide
+    from dts_tools.learning_path.layout import guide_lines
+    from dts_tools.learning_path.reading import as_markdown, reading_guide
+    from dts_tools.learning_path.source import ExcerptError
     from dts_tools.learning_path.steps import PathStep
 
     language = lang or language_of()
-    guide, texts = reading_guide(stage, language), load(TEXTS, language)
+    texts = load(TEXTS, language)
+    try:
+        guide = reading_guide(stage, language)
+    except ExcerptError as error:
+        raise click.ClickException(texts("read.changed", error=error)) from error
     files = [source_path(file) for file in guide.files]
     if as_json:
-        print_json({"stage": stage, "files": files, "readme": str(guide.readme), "text": guide.text})
+        document = {"stage": stage, "files": files, "readme": str(guide.readme), "text": as_markdown(guide)}
+        print_json(document | {"excerpts": [asdict(comparison) for comparison in guide.comparisons]})
         return
-    console = page_console()
+    console, colours = page_console(), colour_wanted(sys.stdout)
     console.print(texts("read.title", stage=stage), style="bold", end="\n\n")
-    click.echo("\n".join(plain_lines(guide.text, console.width)))
+    for line in guide_lines(guide, shutil.get_terminal_size().columns if on_terminal() else None):
+        console.print(line if colours else line.plain, soft_wrap=True)
     click.echo(f"{texts('read.open')}\n  less {shlex.join(files)}")
     click.echo(f"{texts('read.more')}\n  less {shlex.quote(str(guide.readme))}")
     click.echo(texts("read.server"))

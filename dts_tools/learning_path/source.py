@@ -1,0 +1,80 @@
+"""Internal. Cuts excerpts from the installed source of dts, so that no copy of the code can go stale."""
+
+import ast
+import textwrap
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from dts_tools.learning_path.directions import SOURCE_ROOT
+
+
+class ExcerptError(Exception):
+    """A place is missing in its file, or ambiguous."""
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """Lines of a file, chosen in one of two ways.
+
+    `name` is a function of Python or Lua, a class, or `Class.method`. Without a name, the excerpt begins at the only
+    line that starts with `first`, and ends at the next line that starts with `last`. Indentation is ignored. Without
+    `last`, it is one line.
+    """
+
+    file: str
+    name: str = ""
+    first: str = ""
+    last: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Excerpt:
+    """The lines `first` to `last` of a file, counted from 1, without their common indentation."""
+
+    file: str
+    first: int
+    last: int
+    code: str
+
+    @property
+    def label(self) -> str:
+        return f"{self.file}:{self.first}" + (f"-{self.last}" if self.last > self.first else "")
+
+
+def cut(place: Place) -> Excerpt:
+    """Read the lines of a place from its file. Raises ExcerptError."""
+    try:
+        lines = (SOURCE_ROOT / place.file).read_text(encoding="utf-8").split("\n")
+        spans = _spans(place, lines)
+    except (OSError, UnicodeError, SyntaxError) as error:
+        raise ExcerptError(f"can't read {place.file}: {error}") from error
+    if len(spans) != 1:
+        wanted = " to ".join(f"`{part}`" for part in (place.name, place.first, place.last) if part)
+        raise ExcerptError(f"{place.file} must contain {wanted} once, but contains it {len(spans)} times")
+    [(first, last)] = spans
+    return Excerpt(place.file, first, last, textwrap.dedent("\n".join(lines[first - 1 : last])))
+
+
+def _spans(place: Place, lines: Sequence[str]) -> list[tuple[int, int]]:
+    """Return the first and last line number of each match."""
+    if not place.name:
+        return _between([line.lstrip() for line in lines], place.first, place.last)
+    if place.file.endswith(".lua"):
+        spans = _between(lines, f"local function {place.name}(", "end")
+        # A comment in the line above a Lua function is its docstring.
+        return [(first - 1 if lines[first - 2].startswith("--") else first, last) for first, last in spans]
+    return _definitions(ast.parse("\n".join(lines)).body, place.name)
+
+
+def _between(lines: Sequence[str], first: str, last: str) -> list[tuple[int, int]]:
+    starts = [number for number, line in enumerate(lines, 1) if line.startswith(first)]
+    ends = [number for number, line in enumerate(lines, 1) if line.startswith(last)]
+    return [(start, min(end for end in ends if end >= start)) for start in starts if ends and ends[-1] >= start]
+
+
+def _definitions(body: Sequence[ast.stmt], name: str) -> list[tuple[int, int]]:
+    outer, _, inner = name.partition(".")
+    nodes = [node for node in body if isinstance(node, ast.FunctionDef | ast.ClassDef) and node.name == outer]
+    if inner:
+        return [span for node in nodes for span in _definitions(node.body, inner)]
+    return [((node.decorator_list or [node])[0].lineno, node.end_lineno or node.lineno) for node in nodes]
