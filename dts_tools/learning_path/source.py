@@ -77,4 +77,5 @@ def _definitions(body: Sequence[ast.stmt], name: str) -> list[tuple[int, int]]:
     nodes = [node for node in body if isinstance(node, ast.FunctionDef | ast.ClassDef) and node.name == outer]
     if inner:
         return [span for node in nodes for span in _definitions(node.body, inner)]
-    return [((node.decorator_list or [node])[0].lineno, node.end_lineno or node.lineno) for node in nodes]
+    starts = [node.decorator_list[0].lineno if node.decorator_list else node.lineno for node in nodes]
+    return [(start, node.end_lineno or start) for start, node in zip(starts, nodes, strict=True)]
