@@ -19,7 +19,7 @@ from tests.learn.conftest import Done
 from tests.learn.parallel import Check, Demonstration, assert_verdict, shown, solved, wrong
 
 ENDED = '{"SUCCESS", "FAILED"}'
-JOINED = "stderr=subprocess.STDOUT, text=True, check=False\n    )"
+JOINED = 'stderr=subprocess.STDOUT, errors="replace", check=False\n    )'
 ONE_OF_BOTH = "stderr=subprocess.PIPE, text=True, check=False\n    )\n    done.stdout = done.stderr or done.stdout"
 DONE = f'    if redis.hget(key, "status") in {ENDED}:\n        return\n'
 IN_MEMORY = '    if key in globals().setdefault("seen", set()):\n        return\n    seen.add(key)\n'
@@ -42,6 +42,9 @@ MISTAKES = [
     ("leaves messages in the queue", "1.1", 1, BRPOP, PEEK, "taken"),
     ("throws away stderr", "1.2", 2, "stderr=subprocess.STDOUT", "stderr=subprocess.DEVNULL", "stderr"),
     ("stores only the error message", "1.2", 2, JOINED, ONE_OF_BOTH, "both"),
+    ("dies of output that is not UTF-8", "1.2", 2, 'errors="replace"', "text=True", "binary"),
+    ("dies of a NUL in a command", "1.3", 3, "(OSError, ValueError)", "OSError", "odd"),
+    ("dies of a command that is too long", "1.3", 3, "(OSError, ValueError)", "ValueError", "huge"),
     ("dies of half a message", "1.3", 2, "", "", "next"),
     ("takes an empty message for none", "1.3", 6, "if message is None", "if not message", "next"),
     ("throws invalid messages away", "1.3", 3, 'redis.lpush("queue:tasks:dead"', 'print("queue:tasks:dead"', "kept"),
@@ -78,6 +81,9 @@ MORE = [
     ("stores the output as Python prints bytes", "1.1", 1, "done.stdout", "str(done.stdout.encode())", "stored"),
     ("takes every end for a success", "1.2", 2, '"FAILED" if done.returncode else ', "", "failed"),
     ("dies of bytes that are no text", "1.3", 3, ', encoding_errors="replace"', "", "next"),
+    ("dies of half a character", "1.3", 3, '(task["taskId"] + task["content"]).encode()', "", "odd"),
+    ("dies of a huge timeout", "1.3", 7, "<= 1_000_000", "> 0", "odd"),
+    ("dies of deeply nested JSON", "1.3", 3, ", RecursionError", "", "huge"),
     ("counts attempts elsewhere", "1.6", 6, COUNT, 'redis.incr(f"{key}:count")', "attempt"),
     ("never empties its list", "1.6", 6, RPOP, 'redis.blmove("queue:tasks", in_hand, 1, "RIGHT", "RIGHT")', "removed"),
 ]

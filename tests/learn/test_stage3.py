@@ -31,7 +31,7 @@ MISTAKES = [
     ("believes another boot", "3.3", 3, "or task[3] ~= ARGV[3]", "", "boot"),
     ("remembers the ended tasks in memory", "3.3", 3, STORE, REMEMBER, "elsewhere"),
     ("registers before it listens", "3.1", 0, "", "", "first"),
-    ("runs what was meant for its earlier life", "3.1", 1, 'order["boot"] != boot', "False", "old"),
+    ("runs what was meant for its earlier life", "3.1", 1, 'order.get("boot") != boot', "False", "old"),
     ("writes instead of reporting", "3.2", 1, "", "", "running"),
     ("sends messages without a key", "3.2", 2, ", me.encode())", ")", "key"),
     (

@@ -21,6 +21,17 @@ MESSAGES = (
     b'{"taskId":"number","content":7}',
     b'{"taskId":"ten","content":"echo hi","timeout":"ten"}',
 )
+ODD = (
+    rb'{"taskId":"nul","content":"echo \u0000"}',
+    rb'{"taskId":"half-\ud800","content":"echo \ud800"}',
+    b'{"taskId":"ages","content":"echo hi","timeout":1e300}',
+)
+"""Tasks on which languages differ. An agent may run them, let them fail or put them aside, but has to go on."""
+HUGE = {
+    """printf '{"taskId":"long","content":"true %0200000d"}' 0""": b'{"taskId":"long","content":"true %0200000d"}' % 0,
+    "printf %0100000d 0 | tr 0 '['": b"[" * 100_000,
+}
+"""More such messages, too long to show, by the command that prints them."""
 
 
 def check(trial: CheckRun) -> None:
@@ -38,6 +49,20 @@ def check(trial: CheckRun) -> None:
     for timeout in (90, 90.5):
         valid = trial.push(trial.task("valid", "echo valid"), timeout=timeout)
         trial.expect("valid", trial.fields(valid, status="SUCCESS"), timeout=timeout)
+    _survives_odd_tasks(trial)
+
+
+def _survives_odd_tasks(trial: CheckRun) -> None:
+    """Push messages that raise unusual errors. From step 1.6 on, each would end an agent again at every restart."""
+    for raw in ODD:
+        trial.push_raw(raw)
+        good = trial.push(trial.task("good", "echo still here"))
+        trial.expect("odd", trial.fields(good, status="SUCCESS"), within=4, message=raw.decode())
+    for command, raw in HUGE.items():
+        trial.did(f"{command} | redis-cli -x LPUSH queue:tasks")
+        trial.redis.lpush("queue:tasks", raw)
+        good = trial.push(trial.task("good", "echo still here"))
+        trial.expect("huge", trial.fields(good, status="SUCCESS"), message=f"{raw[:40].decode()}…", size=len(raw))
 
 
 def _reason(trial: CheckRun) -> Expectation:

@@ -12,5 +12,6 @@ while True:
     # With a time limit, for redis-py gives up after five seconds without an answer.
     if taken := redis.brpop(["queue:tasks"], timeout=1):
         task = json.loads(taken[1])
-        done = subprocess.run(["sh", "-c", task["content"]], stdout=subprocess.PIPE, text=True, check=False)
+        # With `errors`, the output is text, and bytes that are not UTF-8 raise no error.
+        done = subprocess.run(["sh", "-c", task["content"]], stdout=subprocess.PIPE, errors="replace", check=False)
         redis.hset(f"task:{task['taskId']}", mapping={"status": "SUCCESS", "result": done.stdout})

@@ -15,7 +15,7 @@ def handle(message: str) -> None:
     key = f"task:{task['taskId']}"
     redis.hset(key, "status", "RUNNING")
     done = subprocess.run(
-        ["sh", "-c", task["content"]], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
+        ["sh", "-c", task["content"]], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace", check=False
     )
     status = "FAILED" if done.returncode else "SUCCESS"
     redis.hset(key, mapping={"status": status, "exitCode": done.returncode, "result": done.stdout})

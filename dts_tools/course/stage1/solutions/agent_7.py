@@ -15,25 +15,33 @@ in_hand = f"queue:agent:{os.environ['DTS_AGENT']}"
 
 
 def read(message: str) -> dict[str, Any]:
-    """Return the task that a message describes. Raises ValueError or TypeError where it makes no sense."""
+    """Return the task that a message describes. Raises an error if the message is invalid."""
     task = json.loads(message)
     if not (isinstance(task, dict) and isinstance(task.get("taskId"), str) and isinstance(task.get("content"), str)):
         raise TypeError("a task needs a taskId and a content, both text")
+    # JSON can contain half a character, like "\ud800". This raises an error for it.
+    (task["taskId"] + task["content"]).encode()
     if "timeout" in task:
         task["timeout"] = float(task["timeout"])
+        if not task["timeout"] <= 1_000_000:
+            raise ValueError("a timeout is at most 1,000,000 seconds")
     return task
 
 
 def run(content: str, limit: float | None, attempt: int, key: str) -> dict[str, str | int]:
     """Run a command, for so many seconds at most. Return the fields that say how it ended."""
-    command = subprocess.Popen(
-        ["sh", "-c", content],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        start_new_session=True,
-        env={**os.environ, "TASK_ATTEMPT": str(attempt)},
-    )
+    try:
+        command = subprocess.Popen(
+            ["sh", "-c", content],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors="replace",
+            start_new_session=True,
+            env={**os.environ, "TASK_ATTEMPT": str(attempt)},
+        )
+    except (OSError, ValueError) as error:
+        # A command can't be started if it contains a NUL, or is too long.
+        return {"status": "FAILED", "exitCode": 126, "result": str(error)}
     redis.hset(key, "group", command.pid)
     try:
         output, _ = command.communicate(timeout=limit)
@@ -49,7 +57,7 @@ def handle(message: str) -> None:
     """Run one task, unless it has ended."""
     try:
         task = read(message)
-    except (ValueError, TypeError) as error:
+    except (ValueError, TypeError, OverflowError, RecursionError) as error:
         redis.lpush("queue:tasks:dead", json.dumps({"reason": str(error), "body": message}))
         return
     key = f"task:{task['taskId']}"

@@ -13,7 +13,8 @@ from redis import Redis
 
 me = os.environ["DTS_AGENT"]
 in_hand, node = f"queue:agent:{me}", f"/live-agents/{me}"
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
+# With "surrogateescape", bytes that are not UTF-8 raise no error, and `encode` can restore them for LREM.
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 
 # Compares and writes in one step: KEYS is the task; ARGV is the attempt, then fields and their values.
@@ -36,14 +37,18 @@ def registered() -> bool:
 def run(content: str, attempt: int) -> dict[str, str | int]:
     """Run a command. Return the fields that say how it ended."""
     environment = {**os.environ, "TASK_ATTEMPT": str(attempt)}
-    done = subprocess.run(
-        ["sh", "-c", content],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        env=environment,
-        check=False,
-    )
+    try:
+        done = subprocess.run(
+            ["sh", "-c", content],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors="replace",
+            env=environment,
+            check=False,
+        )
+    except (OSError, ValueError) as error:
+        # A command can't be started if it contains a NUL, or is too long.
+        done = subprocess.CompletedProcess([], 126, str(error))
     return {
         "status": "FAILED" if done.returncode else "SUCCESS",
         "exitCode": done.returncode,
@@ -51,9 +56,22 @@ def run(content: str, attempt: int) -> dict[str, str | int]:
     }
 
 
+def read(message: str) -> dict[str, str] | None:
+    """Return the task of a message. An invalid message becomes a dead letter, as in step 1.3."""
+    try:
+        task = json.loads(message)
+        # Raises an error unless all three are valid text.
+        "".join([message, task["taskId"], task["content"]]).encode()
+    except (ValueError, TypeError, KeyError, RecursionError) as error:
+        redis.lpush("queue:tasks:dead", json.dumps({"reason": repr(error), "body": message}))
+        return None
+    return task
+
+
 def handle(message: str) -> None:
     """Run one task, unless it has ended."""
-    task = json.loads(message)
+    if not (task := read(message)):
+        return
     key = f"task:{task['taskId']}"
     if redis.hget(key, "status") in {"SUCCESS", "FAILED"}:
         return
@@ -77,7 +95,7 @@ try:
             time.sleep(0.05)
         else:
             handle(message)
-            redis.lrem(in_hand, -1, message)
+            redis.lrem(in_hand, -1, message.encode(errors="surrogateescape"))
 finally:
     # Ends the session: the entry goes at once.
     zookeeper.stop()

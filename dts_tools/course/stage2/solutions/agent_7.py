@@ -14,7 +14,8 @@ from redis.exceptions import RedisError
 
 me = os.environ["DTS_AGENT"]
 in_hand, node = f"queue:agent:{me}", f"/live-agents/{me}"
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
+# With "surrogateescape", bytes that are not UTF-8 raise no error, and `encode` can restore them for LREM.
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 command: subprocess.Popen[str] | None = None
 
@@ -42,14 +43,18 @@ class Lost(Exception):
 def run(content: str, attempt: int) -> dict[str, str | int]:
     """Run a command. Return the fields that say how it ended. Raises Lost."""
     global command
-    command = subprocess.Popen(
-        ["sh", "-c", content],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        start_new_session=True,
-        env={**os.environ, "TASK_ATTEMPT": str(attempt)},
-    )
+    try:
+        command = subprocess.Popen(
+            ["sh", "-c", content],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors="replace",
+            start_new_session=True,
+            env={**os.environ, "TASK_ATTEMPT": str(attempt)},
+        )
+    except (OSError, ValueError) as error:
+        # A command can't be started if it contains a NUL, or is too long.
+        return {"status": "FAILED", "exitCode": 126, "result": str(error)}
     output, _ = command.communicate()
     if not zookeeper.connected:
         raise Lost
@@ -62,9 +67,22 @@ def heard(state: str) -> None:
         os.killpg(command.pid, signal.SIGKILL)
 
 
+def read(message: str) -> dict[str, str] | None:
+    """Return the task of a message. An invalid message becomes a dead letter, as in step 1.3."""
+    try:
+        task = json.loads(message)
+        # Raises an error unless all three are valid text.
+        "".join([message, task["taskId"], task["content"]]).encode()
+    except (ValueError, TypeError, KeyError, RecursionError) as error:
+        redis.lpush("queue:tasks:dead", json.dumps({"reason": repr(error), "body": message}))
+        return None
+    return task
+
+
 def handle(message: str) -> None:
     """Run one task, unless it has ended."""
-    task = json.loads(message)
+    if not (task := read(message)):
+        return
     key = f"task:{task['taskId']}"
     if redis.hget(key, "status") in {"SUCCESS", "FAILED"}:
         return
@@ -87,7 +105,7 @@ try:
                 time.sleep(0.05)
             else:
                 handle(message)
-                redis.lrem(in_hand, -1, message)
+                redis.lrem(in_hand, -1, message.encode(errors="surrogateescape"))
         except (KazooException, RedisError, Lost) as error:
             print("cut off:", repr(error))
             time.sleep(0.2)

@@ -9,7 +9,7 @@ from kazoo.exceptions import KazooException
 from redis import Redis
 from redis.exceptions import RedisError
 
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True)
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 # Compares and moves in one step: KEYS are the newest term, from, to; ARGV is the term of whoever asks, and the end.
 move = redis.register_script("""

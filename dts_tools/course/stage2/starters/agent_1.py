@@ -1,6 +1,5 @@
 """The start of an agent for step 2.1. It shows kazoo, a client for ZooKeeper (https://kazoo.readthedocs.io)."""
 
-import json
 import os
 import time
 
@@ -9,7 +8,8 @@ from kazoo.exceptions import KazooException
 from redis import Redis
 
 me = os.environ["DTS_AGENT"]
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True)
+# With "surrogateescape", bytes that are not UTF-8 raise no error, and `encode` can restore them for LREM.
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 # Begins a session. zookeeper.stop() ends it.
 zookeeper.start()
@@ -21,8 +21,8 @@ while True:
             zookeeper.create(f"/live-agents/{me}", makepath=True)
     except KazooException as error:
         print("ZooKeeper did not answer:", repr(error))
-    if message := redis.lindex(f"queue:agent:{me}", -1):
-        # Run the task here, as in stage 1.
-        print("not run:", json.loads(message)["taskId"])
-        redis.lrem(f"queue:agent:{me}", -1, message)
+    if (message := redis.lindex(f"queue:agent:{me}", -1)) is not None:
+        # Check the message and run its task here, as in stage 1.
+        print("not run:", ascii(message))
+        redis.lrem(f"queue:agent:{me}", -1, message.encode(errors="surrogateescape"))
     time.sleep(0.1)

@@ -7,7 +7,7 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 from redis import Redis
 
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True)
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 zookeeper.start()
 

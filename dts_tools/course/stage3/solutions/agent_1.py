@@ -35,14 +35,18 @@ def registered() -> bool:
 def run(content: str, attempt: int) -> dict[str, str | int]:
     """Run a command. Return the fields that say how it ended."""
     environment = {**os.environ, "TASK_ATTEMPT": str(attempt)}
-    done = subprocess.run(
-        ["sh", "-c", content],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        env=environment,
-        check=False,
-    )
+    try:
+        done = subprocess.run(
+            ["sh", "-c", content],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors="replace",
+            env=environment,
+            check=False,
+        )
+    except (OSError, ValueError) as error:
+        # A command can't be started if it contains a NUL, or is too long.
+        done = subprocess.CompletedProcess([], 126, str(error))
     return {
         "status": "FAILED" if done.returncode else "SUCCESS",
         "exitCode": done.returncode,
@@ -52,8 +56,13 @@ def run(content: str, attempt: int) -> dict[str, str | int]:
 
 def handle(message: bytes) -> None:
     """Run the tasks of an order. Each is in its hash already; the order only names it."""
-    order = json.loads(message)
-    if order["boot"] != boot:
+    try:
+        order = json.loads(message)
+    except (ValueError, RecursionError) as error:
+        # Each boot reads the topic from its beginning, so this message would end all of them.
+        print("unreadable:", repr(error))
+        return
+    if not isinstance(order, dict) or order.get("boot") != boot:
         return
     for task in order["tasks"]:
         key = f"task:{task['taskId']}"

@@ -10,7 +10,8 @@ from kazoo.exceptions import KazooException, NoNodeError
 from redis import Redis
 from redis.exceptions import RedisError
 
-redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True)
+# With "surrogateescape", bytes that are not UTF-8 raise no error, and `encode` can restore them for LREM.
+redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 agents = KafkaProducer(bootstrap_servers=os.environ["DTS_KAFKA"])
 sent: dict[tuple[str, int], float] = {}
@@ -56,13 +57,27 @@ def send(agent: str, boot: str, task_id: str, attempt: int) -> None:
     agents.send(f"task-dispatch-topic.{agent}", json.dumps(order).encode())
 
 
+def read(message: str) -> dict[str, str] | None:
+    """Return the task of a message. An invalid message becomes a dead letter, as in step 1.3."""
+    try:
+        task = json.loads(message)
+        # Raises an error unless all three are valid text.
+        "".join([message, task["taskId"], task["content"]]).encode()
+    except (ValueError, TypeError, KeyError, RecursionError) as error:
+        redis.lpush("queue:tasks:dead", json.dumps({"reason": repr(error), "body": message}))
+        return None
+    return task
+
+
 def assign(term: int) -> None:
     """Give each agent one task that it runs, and one that waits."""
     for agent in zookeeper.get_children("/live-agents"):
         queue, boot = f"queue:agent:{agent}", boot_of(agent)
         message = redis.lindex("queue:tasks", -1)
-        if message and boot and boot == registered(agent) and redis.llen(queue) < 2:
-            task = json.loads(message)
+        if message is not None and boot and boot == registered(agent) and redis.llen(queue) < 2:
+            if not (task := read(message)):
+                redis.lrem("queue:tasks", -1, message.encode(errors="surrogateescape"))
+                continue
             keys = ["scheduler:term", "queue:tasks", queue, f"task:{task['taskId']}"]
             if attempt := give(keys, [term, message, agent, boot, task["content"]]):
                 send(agent, boot, task["taskId"], attempt)

@@ -81,28 +81,38 @@ def report(task: dict[str, Any], **what: Any) -> None:
 def run(content: str, attempt: int) -> dict[str, Any]:
     """Run a command. Return how it ended."""
     environment = {**os.environ, "TASK_ATTEMPT": str(attempt)}
-    done = subprocess.run(
-        ["sh", "-c", content],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        env=environment,
-        check=False,
-    )
+    try:
+        done = subprocess.run(
+            ["sh", "-c", content],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors="replace",
+            env=environment,
+            check=False,
+        )
+    except (OSError, ValueError) as error:
+        # A command can't be started if it contains a NUL, or is too long.
+        done = subprocess.CompletedProcess([], 126, str(error))
     return {
         "status": "FAILED" if done.returncode else "SUCCESS",
         "reason": "EXIT_CODE" if done.returncode else None,
         "exit_code": done.returncode,
         "error": "",
-        "output": done.stdout,
+        # A message in Kafka has at most 1 MB.
+        "output": done.stdout[-30_000:],
         "output_bytes": len(done.stdout.encode()),
     }
 
 
 def handle(message: bytes) -> None:
     """Run the tasks of an order, unless they have begun, or are no longer ours."""
-    order = json.loads(message)
-    if order["boot"] != boot or order["kind"] != "dispatch":
+    try:
+        order = json.loads(message)
+    except (ValueError, RecursionError) as error:
+        # Each boot reads the topic from its beginning, so this message would end all of them.
+        log("unreadable", error=repr(error))
+        return
+    if not isinstance(order, dict) or order.get("boot") != boot or order["kind"] != "dispatch":
         return
     for task in order["tasks"]:
         key, attempt = f"task:{task['taskId']}", task["attempt"]

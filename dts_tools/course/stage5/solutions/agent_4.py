@@ -118,15 +118,19 @@ def report(task: dict[str, Any], **what: Any) -> None:
 def run(content: str, attempt: int) -> dict[str, Any]:
     """Run a command. Return how it ended."""
     global command
-    command = subprocess.Popen(
-        ["sh", "-c", GUARD, "guard", content],
-        stdin=death,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        start_new_session=True,
-        env={**os.environ, "TASK_ATTEMPT": str(attempt)},
-    )
+    try:
+        command = subprocess.Popen(
+            ["sh", "-c", GUARD, "guard", content],
+            stdin=death,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors="replace",
+            start_new_session=True,
+            env={**os.environ, "TASK_ATTEMPT": str(attempt)},
+        )
+    except (OSError, ValueError) as error:
+        # A command can't be started if it contains a NUL, or is too long.
+        return ended(126, str(error))
     output = None
     while output is None:
         if time.monotonic() > safe_until:
@@ -134,20 +138,31 @@ def run(content: str, attempt: int) -> dict[str, Any]:
         with contextlib.suppress(subprocess.TimeoutExpired):
             output, _ = command.communicate(timeout=0.1)
     code, command = command.returncode, None
+    return ended(code, output)
+
+
+def ended(code: int, output: str) -> dict[str, Any]:
+    """Return the result of a command with this exit code and output."""
     return {
         "status": "FAILED" if code else "SUCCESS",
         "reason": "EXIT_CODE" if code else None,
         "exit_code": code,
         "error": "",
-        "output": output,
+        # A message in Kafka has at most 1 MB.
+        "output": output[-30_000:],
         "output_bytes": len(output.encode()),
     }
 
 
 def handle(message: bytes) -> None:
     """Run the tasks of an order, unless they have begun, or are no longer ours."""
-    order = json.loads(message)
-    if order["boot"] != boot or order["kind"] != "dispatch":
+    try:
+        order = json.loads(message)
+    except (ValueError, RecursionError) as error:
+        # Each boot reads the topic from its beginning, so this message would end all of them.
+        log("unreadable", error=repr(error))
+        return
+    if not isinstance(order, dict) or order.get("boot") != boot or order["kind"] != "dispatch":
         return
     for task in order["tasks"]:
         key, attempt = f"task:{task['taskId']}", task["attempt"]

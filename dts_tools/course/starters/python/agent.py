@@ -15,5 +15,6 @@ while not (taken := redis.brpop("queue:tasks", timeout=1)):
 _, message = taken
 task = json.loads(message)
 
-done = subprocess.run(["sh", "-c", task["content"]], stdout=subprocess.PIPE, text=True)
+# With `errors`, the output is text, and bytes that are not UTF-8 raise no error.
+done = subprocess.run(["sh", "-c", task["content"]], stdout=subprocess.PIPE, errors="replace")
 print(task["taskId"], "printed", done.stdout)
