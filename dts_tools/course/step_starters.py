@@ -6,6 +6,7 @@ from pathlib import Path
 
 from dts_tools.course.course import Lesson
 from dts_tools.course.folder import COMMANDS, BadFolder, NoFolder, StudentFolder
+from dts_tools.course.starters import translated
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,8 +18,8 @@ class CopiedStarter:
     file: str
 
 
-def copy_starters(lesson: Lesson, folder: StudentFolder) -> list[CopiedStarter]:
-    """Copy the starters of a step. Raises BadFolder.
+def copy_starters(lesson: Lesson, folder: StudentFolder, language: str = "en") -> list[CopiedStarter]:
+    """Copy the starters of a step, with comments in this language. Raises BadFolder.
 
     A starter becomes the program of its role if the student has none. Otherwise it is written next to that program.
     """
@@ -27,13 +28,13 @@ def copy_starters(lesson: Lesson, folder: StudentFolder) -> list[CopiedStarter]:
     except NoFolder:
         commands = {}
     try:
-        return [_copy(lesson, role, folder.path, commands) for role in lesson.starters()]
+        return [_copy(lesson, role, folder.path, commands, language) for role in lesson.starters()]
     except OSError as error:
         raise BadFolder("unwritable", file=error.filename, error=error.strerror) from error
 
 
-def _copy(lesson: Lesson, role: str, folder: Path, commands: Mapping[str, str]) -> CopiedStarter:
-    text, program = lesson.starters()[role].read_text(encoding="utf-8"), folder / f"{role}.py"
+def _copy(lesson: Lesson, role: str, folder: Path, commands: Mapping[str, str], language: str) -> CopiedStarter:
+    text, program = translated(lesson.starters()[role], language), folder / f"{role}.py"
     # The student may have added the line to learn.toml already, as the assignment says.
     if not program.exists() and program.name in commands.get(role, program.name).split():
         program.write_text(text, encoding="utf-8")

@@ -1,5 +1,6 @@
 """`dts learn start STEP`, and what the page of a step prints."""
 
+import re
 from collections import Counter
 from io import StringIO
 from pathlib import Path
@@ -9,6 +10,7 @@ from click.testing import CliRunner, Result
 from rich.console import Console
 
 from dts_tools.cli.commands.learn import learn
+from dts_tools.cli.root import root
 from dts_tools.course.course import Lesson, lesson, lessons
 from dts_tools.course.folder import StudentFolder
 from dts_tools.course.programs import Program
@@ -47,6 +49,15 @@ def test_a_step_without_a_starter_names_those_that_have_one() -> None:
     ended = _start("2.3")
     assert ended.exit_code == 2
     assert "2.1, 2.2, 3.1" in ended.output
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize("words", ["6", "1.8", "start 6", "start go", "2 --show", "1.1 1.2", "5.1 label"])
+def test_wrong_usage_names_a_command_in_the_language_of_the_student(words: str, language: str) -> None:
+    ended = CliRunner().invoke(root, ["learn", *words.split(), "--lang", language])
+    assert ended.exit_code == 2
+    assert "`dts learn" in ended.output
+    assert bool(re.search("[一-鿿]", ended.output)) == (language == "zh-CN")
 
 
 def test_the_assignment_names_the_starter() -> None:

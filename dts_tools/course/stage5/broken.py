@@ -112,7 +112,7 @@ def answer(words: Sequence[str]) -> None:
     try:
         right = question.read_text()
     except FileNotFoundError:
-        raise NoPendingQuestion("nobody has asked; `dts learn 5.1` in another terminal of this folder does") from None
+        raise NoPendingQuestion("no check waits for an answer; run `dts learn 5.1` in another terminal") from None
     judge(right, " ".join(words).lower())
     question.unlink()
 

@@ -1,5 +1,6 @@
 """First programs for the course, with one folder for each language. Each program runs one task and stores nothing."""
 
+import tomllib
 from importlib.resources import files
 from pathlib import Path
 
@@ -11,14 +12,27 @@ def languages() -> list[str]:
     return sorted(path.name for path in _FOLDER.iterdir() if (path / "learn.toml").is_file())
 
 
-def begin(language: str, folder: Path) -> tuple[list[str], list[str]]:
-    """Copy the files of a language into a folder. Returns the names of the new files, and of those that existed."""
+def translated(starter: Path, comments: str) -> str:
+    """Return a starter of any step, with its comments and docstrings in the language `comments`, such as "zh-CN"."""
+    text, catalogue = starter.read_text(encoding="utf-8"), _FOLDER / f"{comments}.toml"
+    translations = tomllib.loads(catalogue.read_text(encoding="utf-8")) if catalogue.is_file() else {}
+    # The longest first, because one comment may begin with another.
+    for english in sorted(translations, key=len, reverse=True):
+        text = text.replace(english, translations[english])
+    return text
+
+
+def begin(language: str, folder: Path, comments: str = "en") -> tuple[list[str], list[str]]:
+    """Copy the files of a programming language into a folder, with comments in the language `comments`.
+
+    Returns the names of the new files, and of those that existed.
+    """
     made, kept = [], []
     for source in sorted((_FOLDER / language).iterdir()):
         if source.is_file():
             try:
                 with (folder / source.name).open("x", encoding="utf-8") as file:
-                    file.write(source.read_text(encoding="utf-8"))
+                    file.write(translated(source, comments))
                 made.append(source.name)
             except FileExistsError:
                 kept.append(source.name)

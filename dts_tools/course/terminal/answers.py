@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from dts_tools.course.course import Lesson
 from dts_tools.course.grading import StepResult
+from dts_tools.course.stage5.broken import NoPendingQuestion
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.terminal.page import StepPage, headline
 from dts_tools.output.console import page_console
@@ -16,6 +17,8 @@ def answer(lesson: Lesson, words: Sequence[str], language: str) -> ExitCode:
     try:
         if lesson.step.answer:
             lesson.step.answer(words)
+    except NoPendingQuestion:
+        raise NoPendingQuestion(texts("usage.answer", number=lesson)) from None
     except CheckFailed as wrong:
         page.prose(headline(StepResult(lesson, 0, 0.0, wrong), texts), sign=("✗ ", "bold red"), style="red")
         return ExitCode.FAILED

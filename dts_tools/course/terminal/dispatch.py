@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 from rich.console import Console
 
-from dts_tools.course.course import STAGES, Lesson, lesson, lessons
+from dts_tools.course.course import STAGES, Lesson, NoSuchStep, lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.servers import Servers
 from dts_tools.course.starters import begin, languages
@@ -58,7 +58,7 @@ def run(wanted: LearnOptions) -> ExitCode:
     if more and (one := next((one for one in lessons() if str(one) == word), None)) and one.step.answer:
         return answer(one, more, wanted.language)
     if more:
-        raise click.UsageError(f"unexpected {' '.join(more)!r} after {word!r}")
+        raise click.UsageError(texts("usage.more", more=" ".join(more), word=word))
     try:
         return _learn(word, texts, wanted)
     except BadFolder as error:
@@ -87,13 +87,21 @@ def _learn(number: str, texts: Texts, wanted: LearnOptions) -> ExitCode:
     course = CourseSession(folder, page, wanted.language, wanted.seed, stay)
     if number.isdigit() and int(number) in STAGES:
         if wanted.mode in ("show", "hint", "solution", "diff", "save"):
-            raise click.UsageError(f"--{wanted.mode} needs a step, like `dts learn {number}.1 --{wanted.mode}`")
+            raise click.UsageError(texts("usage.stage", mode=wanted.mode, stage=number))
         return course.check_stage(int(number))
-    one = lesson(number) if number else folder.current()
+    one = _lesson(number, texts) if number else folder.current()
     if one is None:
         course.announce()
         return ExitCode.OK
     return _on_step(course, one, texts, wanted)
+
+
+def _lesson(number: str, texts: Texts) -> Lesson:
+    try:
+        return lesson(number)
+    except NoSuchStep:
+        ranges = ", ".join(f"{lessons(stage)[0]}–{lessons(stage)[-1]}" for stage in STAGES)
+        raise NoSuchStep(texts("usage.step", number=number, ranges=ranges)) from None
 
 
 def _on_step(course: CourseSession, one: Lesson, texts: Texts, wanted: LearnOptions) -> ExitCode:
@@ -147,12 +155,11 @@ def _start(more: Sequence[str], texts: Texts, wanted: LearnOptions) -> ExitCode:
     if language in map(str, STAGES):
         return _start_stage(int(language), texts, wanted)
     if language[:1].isdigit():
-        return _start_step(lesson(language), texts, wanted)
+        return _start_step(_lesson(language, texts), texts, wanted)
     if language not in languages():
-        known = ", ".join(languages())
-        raise click.UsageError(f"there is no first program in {language!r}, only in {known}; any language will do")
+        raise click.UsageError(texts("usage.language", language=language, known=", ".join(languages())))
     page, folder = page_console(), Path.cwd()
-    made, kept = begin(language, folder)
+    made, kept = begin(language, folder, wanted.language)
     for name in kept:
         page.print(texts("course.kept", file=name))
     if made:
@@ -180,7 +187,7 @@ def _start_step(one: Lesson, texts: Texts, wanted: LearnOptions) -> ExitCode:
         raise click.UsageError(texts("starter.none", number=one, known=known))
     page, folder = page_console(), StudentFolder(Path.cwd())
     try:
-        copied = copy_starters(one, folder)
+        copied = copy_starters(one, folder, wanted.language)
     except BadFolder as error:
         raise error.translated(wanted.language) from error
     for starter in copied:
