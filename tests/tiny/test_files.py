@@ -69,3 +69,11 @@ def test_an_unknown_show_is_refused_with_the_known_ones() -> None:
     done = CliRunner().invoke(root, ["tiny", "2", "--show", "nothing"])
     assert done.exit_code == 2
     assert "two-leaders" in done.output
+
+
+@pytest.mark.parametrize(("language", "reason"), [("en", "has no tiny version"), ("zh-CN", "没有迷你版")])
+def test_stage_5_has_no_tiny_version_and_names_its_demo(language: str, reason: str) -> None:
+    done = CliRunner().invoke(root, ["tiny", "5", "--lang", language])
+    assert done.exit_code == 2
+    assert reason in done.output
+    assert done.output.splitlines()[-1].startswith("  dts demo 5")

@@ -9,13 +9,20 @@ import click
 from dts_tools.cli.commands.demo import LANGUAGES
 from dts_tools.cli.errors import CommandError
 from dts_tools.output.console import colour_wanted
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from dts_tools.tiny.playground import Playground
 
 
+class _UsageError(CommandError):
+    """Wrong usage. Unlike click's error, it adds no English lines to the message."""
+
+    exit_code = ExitCode.USAGE
+
+
 @click.command(short_help="Run a stage's tiny version: one short file per process.")
-@click.argument("stage", type=click.Choice(["1", "2", "3", "4"]))
+@click.argument("stage", type=click.Choice(["1", "2", "3", "4", "5"]), metavar="{1|2|3|4}")
 @click.option("--show", "name", metavar="NAME", help="Play the tour or a fault from the stage's README, then end.")
 @click.option("--by-hand", is_flag=True, help="Start only the servers, and print the command for each process.")
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the texts.  [default: from $LANG]")
@@ -45,13 +52,15 @@ def tiny(stage: str, name: str | None, by_hand: bool, lang: str | None) -> None:
     from dts_tools.tiny.shows import TOUR, Player, shows_of
     from dts_tools.tiny.versions import VERSIONS
 
-    shows = shows_of(int(stage))
-    if name is not None and name not in shows:
-        raise click.BadParameter(f"stage {stage} has {', '.join(shows)}.", param_hint="--show")
-    if name and by_hand:
-        raise click.UsageError("Give either --show or --by-hand.")
     language = lang or language_of()
     screen, texts = Screen(colour=colour_wanted(sys.stdout)), load("dts_tools.tiny", language)
+    if int(stage) not in VERSIONS:
+        raise _UsageError(texts("usage.stage", stage=stage, option=language_option(language)))
+    shows = shows_of(int(stage))
+    if name is not None and name not in shows:
+        raise _UsageError(texts("usage.show", stage=stage, name=name, known=", ".join(shows)))
+    if name and by_hand:
+        raise _UsageError(texts("usage.both"))
     try:
         with translating_errors(), signals_as_interrupt(), playground(VERSIONS[int(stage)], screen, texts) as running:
             if name:
