@@ -20,7 +20,7 @@ def check(trial: CheckRun) -> None:
     trial.wait_for(trial.fields(both, status="FAILED"), WITHIN)
     trial.expect("both", trial.fields(both, result="half\nno more\n"), within=0.5)
     _only_the_exit_code_decides(trial)
-    binary = trial.push(trial.task("binary", r"printf 'caf\351 \000\377\n'"))
+    binary = trial.push(trial.task("binary", r'printf "caf\351 \000\377"'))
     trial.expect("binary", trial.fields(binary, status="SUCCESS"))
 
 
