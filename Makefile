@@ -7,11 +7,12 @@ ARGS ?=
 # Tests wait more than they compute: six run at once, also on two cores. With more, or with a session for each, agents
 # miss their short leases. Chosen ones run in one process, which starts sooner.
 WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,6)
-# The stage of `make demo`.
-N ?= 1
+# The stage of `make demo` and `make replay`. Without it, they show stage 1 and play all stages.
+N ?=
 
 BIN := .venv/bin
 RUN := .venv/.ready-to-run
+REPLAY := .venv/.ready-to-replay
 DEV := .venv/.ready-to-develop
 DOCS := .venv/.ready-to-document
 
@@ -19,13 +20,16 @@ DOCS := .venv/.ready-to-document
 PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadgroup
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-long test-all check static docs reference fmt setup clean format lint types layers unused linux
+.PHONY: help demo replay test test-long test-all check static docs reference fmt setup clean format lint types layers unused linux
 
 help: ## show this
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-9s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: linux $(RUN) ## install what is needed, then show stage 1 at work (N=5 shows the whole system, ARGS=--step waits for a key)
-	@$(BIN)/dts demo $(N) $(ARGS)
+	@$(BIN)/dts demo $(or $(N),1) $(ARGS)
+
+replay: linux $(REPLAY) ## check the claims of all five stages on fakeredis, without a server, in a minute (N=3 chooses one)
+	@$(BIN)/dts replay $(N) $(ARGS)
 
 test: linux $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
 	$(PYTEST) -m 'not long' $(ARGS)
@@ -84,6 +88,10 @@ linux:
 # A second run finds these newer than what they depend on, and starts at once.
 $(RUN): pyproject.toml uv.lock .ci/setup
 	@UV='$(UV)' PYTHON='$(PYTHON)' sh .ci/setup run
+	@touch $@
+
+$(REPLAY): $(RUN)
+	@UV='$(UV)' PYTHON='$(PYTHON)' sh .ci/setup replay
 	@touch $@
 
 $(DEV): $(RUN)

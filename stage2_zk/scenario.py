@@ -1,6 +1,6 @@
 """Stage 2 as a lesson: its beats, in order. Their texts are in lesson/<language>.toml."""
 
-from dts_tools.demo.engine.actions import InjectFault, Push
+from dts_tools.demo.engine.actions import AssignLate, InjectFault, Push
 from dts_tools.demo.engine.probe import all_of
 from dts_tools.demo.engine.scenario import (
     A_WHILE,
@@ -17,6 +17,7 @@ from dts_tools.demo.engine.scenario import (
     Guarantees,
     Scenario,
 )
+from dts_tools.demo.probes.api import answered
 from dts_tools.demo.probes.assignments import assigned_to, later_term, leader_replaced, moved, terms_in_order
 from dts_tools.demo.probes.members import has_leader, overlap, process, registered, state_of_agent, unregistered
 from dts_tools.demo.probes.tasks import all_ended, explained, fields, written_by
@@ -121,6 +122,9 @@ BEATS = (
             pause=True,
         ),
         Do(InjectFault("thaw", "frozen")),
+        # The old leader may notice the end of its term before it sends a command, so one is sent for it.
+        Do(AssignLate("late", "far")),
+        Claim("refused", answered("late", "FENCED"), shows="stale-leader-steps-down"),
         Claim("steps-down", leader_replaced(since="far"), shows="stale-leader-steps-down"),
         Claim("order", terms_in_order(), shows="terms-rise"),
         look=(SCHEDULERS, TASKS, PROCESSES),

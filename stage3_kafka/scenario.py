@@ -6,7 +6,6 @@ from dts_tools.demo.engine.scenario import (
     AGENTS,
     BUS,
     PROCESSES,
-    REAL_PROCESSES,
     TASKS,
     Beat,
     Claim,
@@ -21,7 +20,8 @@ from dts_tools.demo.probes.bus import busy, heartbeats_from, manager_dead_letter
 from dts_tools.demo.probes.members import has_leader, process, registered
 from dts_tools.demo.probes.tasks import all_ended, explained, fields, ran_once, status_sequence, taken_over, written_by
 
-SPIN = "while :; do :; done & while :; do :; done"
+SPIN = "for core in $(seq $(( 2 + $(nproc) / 8 ))); do while :; do :; done & done; wait"
+"""A load is rounded to tenths of the machine, so a large machine needs more than two busy cores."""
 STANDS = "exec sleep 600"
 SAME_AGENT = {"strategy": "consistent-hash", "name": "mine"}
 SHARED = tuple(f"shared-{number}" for number in range(1, 7))
@@ -68,7 +68,6 @@ BEATS = (
         *(Do(Cancel(name)) for name in ("spin", *QUIET)),
         look=(AGENTS, TASKS),
         private=True,
-        needs=REAL_PROCESSES,
     ),
     Beat(
         "cancel",

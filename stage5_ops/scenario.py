@@ -10,7 +10,6 @@ from dts_tools.demo.engine.scenario import (
     LOGS,
     MANAGERS,
     PROCESSES,
-    REAL_PROCESSES,
     SCHEDULERS,
     TASKS,
     Beat,
@@ -71,7 +70,6 @@ BEATS = (
         Claim("ended", all_ended("SUCCESS", "traced")),
         Claim("trail", traced("traced", "agent", "api", "manager", "scheduler"), shows="one-trail-through-all"),
         look=(TASKS, LOGS),
-        needs=REAL_PROCESSES,
     ),
     Beat(
         "console",

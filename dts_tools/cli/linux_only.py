@@ -9,6 +9,7 @@ CLIENT = "From here, `dts login URL` connects to a server that runs on Linux."
 LINUX_ONLY = {
     "up": LEARN,
     "demo": LEARN,
+    "replay": LEARN,
     "bench": "",
     "monitor": "",
     "launcher": "",

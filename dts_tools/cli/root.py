@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 GROUP = "dts.commands"
 SHOW_CURSOR = "\x1b[?25h"
 SECTIONS = {
-    "Learn and look": ("tiny", "demo", "learn", "read", "diff", "simulate", "verify", "look", "docs"),
+    "Learn and look": ("tiny", "demo", "learn", "read", "diff", "simulate", "replay", "verify", "look", "docs"),
     "Tasks": ("submit", "get", "list", "logs", "cancel", "retry", "schedule", "workflow", "late", "notify", "dlq"),
     "Jobs": ("run", "job", "approve", "reject", "apply", "secret", "hook"),
     "Run a server": (

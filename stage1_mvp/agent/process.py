@@ -155,9 +155,12 @@ class AgentProcess:
 
     def task_runner(self, inbox: Inbox) -> TaskRunner:
         """Return the service that runs the tasks from this inbox."""
-        return TaskRunner(
+        runner = TaskRunner(
             inbox, self.runs, self.executors, self.resources.settings, self.signals, able=self.readiness.able
         )
+        # `abandon` doesn't close the runner, but its idle threads must end then too.
+        self.resources.opened(runner.threads)
+        return runner
 
     def reporting(self, report: Report) -> tuple[Spooler, Reporter]:
         """Return the services that write results to disk and report them. Start them in this order."""
@@ -219,6 +222,11 @@ class AgentProcess:
             # No task can start any more: `runs` cancels those that are added from now on.
             self.fence_link.report_idle()
 
+    def end_tasks_unreported(self) -> None:
+        """End all tasks of this boot, which is about to die. The next boot reports what has happened to them."""
+        self.runs.stop_reporting()
+        self.end_tasks()
+
     def _end_warm(self) -> None:
         """End the warm interpreters."""
         for calls in self._call_executors:
@@ -229,10 +237,8 @@ class AgentProcess:
             self._users.close()
 
     def _exit_without_fence(self) -> None:
-        # Without the fence, nobody could end the tasks if this process froze. So end them, and then die as if killed:
-        # the next boot reports what has ended.
-        self.runs.stop_reporting()
-        self.end_tasks()
+        # Without the fence, nobody could end the tasks if this process froze. So end them, and then die as if killed.
+        self.end_tasks_unreported()
         self.before_exit()
         os._exit(DIED)
 

@@ -14,7 +14,7 @@ import psutil
 from common.clock import Clock
 from common.contracts import Bus
 from common.domain.messages import Heartbeat
-from common.executors.containment.processes import descendants
+from common.executors.containment.processes import descendants, has_variables
 from common.process.service import Service
 from stage1_mvp.agent.running_tasks import RunningTasks
 from stage2_zk.agent.inbox import AssignedAttempts
@@ -30,10 +30,14 @@ class ResourceUsage(NamedTuple):
 
 
 class LoadMeter:
-    """Measures the time since the last call. All tasks are descendants of the process `root`. Use it in one thread."""
+    """Measures the load since the last call. Use it in one thread.
 
-    def __init__(self, root: int, work_directory: Path | None = None) -> None:
-        self._work_directory = work_directory
+    All tasks are descendants of the process `root`. If that process has other children too, name the agent's `boot`.
+    Then only the processes of this boot count.
+    """
+
+    def __init__(self, root: int, work_directory: Path | None = None, boot: str = "") -> None:
+        self._work_directory, self._boot = work_directory, boot
         self._root, self._cores = root, psutil.cpu_count() or 1
         self._used: dict[tuple[int, float], float] = {}
         self._at = time.monotonic()
@@ -65,7 +69,7 @@ class LoadMeter:
         used = {}
         for pid in _below(self._root):
             try:
-                if pid != os.getpid():
+                if pid != os.getpid() and (not self._boot or has_variables(pid, {"DTS_BOOT": self._boot})):
                     process = psutil.Process(pid)
                     times = process.cpu_times()
                     used[pid, process.create_time()] = times.user + times.system

@@ -41,7 +41,8 @@ def bus_agent(
         listening=listener.listening,
     )
     presence.follow(process.readiness, resources.clock)
-    meter = LoadMeter(process.fence_link.pid, process.workplace.path)
+    fence_link = process.fence_link
+    meter = LoadMeter(fence_link.pid, process.workplace.path, boot="" if fence_link.fence else resources.boot)
     state = AgentState(settings.slots, runs, assigned, bus_report, listener, meter)
     # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, heartbeats are sent,
     # cancellations arrive, results are reported, and newly assigned tasks are returned.

@@ -3,6 +3,8 @@
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from tests.house.pages import ROOT
 
 
@@ -42,13 +44,21 @@ def test_a_newer_python_with_another_name_is_found(tmp_path: Path) -> None:
     assert "python3.13 (3.13.0) has neither pip" in _set_up(tmp_path).stderr
 
 
+@pytest.mark.parametrize("want", ["replay", "dev", "docs"])
+def test_adding_tools_with_uv_leaves_the_installed_dts_alone(want: str, tmp_path: Path) -> None:
+    _program(tmp_path / "uv", 'echo "$@" >>calls')
+    assert _set_up(tmp_path, want, UV="uv").returncode == 0
+    _, sync = (tmp_path / "calls").read_text().splitlines()
+    assert {"sync", "--inexact", "--no-install-project", want} <= set(sync.split())
+
+
 def _program(path: Path, body: str) -> None:
     path.write_text(f"#!/bin/sh\n{body}\n")
     path.chmod(0o755)
 
 
-def _set_up(path: Path, **environment: str) -> subprocess.CompletedProcess[str]:
+def _set_up(path: Path, want: str = "run", **environment: str) -> subprocess.CompletedProcess[str]:
     """Run it in an empty folder. PATH contains only the files in `path`."""
-    command = ["/bin/sh", str(ROOT / ".ci" / "setup"), "run"]
+    command = ["/bin/sh", str(ROOT / ".ci" / "setup"), want]
     environment = {"PATH": str(path), "UV": ""} | environment
     return subprocess.run(command, cwd=path, env=environment, capture_output=True, text=True, check=False)

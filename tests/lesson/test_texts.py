@@ -52,10 +52,12 @@ def test_a_lesson_has_exactly_the_texts_that_it_needs() -> None:
 
 def test_all_phrases_are_used_and_all_used_phrases_exist() -> None:
     used = {
-        literal for literal in _literals() if re.fullmatch(r"(demo|verify|look|diff|panel|column|cell)\.\w+", literal)
+        literal
+        for literal in _literals()
+        if re.fullmatch(r"(demo|replay|verify|look|diff|panel|column|cell)\.\w+", literal)
     }
     # Ids that are composed from the names of profiles, panels, columns and verdicts.
-    used |= {f"demo.{name}" for name in ("embedded", "real")}
+    used |= {f"demo.{name}" for name in ("embedded", "real", "fake")}
     used |= {
         f"panel.{name}" for name in ("tasks", "queues", "bus", "managers", "schedulers", "agents", "processes", "logs")
     }

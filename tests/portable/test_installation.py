@@ -73,7 +73,7 @@ def test_the_server_is_found_in_each_wheel(folder: str, tmp_path: Path, monkeypa
     assert wheel_binary() == server
 
 
-@pytest.mark.parametrize("target", ["demo", "test", "test-all", "check"])
+@pytest.mark.parametrize("target", ["demo", "replay", "test", "test-all", "check"])
 def test_on_macos_make_refuses_before_it_installs_anything(target: str, tmp_path: Path) -> None:
     shutil.copy(ROOT / "Makefile", tmp_path)
     done = run_on_macos("make", target, cwd=tmp_path, MAKEFLAGS="")

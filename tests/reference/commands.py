@@ -26,6 +26,7 @@ GUIDES = {
     "operations": "doctor dlq redis look",
     "performance": "bench",
     "reliability": "simulate",
+    "replay": "replay",
     "rest-api": "token",
     "schedules": "schedule",
     "secrets": "secret",

@@ -1,14 +1,13 @@
-"""The demo of each stage is correct on every profile, including the listed gaps."""
+"""The demo of each stage is correct on real servers, including the listed gaps. See also test_replay.py."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 import pytest
 
 from dts_tools.demo.engine.player import ClaimFailed
-from dts_tools.demo.engine.scenario import Beat, Claim, Gap
-from dts_tools.demo.engine.worlds import IN_PROCESS, private_world
+from dts_tools.demo.engine.scenario import Claim, Gap
+from dts_tools.demo.engine.worlds import private_world
 from dts_tools.lab.stages import StageSpec, load_stages
-from tests.scenarios.conftest import SHARING_A_PROCESS
 from tests.scenarios.recording import RecordingAudience, player
 from tests.shared_stage import stage_on_shared_servers
 
@@ -20,8 +19,6 @@ HURTS_NO_SERVER = "4"
 RUNS = [
     *((number, "real") for number in LATER if number != HURTS_NO_SERVER),
     *((number, "embedded") for number in LATER),
-    # Within this process: the stage with one role, and one with all roles.
-    *((number, IN_PROCESS) for number in ("1", "4")),
 ]
 
 
@@ -41,10 +38,8 @@ def _check_lesson(spec: StageSpec, profile: str) -> None:
     assert spec.scenario
     scenario = spec.scenario()
     listener = RecordingAudience()
-    settings = {**scenario.settings, **(SHARING_A_PROCESS if profile == IN_PROCESS else {})}
-    with private_world(spec, profile, settings) as world:
-        roles = {member.role for member in world.members()}
-        beats = scenario.in_process if profile == IN_PROCESS else scenario.playable(roles)
+    with private_world(spec, profile, scenario.settings) as world:
+        beats = scenario.playable({member.role for member in world.members()})
         try:
             player(world, listener).play(beats)
         except ClaimFailed as error:
@@ -54,11 +49,5 @@ def _check_lesson(spec: StageSpec, profile: str) -> None:
     found = [outcome.step for outcome in listener.outcomes if outcome.held]
     shown = {step.shows for step in found if isinstance(step, Claim)} - {""}
     gaping = {step.id: step.closed_by for step in found if isinstance(step, Gap)}
-    assert shown == _promised(beats)
+    assert shown == set(scenario.ledger.holds)
     assert gaping == dict(scenario.ledger.lacks)
-    if profile != IN_PROCESS:
-        assert shown == set(scenario.ledger.holds)
-
-
-def _promised(beats: Sequence[Beat]) -> set[str]:
-    return {claim.shows for beat in beats for claim in beat.claims} - {""}

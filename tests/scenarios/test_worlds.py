@@ -1,6 +1,6 @@
 """The private system of a scenario leaves nothing behind."""
 
-from contextlib import nullcontext
+from contextlib import closing, nullcontext
 from pathlib import Path
 
 import pytest
@@ -43,7 +43,7 @@ def test_a_running_member_can_not_be_started_and_a_dead_one_not_killed(inside: I
     with pytest.raises(WrongState, match="dead"):
         inside.fault("kill", "agent-1")
     with pytest.raises(WrongState, match="only kill, stop, start"):
-        inside.fault("freeze", "agent-1")
+        inside.fault("melt", "agent-1")
 
 
 def test_members_of_another_system_can_not_be_stopped(inside: InProcessWorld) -> None:
@@ -55,4 +55,5 @@ def test_a_stage_that_can_not_run_in_one_process_is_refused(spec: StageSpec) -> 
     unfit = StageSpec(spec.number, spec.title, spec.members)
     with pytest.raises(NoSuchStage, match="one process"):
         InProcessWorld(unfit, {})
-    assert InProcessWorld(SERVERS_ONLY, {}).members()[0].name == "redis"
+    with closing(InProcessWorld(SERVERS_ONLY, {})) as world:
+        assert world.members()[0].name == "redis"

@@ -14,6 +14,7 @@ RELEASES = {
     "0.5.0": "2290c4e7",
     "0.6.0": "f6caf97c",
     "0.7.0": "038ba6a8",
+    "0.7.1": "926ccc3d",
 }
 """The commit of each release."""
 

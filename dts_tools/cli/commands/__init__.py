@@ -29,6 +29,7 @@ COMMANDS = {
     "learn": "dts_tools.cli.commands.learn:learn",
     "read": "dts_tools.cli.commands.read:read",
     "verify": "dts_tools.cli.commands.verify:verify",
+    "replay": "dts_tools.cli.commands.replay:replay",
     "look": "dts_tools.cli.commands.look:look",
     "diff": "dts_tools.cli.commands.diff:diff",
     "doctor": "dts_tools.cli.commands.doctor:doctor",

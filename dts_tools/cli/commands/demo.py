@@ -44,10 +44,11 @@ def complete_stage(_: click.Context, __: click.Parameter, incomplete: str) -> "l
 @click.option("--auto", "pace", flag_value="auto", help="Don't pause between steps.")
 @click.option(
     "--profile",
-    type=click.Choice(["embedded", "real"]),
+    type=click.Choice(["embedded", "real", "fake"]),
     default="embedded",
     show_default=True,
-    help="embedded: servers that pip can install, else those of this machine. real: those of this machine.",
+    help="embedded: servers that pip can install, else those of this machine. real: those of this machine. "
+    "fake: no servers; everything runs in this process, on fakeredis.",
 )
 @click.option("--from", "first", metavar="STEP", help="Begin at this step, by its number. The ones before run unseen.")
 @click.option("--again", metavar="STEP", help="Show only this step.")
@@ -86,13 +87,15 @@ def demo(
       dts demo 1 --record 1.html     a recording that plays in a browser, without dts
       dts demo 1 --again 8           show step 8 once more
       dts demo 1 --auto | less -R    without pauses
+      dts demo 1 --profile fake      on fakeredis, without a server; it needs the extra `fake`
       dts demo 1 --lang zh-CN
 
     Exit codes: 0 all claims are true · 1 a claim is false, or a process did not start · 2 there is no such stage ·
-    5 no server on this machine · 130 Ctrl-C.
+    5 a server or fakeredis is not installed · 130 Ctrl-C.
     """
     from dts_tools.cli.views.cluster import translating_errors
     from dts_tools.demo.engine.texts import language_of
+    from dts_tools.demo.engine.worlds import IN_PROCESS, require_fakeredis
     from dts_tools.demo.terminal.keyboard import at_keyboard
 
     if record:
@@ -105,6 +108,8 @@ def demo(
         part = _selected_steps(scenario, first, again)
         if profile != "real" and not any(scenario.beats[place] in scenario.playable(()) for place in part):
             raise click.UsageError(f"step {part.start + 1} needs a server that this profile lacks: add --profile real.")
+        if profile == IN_PROCESS:
+            require_fakeredis()
         ctx.exit(_DemoRun(spec, scenario, lang or language_of(), part, web=web, record=record).run(profile, pace))
 
 
@@ -191,7 +196,9 @@ class _DemoRun:
         observer = Observer(world, names)
         if self._console.is_terminal:
             names.show_page = _open
-        self._console.print(self._phrases("demo.aside", home=shlex.quote(str(world.home))), style="dim", soft_wrap=True)
+        if world.redis_url:
+            aside = self._phrases("demo.aside", home=shlex.quote(str(world.home)))
+            self._console.print(aside, style="dim", soft_wrap=True)
         if self._recording:
             return self._record(world, observer, pace, self._recording)
         if not self._web:
@@ -246,7 +253,7 @@ class _DemoRun:
             return sum(isinstance(outcome.step, Claim) and outcome.held for outcome in outcomes)
         except ClaimFailed as broken:
             narrator.close()
-            self._report_failed_claim(broken)
+            self._report_failed_claim(broken, "demo.broken" if world.redis_url else "demo.broken_fake")
             return None
         finally:
             narrator.close()
@@ -277,13 +284,13 @@ class _DemoRun:
     def _starting(self, name: str) -> None:
         self._console.print(self._phrases("demo.starting", name=name), style="dim")
 
-    def _report_failed_claim(self, broken: Any) -> None:
+    def _report_failed_claim(self, broken: Any, advice: str) -> None:
         from dts_tools.demo.terminal.narrator import verdict
 
         for line in verdict(broken.outcome, self._texts, self._phrases):
             self._console.print(line, soft_wrap=True)
         self._console.print()
-        self._console.print(self._phrases("demo.broken", number=self._spec.number), style="bold red")
+        self._console.print(self._phrases(advice, number=self._spec.number), style="bold red")
 
     def _print_summary(self, held: int, seconds: float) -> None:
         from dts_tools.demo.terminal.narrator import show

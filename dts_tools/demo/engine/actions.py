@@ -6,15 +6,17 @@ import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, ClassVar, Protocol
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.formatting import json_object
 from common.domain.messages import StartedAttempt, StatusUpdate
 from common.domain.result import Reason, failure
+from common.store.attempts import Assignment
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.names import ScenarioNames
+from dts_tools.demo.engine.responses import RecordedResponse
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.aliases import LEADER
 from dts_tools.lab.cluster.bus_tap import BusTap
@@ -99,6 +101,29 @@ class Cancel:
 
 
 @dataclass(frozen=True, slots=True)
+class AssignLate:
+    """Repeats the first assignment of a task in the same term, like a leader whose command arrives late.
+
+    The store's answer is recorded under `name`.
+    """
+
+    name: str
+    task: str
+
+    def command(self, names: ScenarioNames) -> str:
+        return f"{names.redis_cli('EVALSHA')} …   # assign.lua for {names.id(self.task)}, with the epoch of an old term"
+
+    def perform(self, world: World, names: ScenarioNames) -> None:
+        names.answers.ask(self.name, self.command(names))
+        with redis_errors():
+            history = [json_object(str(entry)) for entry in world.redis.lrange(names.history(self.task), 0, -1)]
+        for entry in [entry for entry in history if entry.get("verb") == "assign"][:1]:
+            assignment = Assignment(names.id(self.task), entry["agent"], "")
+            ((answer, _),) = TaskStore(world.redis, names.keys).assign([assignment], entry["by"], int(entry["epoch"]))
+            names.answers.note(self.name, RecordedResponse(answer.value))
+
+
+@dataclass(frozen=True, slots=True)
 class ForgeResult:
     """Sends the task-managers the forged result of a task, from an agent that does not have it."""
 
@@ -173,10 +198,8 @@ class InjectFault:
     releases: str = ""
     writer_of: str = ""
 
-    @property
-    def needs_processes(self) -> bool:
-        """Whether it needs real processes."""
-        return self.kind in ("freeze", "thaw")
+    needs_processes: ClassVar[bool] = False
+    """Every fault also works if the whole stage runs in one process."""
 
     def command(self, names: ScenarioNames) -> str:
         if self.writer_of:

@@ -127,9 +127,8 @@ class Beat:
 
     @property
     def needs_processes(self) -> bool:
-        """Whether it has an act that needs real processes."""
-        acts = [step.fault if isinstance(step, Disrupt) else getattr(step, "act", None) for step in self.steps]
-        return self.needs == REAL_PROCESSES or any(isinstance(act, InjectFault) and act.needs_processes for act in acts)
+        """Whether it works only if each role has its own process."""
+        return self.needs == REAL_PROCESSES
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 from urllib.parse import urlsplit
@@ -19,9 +20,9 @@ from dts_tools.demo.engine.snapshot import MemberSnapshot
 from dts_tools.lab.cluster.bus_tap import BusTap
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.guard import temporary_home
-from dts_tools.lab.errors import LabError, WrongState
+from dts_tools.lab.errors import LabError, MissingServer, WrongState
 from dts_tools.lab.home import Home
-from dts_tools.lab.stages import StageSpec
+from dts_tools.lab.stages import USUAL, RoleCounts, StageSpec
 
 if TYPE_CHECKING:
     from dts_tools.demo.engine.in_process import InProcessWorld
@@ -176,16 +177,26 @@ def private_world(
 
 
 @contextlib.contextmanager
-def in_process(stage: StageSpec, settings: Mapping[str, str]) -> "Iterator[InProcessWorld]":
-    """Like `private_world`, but without servers. Needs the extra `fake`."""
+def in_process(stage: StageSpec, settings: Mapping[str, str], sizes: RoleCounts = USUAL) -> "Iterator[InProcessWorld]":
+    """Like `private_world`, but without servers. Raises MissingServer if the extra `fake` is not installed."""
+    require_fakeredis()
     from dts_tools.demo.engine.in_process import InProcessWorld
 
-    world = InProcessWorld(stage, settings)
+    world = InProcessWorld(stage, settings, sizes)
     try:
         world.start_all()
         yield world
     finally:
         world.close()
+
+
+def require_fakeredis() -> None:
+    """Raise MissingServer unless fakeredis is installed, with the Lua that the store's scripts need."""
+    if not (find_spec("fakeredis") and find_spec("lupa")):
+        raise MissingServer(
+            "fakeredis is not installed; it comes with the extra `fake`. "
+            "In a clone, run `make replay`. Otherwise run: pip install 'dts-scheduler[fake]'"
+        )
 
 
 def names_of(

@@ -44,7 +44,8 @@ def describe_demo(spec: StageSpec, scenario: Scenario, language: str, world: Wor
         "steps": [beat.id for beat in scenario],
         "skipped": [beat.id for beat in scenario if beat not in playable],
         "language": language,
-        "home": str(world.home or ""),
+        # The page names it for a second terminal, which can't reach a system without servers.
+        "home": str(world.home) if world.home and world.redis_url else "",
         "holds": list(scenario.ledger.holds),
         "lacks": dict(scenario.ledger.lacks),
         "texts": {

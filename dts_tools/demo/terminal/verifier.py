@@ -1,19 +1,17 @@
 """Checks the harmless claims of a scenario on a running system."""
 
-from collections.abc import Sequence
-
 from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.domain.status import Status
 from dts_tools.demo.engine.observer import AttachedSystem
-from dts_tools.demo.engine.player import ClaimFailed, ClaimOutcome, Player
-from dts_tools.demo.engine.scenario import Beat, Claim, Gap, Scenario
+from dts_tools.demo.engine.player import ClaimFailed, ClaimOutcome, Player, QuietListener
+from dts_tools.demo.engine.scenario import Beat, Scenario
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 from dts_tools.demo.terminal.reporters import BROKEN, HELD, UNKNOWN, ClaimResult, ResultReporter, Totals
 from dts_tools.output.exit_codes import ExitCode
 
 
-class Verifier:
+class Verifier(QuietListener):
     """Checks all harmless beats as a listener of the player. It continues after a false claim."""
 
     def __init__(
@@ -55,24 +53,9 @@ class Verifier:
     def doing(self, command: str, *, hurts: bool) -> None:
         self._sheet.asked(command)
 
-    def awaiting(self, beat: Beat, step: Claim | Gap) -> None:
-        pass
-
-    def saw(self, picture: SystemSnapshot) -> None:
-        pass
-
     def judged(self, outcome: ClaimOutcome) -> None:
         if outcome.held:
             self._write(ClaimResult(outcome.beat, outcome.step, HELD, outcome))
-
-    def closed(self, beat: Beat) -> None:
-        pass
-
-    def mended(self, members: Sequence[str]) -> None:
-        pass
-
-    def excused(self, outcome: ClaimOutcome) -> None:
-        pass
 
     def _write(self, checked: ClaimResult) -> None:
         self._checks.append(checked)

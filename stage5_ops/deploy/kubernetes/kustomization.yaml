@@ -23,7 +23,7 @@ configMapGenerator:
 images:
   - name: dts
     newName: registry.example.internal/dts
-    newTag: "0.7.1"
+    newTag: "0.8.0"
 resources:
   - schedulers.yaml
   - managers.yaml

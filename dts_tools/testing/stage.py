@@ -1,0 +1,163 @@
+"""FakeStage: a stage that runs on fakeredis, with the methods that a test needs."""
+
+from collections.abc import Mapping
+from contextlib import ExitStack, closing
+from typing import Any
+
+from common.clock import SystemClock
+from common.domain.errors import BadSetting, InvalidTask
+from common.domain.formatting import json_object
+from common.domain.ids import IdGenerator
+from common.domain.status import Answer, Status
+from common.domain.task import Submission
+from common.process.linux import require_linux
+from common.process.settings import PREFIX, Settings
+from common.store.keys import Keys
+from common.store.limits import limits_of
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from dts_client import Client
+from dts_tools.demo.engine.worlds import World, in_process
+from dts_tools.lab.aliases import LEADER
+from dts_tools.lab.errors import NoSuchMember, WrongState
+from dts_tools.lab.stages import RoleCounts, stage
+from dts_tools.lab.until import until
+
+SETTINGS = {"DTS_LEASE": "5", "DTS_SESSION": "5", "DTS_GRACE": "1", "DTS_HEARTBEAT": "0.5"}
+"""A dead role is noticed after five seconds. With shorter times, a busy machine would lose live roles too."""
+WITHIN = 30.0
+ENDED = [status for status in Status if status.final]
+
+
+class FakeStage:
+    """A running stage. Its members have the names that `dts ps` shows, like agent-1, scheduler-2 and redis."""
+
+    def __init__(self, world: World, settings: Settings, opened: ExitStack) -> None:
+        self.redis = world.redis
+        """A client of the stage's fakeredis. It returns text, not bytes."""
+        self._world, self._opened, self._keys = world, opened, Keys(settings.namespace)
+        self._store, self._ids = TaskStore(world.redis, self._keys, limits_of(settings)), IdGenerator(SystemClock())
+
+    def submit(self, content: str, **fields: Any) -> str:
+        """Store a task, as `dts submit` does, and return its id. Raises InvalidTask, which names a wrong field."""
+        (submitted,) = self._store.submit([Submission.of(content=content, **fields)], "test", self._ids)
+        if submitted.answer not in (Answer.OK, Answer.SAME):
+            raise InvalidTask(f"the store has refused the task: {submitted.answer}")
+        return submitted.task_id
+
+    def task(self, task_id: str) -> dict[str, str]:
+        """Return the hash `task:<task_id>`. It is empty if there is no such task."""
+        with redis_errors():
+            return {str(name): str(value) for name, value in self.redis.hgetall(self._keys.task(task_id)).items()}
+
+    def history(self, task_id: str) -> list[dict[str, Any]]:
+        """Return the changes of a task, oldest first. Each has `verb`, `to` (the new status) and `by` (the member)."""
+        with redis_errors():
+            return [json_object(str(entry)) for entry in self.redis.lrange(self._keys.history(task_id), 0, -1)]
+
+    def wait(self, task_id: str, status: str = "SUCCESS", *, within: float = WITHIN) -> dict[str, str]:
+        """Wait up to `within` seconds until the task has this status, and return its hash.
+
+        Raises AssertionError after that time, or at once if the task has ended with another status.
+        """
+        __tracebackhide__ = True
+        if status not in list(Status):
+            raise ValueError(f"{status!r} is not a status; use one of {', '.join(Status)}")
+
+        def settled() -> dict[str, str]:
+            task = self.task(task_id)
+            if task.get("status") not in (status, *ENDED):
+                raise AssertionError(_described(task))
+            return task
+
+        task = until(settled, within, what=f"task {task_id} to be {status}")
+        if task["status"] != status:
+            raise AssertionError(f"task {task_id} will not be {status}, because it has ended: {_described(task)}")
+        return task
+
+    def leader(self) -> str:
+        """Wait until a running scheduler leads, and return its name. Raises NoSuchMember in stage 1."""
+        if not (registry := self._world.registry):
+            raise NoSuchMember("stage 1 has no scheduler; stage 2 adds it")
+
+        def running_leader() -> str:
+            name, _ = registry.leader("scheduler") or ("", 0)
+            return name if self.members().get(name) == "running" else ""
+
+        return until(running_leader, WITHIN, what="a running scheduler to lead")
+
+    def members(self) -> dict[str, str]:
+        """Return the state of each member by its name: running, frozen, stopped or dead."""
+        return {member.name: member.state for member in self._world.members()}
+
+    def kill(self, member: str) -> None:
+        """End a member at once, like SIGKILL. The commands of an agent end with it."""
+        self._fault("kill", member)
+
+    def stop(self, member: str) -> None:
+        """Stop a member, like SIGTERM. An agent first finishes its tasks, for which this waits up to 30 seconds."""
+        self._fault("stop", member)
+
+    def start(self, member: str) -> None:
+        """Start a dead or stopped member again."""
+        self._fault("start", member)
+
+    def freeze(self, member: str) -> None:
+        """Let a member hang at its next Redis command, until `thaw`. An agent is restarted when its lease ends."""
+        self._fault("freeze", member)
+
+    def thaw(self, member: str) -> None:
+        """Let a frozen member continue."""
+        self._fault("thaw", member)
+
+    def log(self, member: str) -> str:
+        """Return the last lines of a member's log."""
+        if member not in self.members():
+            raise NoSuchMember(f"there is no {member!r} here; members: {', '.join(self.members())}")
+        return "\n".join(self._world.said(member))
+
+    @property
+    def url(self) -> str:
+        """The address of the REST API, like http://127.0.0.1:41234. Raises WrongState before stage 4."""
+        if not self._world.api.url:
+            raise WrongState("this stage has no REST API; stage 4 adds it")
+        return self._world.api.url
+
+    @property
+    def token(self) -> str:
+        """The admin's token for the REST API."""
+        return self._world.api.token
+
+    def client(self) -> Client:
+        """Return a Python client of the REST API. It is closed when the test ends."""
+        return self._opened.enter_context(closing(Client(self.url, token=self.token)))
+
+    def _fault(self, kind: str, member: str) -> None:
+        self._world.fault(kind, self.leader() if member == LEADER else member)
+
+
+class StageFactory(ExitStack):
+    """The value of the fixture `dts_stage`. It removes its stages when it is closed."""
+
+    def __call__(self, number: int, *, settings: Mapping[str, object] | None = None, **counts: int) -> FakeStage:
+        """Start a stage, and return it when all its roles are ready.
+
+        `settings` are DTS_* variables for all roles. `counts` can be `agents`, `schedulers`, `managers` and `apis`.
+        """
+        require_linux("The fixture `dts_stage`")
+        variables = SETTINGS | {name: str(value) for name, value in (settings or {}).items()}
+        known = {PREFIX + name.upper() for name in Settings.model_fields}
+        if unknown := sorted(variables.keys() - known):
+            raise BadSetting(f"{unknown[0]} is not a setting; `dts docs configuration` lists them, like DTS_SLOTS")
+        if any(count < 1 for count in counts.values()):
+            raise BadSetting("a stage starts with at least one of each role; stop those that the test doesn't need")
+        world = self.enter_context(in_process(stage(str(number)), variables, RoleCounts(**counts)))
+        running = FakeStage(world, Settings.load(variables), self)
+        if world.registry:
+            running.leader()
+        return running
+
+
+def _described(task: Mapping[str, str]) -> str:
+    shown = ("status", "attempt", "agent", "waiting", "reason", "exitCode", "error", "result")
+    return ", ".join(f"{name}={task[name][-200:]!r}" for name in shown if task.get(name)) or "there is no such task"

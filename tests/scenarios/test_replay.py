@@ -1,0 +1,108 @@
+"""`dts replay` plays every stage on fakeredis, and fails if a guard is broken."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from dts_tools.cli.root import root
+from dts_tools.demo.engine.task_processes import task_processes
+from dts_tools.lab.stages import load_stages
+from dts_tools.lab.until import until
+from tests.house.pages import ROOT
+from tests.stage1.guards import Guard
+
+DTS = str(Path(sys.executable).with_name("dts"))
+LEFT_OUT = {"3": {"no-broker": "kafka"}, "5": {"no-broker": "kafka", "no-registry": "zookeeper"}}
+"""The only steps that a replay may leave out, with the servers that they stop."""
+BROKEN_GUARDS = [
+    ("1", "twice.refused", "common/store/scripts/submit.lua", "same and 'SAME' or 'CONFLICT'", "'SAME'"),
+    ("2", "stale-leader.refused", "common/store/scripts/prelude.lua", "if asked < newest then", "if false then"),
+    ("3", "forged.refused", "common/store/scripts/report.lua", "elseif not mine then", "elseif false then"),
+    ("4", "stale.refused", "common/store/scripts/start.lua", " or its_boot ~= boot or not leased", " and false"),
+    ("5", "count.counted", "stage5_ops/system/metrics/store.py", "self._whole.labels(status).observe(seconds)", "pass"),
+]
+"""For each stage: the claim that must fail, a file, its code, and what replaces that."""
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("number", sorted(load_stages(), reverse=True))
+def test_every_promise_of_a_stage_holds_on_fakeredis(number: str) -> None:
+    done = _dts("replay", number, "--json")
+
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert done.stderr == ""
+    (result,) = json.loads(done.stdout)["stages"]
+    scenario = load_stages()[number].scenario()
+    shown = {claim.shows for beat in scenario for claim in beat.claims if f"{beat.id}.{claim.id}" in result["held"]}
+    assert shown - {""} == set(scenario.ledger.holds)
+    assert [gap.partition(".")[2] for gap in result["gaps"]] == list(scenario.ledger.lacks)
+    assert {claim.partition(".")[0]: server for claim, server in result["leftOut"].items()} == LEFT_OUT.get(number, {})
+
+
+@pytest.mark.long
+@pytest.mark.timed
+@pytest.mark.parametrize("broken", BROKEN_GUARDS, ids=lambda broken: broken[0])
+def test_a_broken_guard_fails_the_replay_of_its_stage(broken: tuple[str, ...], tmp_path: Path) -> None:
+    number, claim, file, code, replacement = broken
+    for package in {"dts_start", "common", file.partition("/")[0]}:
+        shutil.copytree(ROOT / package, tmp_path / package)
+    Guard(claim, file, ((code, replacement),), ()).switch_off(tmp_path)
+
+    done = _dts("replay", number, PYTHONPATH=str(tmp_path))
+
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert "    ✗ " in done.stdout
+    assert done.stdout.splitlines()[-1].startswith(f"Stage {number} FAILED")
+    assert f": {claim}: expected " in done.stdout.splitlines()[-1]
+
+
+@pytest.mark.long
+@pytest.mark.timed
+def test_a_demo_on_fakeredis_names_no_second_terminal() -> None:
+    done = _dts("demo", "2", "--profile", "fake", "--again", "1")
+
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "✓ One of them leads." in done.stdout
+    assert "DTS_HOME" not in done.stdout
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda number: number.name)
+def test_an_interrupted_replay_leaves_nothing_behind(ending: signal.Signals, tmp_path: Path) -> None:
+    environment = os.environ | {"TMPDIR": str(tmp_path)}
+    with subprocess.Popen([DTS, "replay", "3"], env=environment, stdout=subprocess.DEVNULL) as replay:
+        until(lambda: any(process.task_id == "quiet-1" for process in task_processes(tmp_path)), within=120)
+        replay.send_signal(ending)
+
+    assert replay.returncode != 0
+    until(lambda: not task_processes(tmp_path) and not list(tmp_path.iterdir()), within=60)
+
+
+@pytest.mark.parametrize("words", [["replay"], ["demo", "1", "--profile", "fake"]], ids=" ".join)
+@pytest.mark.parametrize("missing", ["fakeredis", "lupa"])
+def test_a_missing_extra_is_named(words: list[str], missing: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, missing, None)
+
+    done = CliRunner().invoke(root, words)
+
+    assert (done.exit_code, done.stdout) == (5, "")
+    assert "pip install 'dts-scheduler[fake]'" in done.stderr
+
+
+def test_an_unknown_stage_is_refused_before_any_is_played() -> None:
+    done = CliRunner().invoke(root, ["replay", "1", "6"])
+
+    assert (done.exit_code, done.stdout) == (2, "")
+    assert "there is no stage '6'" in done.stderr
+
+
+def _dts(*words: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    environment = os.environ | {"LC_ALL": "C.UTF-8", "LANGUAGE": ""} | variables
+    return subprocess.run([DTS, *words], env=environment, capture_output=True, text=True, check=False)
