@@ -37,6 +37,9 @@ class Service(ABC):
     def close(self) -> None:  # noqa: B027 - most duties have nothing to finish
         """Finish started work. May block for as long as the service's settings allow."""
 
+    def after_crash(self) -> None:  # noqa: B027 - most services have neither
+        """Release the sockets and threads that would end with a crashed process. Only simulated crashes need this."""
+
 
 def interrupt_of(source: object) -> Callable[[], None] | None:
     """Return the function that ends a wait for this queue or inbox. Not all have one."""
@@ -50,6 +53,7 @@ class ServiceHost:
     """
 
     def __init__(self, services: Sequence[Service], clock: Clock) -> None:
+        self._services = list(services)
         self._runners = [_Runner(service, clock) for service in services]
 
     def start(self) -> None:
@@ -68,6 +72,8 @@ class ServiceHost:
             runner.end()
         for runner in self._runners:
             runner.join()
+        for service in self._services:
+            service.after_crash()
 
 
 class _Runner:

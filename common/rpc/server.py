@@ -98,6 +98,9 @@ class RpcServer(Service):
             log.warning("stopped while calls were still running; their callers get no answer")
         self._server.close()
 
+    def after_crash(self) -> None:
+        self._server.close()
+
     def serve(self, accepted: socket.socket) -> None:
         """Authenticate a connection, and answer its calls until it ends."""
         sock = accepted

@@ -155,12 +155,9 @@ class AgentProcess:
 
     def task_runner(self, inbox: Inbox) -> TaskRunner:
         """Return the service that runs the tasks from this inbox."""
-        runner = TaskRunner(
+        return TaskRunner(
             inbox, self.runs, self.executors, self.resources.settings, self.signals, able=self.readiness.able
         )
-        # `abandon` doesn't close the runner, but its idle threads must end then too.
-        self.resources.opened(runner.threads)
-        return runner
 
     def reporting(self, report: Report) -> tuple[Spooler, Reporter]:
         """Return the services that write results to disk and report them. Start them in this order."""

@@ -46,9 +46,9 @@ class TaskRunner(Service):
         """With `able`, tasks are taken only while it is set."""
         self._inbox, self._runs, self._executors, self._able = inbox, runs, executors, able
         self._settings, self._signals = settings, signals
-        self.threads = ThreadPool(self._run, self._no_thread)
+        self._threads = ThreadPool(self._run, self._no_thread)
         self.interrupt = interrupt_of(inbox)
-        runs.wait_begun = self.threads.wait_taken
+        runs.wait_begun = self._threads.wait_taken
 
     def step(self) -> float:
         room = self._runs.wait_for_room(self._settings.slots, TAKE_WITHIN)
@@ -64,7 +64,7 @@ class TaskRunner(Service):
         runs = self._runs.add(self._inbox.take(room, within))
         if runs:
             failpoint("task-accepted")
-        self.threads.run(runs)
+        self._threads.run(runs)
         return 0
 
     def _run(self, run: RunningTask) -> None:
@@ -90,7 +90,10 @@ class TaskRunner(Service):
             log.warning("ending %d running tasks; they will run again, unless maxLost forbids it", self._runs.busy())
             self._runs.end_all(Reason.AGENT_STOPPED)
         self._runs.wait_idle()
-        self.threads.close()
+        self._threads.close()
+
+    def after_crash(self) -> None:
+        self._threads.close()
 
     def _drained(self) -> bool:
         """Wait for the running tasks. Returns whether all have ended."""

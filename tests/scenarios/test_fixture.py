@@ -5,6 +5,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 
 from common.domain.errors import BadSetting, InvalidTask
@@ -108,6 +109,19 @@ def test_a_stage_with_frozen_and_dead_members_leaves_no_thread() -> None:
 
     until(lambda: set(threading.enumerate()) <= before, within=60)
     assert threading.Thread.start is start
+
+
+def test_a_stage_with_servers_leaves_no_port_open() -> None:
+    def listening() -> set[int]:
+        return {port.laddr.port for port in psutil.Process().net_connections() if port.status == psutil.CONN_LISTEN}
+
+    before = listening()
+    with StageFactory() as factory:
+        stage = factory(5, agents=1, schedulers=1, managers=1, settings=LONG_LEASES)
+        stage.wait(stage.submit("true"), within=60)
+        assert listening() - before
+
+    assert listening() <= before
 
 
 def _example(page: Path) -> str:

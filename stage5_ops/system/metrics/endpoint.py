@@ -77,6 +77,9 @@ class MetricsEndpoint(Service):
             self._offer.close()
         self._server.server_close()
 
+    def after_crash(self) -> None:
+        self._server.server_close()
+
     def _stop_listening(self) -> None:
         """On Linux, this ends the wait for a connection."""
         with suppress(OSError):
