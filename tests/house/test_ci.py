@@ -1,6 +1,7 @@
 """`.ci/test` repeats only failed tests with the mark `timed`, and only few of those run at once."""
 
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -36,7 +37,9 @@ def test_slow(number):
 
 def ci(folder: Path, tests: str, options: str = "") -> "subprocess.CompletedProcess[str]":
     (folder / "test_it.py").write_text(tests)
-    (folder / "pytest.ini").write_text("[pytest]\naddopts = -q -ptests.timed -pxdist.plugin\nmarkers = timed")
+    (folder / "pytest.ini").write_text(
+        "[pytest]\naddopts = -q -ptests.timed -ptests.durations -pxdist.plugin\nmarkers = timed"
+    )
     program = Path(sys.executable).with_name("pytest")
     (folder / "Makefile").write_text(f"test:\n\t{program} {options} $(ARGS)\n")
     environ = {"PATH": os.environ["PATH"], "PYTEST": str(program), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
@@ -74,4 +77,7 @@ def test_everything_else_fails(tmp_path: Path, test: str, runs: str, message: st
 def test_only_few_timed_tests_run_at_once(tmp_path: Path) -> None:
     done = ci(tmp_path, SLOW, "-n5")
     assert done.stdout.endswith("CI: no test was repeated\n5 passed, 0 failed\n")
+    assert re.search(
+        r"^ +[1-9]\d* +5  all\n\nseconds  the 30 slowest tests\n(.*test_slow.*\n){5}", done.stdout, re.MULTILINE
+    )
     assert max(map(int, (tmp_path / "seen").read_text().split())) <= AT_ONCE
