@@ -1,7 +1,7 @@
 """A pytest plug-in that says where the time of the tests goes.
 
-With `--times=FILE`, the seconds of each test are appended to that file, with those of its fixtures. Then this prints the
-seconds of each folder, and the slowest tests:
+With `--times=FILE`, the seconds of each test are appended to that file, with those of its fixtures. Then this prints
+the seconds of each folder, and the slowest tests:
 
     python -m tests.durations FILE
 
