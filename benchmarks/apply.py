@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 
 JOB = """jobId: report-{number}
 params:

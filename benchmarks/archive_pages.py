@@ -13,8 +13,8 @@ from pathlib import Path
 import urllib3
 
 from dts_tools.lab.until import until
-from tests.server.running import ServerProcess
 from tests.stage5.console.login import log_in
+from tests.stage5.hosting.server.running import ServerProcess
 
 ROUNDS = 3
 CACHED = 5.1

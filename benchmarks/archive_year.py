@@ -35,7 +35,7 @@ from stage5_ops.history.archive.opening import Archive, open_archive
 from stage5_ops.history.archive.sql import audit, writing
 from stage5_ops.history.archive.sql.database import ArchiveDatabase
 from stage5_ops.history.archive.sql.records import TaskKey
-from tests.server.running import ServerProcess
+from tests.stage5.hosting.server.running import ServerProcess
 
 AIM_MS, AIM_SEARCH_MS, AIM_RATIO, AIM_RATE = 200, 2000, 2, 1000
 NOISE_MS = 10

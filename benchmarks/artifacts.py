@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from dts_tools.lab.until import until
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 
 
 @click.command()

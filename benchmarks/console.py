@@ -28,12 +28,12 @@ from dts_tools.lab.until import until
 from dts_tools.output.console import print_table
 from stage5_ops.console.assets import FOLDER as ASSETS
 from stage5_ops.console.caching_service import FRESH
-from tests.servers import RedisProcess
+from tests.stage5.automation.jobs.console.sample_jobs import REPORT, play, put
 from tests.stage5.console.chromium import chromium
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
 from tests.stage5.console.login import log_in
 from tests.stage5.console.sample_schedules import failed
-from tests.stage5.job_pages.sample_jobs import REPORT, play, put
+from tests.support.servers import RedisProcess
 
 FEW, MANY = 100, 100_000
 PAGES = (

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from dts_tools.course.course import Lesson, lesson, lessons
 from dts_tools.course.servers import private_servers
-from tests.learn.parallel import Check
+from tests.tools.course.parallel import Check
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +37,7 @@ class Candidate:
 def candidates_of(one: Lesson) -> Iterator[Candidate]:
     """Our solution of a step, and all wrong programs that its tests have."""
     yield Candidate("our solution", Check(str(one), one.number))
-    tests = importlib.import_module(f"tests.learn.test_stage{one.stage}")
+    tests = importlib.import_module(f"tests.tools.course.test_stage{one.stage}")
     for name, *change, claim in (*tests.MISTAKES, *getattr(tests, "MORE", ())):
         if change[0] == str(one):
             yield Candidate(name, Check(*change), claim)

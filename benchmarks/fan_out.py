@@ -25,15 +25,15 @@ from common.store.attempts import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.transports.redis.client import connect
-from stage5_ops.automation.flows.resolver import StepResolver
-from stage5_ops.automation.flows.services import create_kinds
+from stage5_ops.automation.jobs.flows.resolver import StepResolver
+from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.history.archive.moving.mover import Mover, Timing
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.needs import NeedsRestorer
 from stage5_ops.history.archive.reading.store import ArchivedStore
-from tests.archives import local_variables, opened
+from tests.support.archives import local_variables, opened
 
 BY = "bench"
 STEPS = {

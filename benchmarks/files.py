@@ -14,7 +14,7 @@ from typing import Any
 import click
 
 from dts_client import Client
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 
 KINDS: dict[str, dict[str, Any]] = {
     "command": {"content": "true"},

@@ -19,7 +19,7 @@ import click
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 from tests.stage5.console.login import log_in
 
 COMMAND = './report --day "$PARAM_DAY" --region "$PARAM_REGION"'

@@ -36,8 +36,8 @@ from dts_tools.lab.until import until
 from stage5_ops.base.children import die_with
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.server.shared_keys import SharedKeys
-from tests.certificates import create_certificate
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
+from tests.support.certificates import create_certificate
 
 DEFAULTS = {"DTS_JOINED_LEASE": "30", "DTS_LEASE": "15"}
 """Those of the product, in place of the short leases of tests."""

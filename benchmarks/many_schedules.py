@@ -15,7 +15,7 @@ from urllib.request import HTTPCookieProcessor, OpenerDirector, ProxyHandler, bu
 
 import click
 
-from tests.server.running import ServerProcess
+from tests.stage5.hosting.server.running import ServerProcess
 
 DAYS = ("* * *", "* * 1-5", "* * 0", "15 * *")
 """Daily, on weekdays, weekly and monthly. The times of day all differ, so that no two lines share an expression."""

@@ -15,7 +15,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
-from tests.sentinels import DURABLE, sentinel_group
+from tests.support.sentinels import DURABLE, sentinel_group
 
 MANY, ROUNDS = 400, 3
 

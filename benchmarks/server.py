@@ -29,7 +29,7 @@ import psutil
 from common.process.environment import without_settings
 from dts_tools.bench.server import BenchServer
 from dts_tools.bench.server_speed import CALL, COMMAND, PAUSE, REST
-from tests.server.running import ServerProcess
+from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import run_dts
 from tests.upgrade.releases import unpack
 

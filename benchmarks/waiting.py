@@ -23,7 +23,7 @@ from urllib.parse import urlsplit
 
 import click
 
-from tests.server.running import ServerProcess
+from tests.stage5.hosting.server.running import ServerProcess
 
 TASKS = "/api/v1/tasks"
 LATER = "2100-01-01T00:00:00Z"

@@ -21,7 +21,7 @@ from dts_tools.lab.profile import Profile
 from stage5_ops.history.archive.moving.mover import Mover, Timing
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.history.log_search.operations import StoreSearch
-from tests.archives import opened
+from tests.support.archives import opened
 
 LOGS, AIM, ROUNDS = 1000, 1.0, 5
 PLACES = {"beginning": ("ORA-00001", 1), "middle": ("ORA-01555", 1), "end": ("连接失败", 1), "nowhere": ("segfault", 0)}

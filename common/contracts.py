@@ -1,7 +1,7 @@
 """The interfaces with more than one implementation: queues, registries, buses, strategies, executors, inboxes, reports.
 
-All implementations of an interface pass the same tests (tests/contracts/). All calls are synchronous, and every wait
-has a time limit. The docstrings here are not repeated in the implementations.
+All implementations of an interface pass the same tests (tests/common/contracts/). All calls are synchronous, and
+every wait has a time limit. The docstrings here are not repeated in the implementations.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

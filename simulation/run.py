@@ -25,7 +25,7 @@ from simulation.plan import Plan
 from simulation.roles import PACKAGES
 from simulation.threads import now
 from simulation.verdict import SimulationResult, all_checked_for_lateness, all_tasks_ended, check_run
-from stage5_ops.automation.flows import item_list
+from stage5_ops.automation.jobs.flows import item_list
 
 LATE = (
     *("common.registries.redis_lease", "common.messaging.redis.bus", "stage4_api.api.process"),

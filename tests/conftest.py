@@ -28,14 +28,14 @@ from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
-from tests.archives import *  # noqa: F403  fixtures
-from tests.forks import load_more
-from tests.patience import LIMITS, PATIENCE
-from tests.reusable_stage import ReusableStage
-from tests.servers import USUAL, FakeRedisServer, RedisProcess, RedisServer, SharedDatabase
-from tests.shared_servers import RemoteSharedServers, SharedServers
 from tests.stage5.shared import *  # noqa: F403  fixtures
-from tests.timed import is_timed
+from tests.support.archives import *  # noqa: F403  fixtures
+from tests.support.forks import load_more
+from tests.support.patience import LIMITS, PATIENCE
+from tests.support.reusable_stage import ReusableStage
+from tests.support.servers import USUAL, FakeRedisServer, RedisProcess, RedisServer, SharedDatabase
+from tests.support.shared_servers import RemoteSharedServers, SharedServers
+from tests.support.timed import is_timed
 
 BinaryOf = Callable[[str], Path]
 OwnRedis = Callable[..., RedisProcess]

@@ -11,7 +11,7 @@ from simulation.plan import ClusterSize, Fault, Plan, TaskKind
 
 SCRIPTS = "common/store/scripts"
 OUTAGE = "stage5_ops/agents/unreachable/agent"
-FLOWS = "stage5_ops/automation/flows"
+FLOWS = "stage5_ops/automation/jobs/flows"
 SIZES = ClusterSize(tasks=12)
 OTHER_FAULTS = 2
 """How many random faults a run has at most, besides those of the guard."""

@@ -26,8 +26,8 @@ from tests.chaos.messages.on_call import OnCall
 from tests.chaos.messages.rule import Absence
 from tests.chaos.proxy import ReverseProxy
 from tests.chaos.witnesses import Witness
-from tests.joined.servers import JoinedAgent
 from tests.stage1.journal import Journal
+from tests.stage5.agents.joined.servers import JoinedAgent
 from tests.stage5.processes import run_dts
 
 JOINED = "joined"

@@ -13,7 +13,7 @@ from common.store.tasks import TaskStore
 from common.transports.kafka.client import KafkaConnections, end_offsets
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.lab.until import until
-from tests.live_files import paths_in
+from tests.support.live_files import paths_in
 
 Contents = Iterable[tuple[str, bytes]]
 """Where something is stored, and its bytes."""

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.ports import free_ports
-from tests.dependencies.wheels import add_installed, settings_for
 from tests.house.pages import ROOT
 from tests.house.shell import Shell, commands_in
-from tests.joined.servers import Site
+from tests.stage5.agents.dependencies.wheels import add_installed, settings_for
+from tests.stage5.agents.joined.servers import Site
 from tests.stage5.processes import open_shell
 
 pytestmark = pytest.mark.long

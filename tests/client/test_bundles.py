@@ -23,8 +23,8 @@ from dts_tools.cli.root import root
 from dts_tools.cli.uploads import upload
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
-from tests.cli.test_console import Terminal
 from tests.client.backend import ApiBackend
+from tests.tools.cli.test_console import Terminal
 
 Command = Callable[[str], Result]
 

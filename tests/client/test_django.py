@@ -9,7 +9,7 @@ from pathlib import Path
 import django
 import pytest
 
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 
 pytestmark = pytest.mark.long
 

@@ -17,7 +17,7 @@ from dts_client.errors import InvalidTask
 from dts_client.fields import task_document
 from dts_client.outcomes import raised
 from dts_client.status import Raised
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 
 SHOP = """
 import os

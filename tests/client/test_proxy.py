@@ -15,8 +15,8 @@ from dts_client.errors import NotAllowed, NotConnected, Unanswered, Untrusted
 from dts_client.http import Http
 from dts_client.proxy import proxy_to_server
 from dts_tools.lab.ports import LOOPBACK
-from tests.certificates import create_certificate
-from tests.joined_agent.proxies import ConnectProxy, ReverseProxy
+from tests.stage5.agents.joined.proxies import ConnectProxy, ReverseProxy
+from tests.support.certificates import create_certificate
 
 
 @dataclass

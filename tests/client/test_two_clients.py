@@ -18,7 +18,7 @@ from dts_client import Client, Query, Rejected
 from dts_client.query import AuditQuery
 from tests.client.backend import ApiBackend
 from tests.house.pages import ROOT, between
-from tests.secrets.conftest import add_keyring, key_file
+from tests.stage5.access.secrets.conftest import add_keyring, key_file
 
 LATER = datetime(2099, 1, 7, 7, tzinfo=ZoneInfo("Europe/Berlin"))
 EARLIER = datetime(2026, 11, 1, tzinfo=UTC)
@@ -89,7 +89,7 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "job": lambda dts: (dts.job("j", 1)["params"], dts.job("none")),
     "jobs": lambda dts: [one["jobId"] for one in dts.jobs("j")],
     "job_revisions": lambda dts: [one["revision"] for one in dts.job_revisions("j")],
-    "apply": lambda dts: dts.apply(ROOT / "tests/apply/folder", source="ops")["changes"],
+    "apply": lambda dts: dts.apply(ROOT / "tests/stage5/automation/apply/folder", source="ops")["changes"],
     "delete_job": lambda dts: dts.delete_job("j"),
     "run_job": lambda dts: dts.run_job("j", {"day": date(2099, 1, 7)}).params,
     "job_runs": lambda dts: dts.run_job("j") and [one.status for one in dts.job_runs("j")],

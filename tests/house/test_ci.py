@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.house.pages import ROOT
-from tests.timed import AT_ONCE
+from tests.support.timed import AT_ONCE
 
 TESTS = """
 import os, pathlib, pytest
@@ -38,7 +38,7 @@ def test_slow(number):
 def ci(folder: Path, tests: str, options: str = "") -> "subprocess.CompletedProcess[str]":
     (folder / "test_it.py").write_text(tests)
     (folder / "pytest.ini").write_text(
-        "[pytest]\naddopts = -q -ptests.timed -ptests.durations -pxdist.plugin\nmarkers = timed"
+        "[pytest]\naddopts = -q -ptests.support.timed -ptests.support.durations -pxdist.plugin\nmarkers = timed"
     )
     program = Path(sys.executable).with_name("pytest")
     (folder / "Makefile").write_text(f"test:\n\t{program} {options} $(ARGS)\n")

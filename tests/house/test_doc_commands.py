@@ -11,9 +11,9 @@ import pytest
 
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
-from tests.forks import DTS, Program
 from tests.house.pages import ROOT
 from tests.house.shell import DocumentedCommand, Shell, commands_on
+from tests.support.forks import DTS, Program
 
 pytestmark = pytest.mark.long
 

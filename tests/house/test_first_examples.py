@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.house.pages import ROOT
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 from tests.stage5.processes import open_shell
 
 PRINTED = {

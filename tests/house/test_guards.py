@@ -1,10 +1,10 @@
 """The lists of safety checks name code that exists. Switching the checks off takes minutes, and is done by hand."""
 
-from tests.archive.trouble.guards import GUARDS as ARCHIVE
 from tests.chaos.teams.guards import GUARDS as TEAMS
-from tests.joined.guards import GUARDS as JOINED
 from tests.stage1.guards import GUARDS as STAGE_1
 from tests.stage1.guards import ROOT
+from tests.stage5.agents.joined.guards import GUARDS as JOINED
+from tests.stage5.history.archive.trouble.guards import GUARDS as ARCHIVE
 
 
 def test_each_check_is_in_its_file_once_and_has_its_tests() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from dts_client import Status
 from dts_tools.lab.until import until
-from tests.server.running import ServerProcess
+from tests.stage5.hosting.server.running import ServerProcess
 
 pytestmark = pytest.mark.long
 

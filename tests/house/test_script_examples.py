@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from tests.house.pages import ROOT
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 
 
 def tasks_in(part: Any, files: list[str]) -> Iterator[tuple[str, list[str]]]:

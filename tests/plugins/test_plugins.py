@@ -18,8 +18,8 @@ from dts_tools.lab.until import until
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.automation.notifications.store import Outcome, notification
 from tests.house.pages import ROOT
-from tests.servers import RedisServer
 from tests.stage5.roles import WITHIN, roles
+from tests.support.servers import RedisServer
 from tests.upgrade.releases import RELEASES
 
 DTS = str(Path(sys.executable).with_name("dts"))

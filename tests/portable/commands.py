@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from importlib import import_module
 from pathlib import Path
 
-from tests.macos import run_on_macos
+from tests.support.macos import run_on_macos
 
 ROOT = Path(__file__).parents[2]
 SLOW = ("redis", "rich.table", "common.process.settings", "common.service.client", "common.service.documents")

@@ -12,9 +12,9 @@ from dts_tools.cli.linux_only import LINUX_ONLY
 from dts_tools.cli.root import root
 from dts_tools.lab.until import until
 from tests.house.pages import ROOT
-from tests.macos import run_on_macos
 from tests.portable.commands import run_all
-from tests.server.running import ServerProcess
+from tests.stage5.hosting.server.running import ServerProcess
+from tests.support.macos import run_on_macos
 
 FILES = {
     "job.yaml": "jobId: greet\ntask: {content: echo hello}\n",

@@ -9,8 +9,8 @@ import pytest
 
 from dts_tools.course.course import lessons, solutions_of
 from tests.house.pages import ROOT
-from tests.macos import DTS, run_on_macos
 from tests.portable.commands import run_all
+from tests.support.macos import DTS, run_on_macos
 
 
 def learn(folder: Path, step: str, agent: str) -> dict:

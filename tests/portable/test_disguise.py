@@ -3,7 +3,7 @@
 import sys
 from pathlib import Path
 
-from tests.macos import run_on_macos
+from tests.support.macos import run_on_macos
 
 LINUX_ONLY = [
     "open('/proc/self/stat')",

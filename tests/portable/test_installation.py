@@ -14,7 +14,7 @@ from packaging.utils import parse_wheel_filename
 
 from common.transports.redis.binary import wheel_binary
 from tests.house.pages import ROOT
-from tests.macos import run_on_macos
+from tests.support.macos import run_on_macos
 
 MACHINES = {
     ("darwin", "arm64"): list(tags.mac_platforms((14, 0), "arm64")),

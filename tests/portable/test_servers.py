@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.macos import run_on_macos
 from tests.portable.commands import run_all
+from tests.support.macos import run_on_macos
 
 STUB = "#!/bin/sh\necho 'The operation couldn’t be completed. Unable to locate a Java Runtime.' >&2\nexit 1\n"
 FAULTS = """

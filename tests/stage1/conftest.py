@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 
 from stage1_mvp.agent.backend import RedisBackend
-from tests.servers import USUAL, RedisServer, SharedDatabase
 from tests.stage1.forked_agent import renewing_often
 from tests.stage1.journal import Journal
 from tests.stage1.processes import AgentProcess
 from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import ThreadAgent, settings_of
+from tests.support.servers import USUAL, RedisServer, SharedDatabase
 
 StartThreadAgent = Callable[..., ThreadAgent]
 StartAgent = Callable[..., AgentProcess]

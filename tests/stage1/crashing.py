@@ -12,13 +12,13 @@ from pathlib import Path
 from common.domain.status import Status
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.until import until
-from tests.live_files import contents_of
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.history_check import find_violations, run_again
 from tests.stage1.journal import Journal
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import WITHIN, QueueClient
+from tests.support.live_files import contents_of
+from tests.support.servers import RedisProcess
 
 LEASE = 3
 """Seconds; only a frozen agent has to wait for its end."""

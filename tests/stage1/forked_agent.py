@@ -1,4 +1,4 @@
-"""Stage 1 as tests/forks.py starts it: with a crash point, and with frequent renewals of a long lease."""
+"""Stage 1 as tests/support/forks.py starts it: with a crash point, and with frequent renewals of a long lease."""
 
 import os
 import sys

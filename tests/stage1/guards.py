@@ -106,14 +106,14 @@ GUARDS = (
         (("elseif found.attempt ~= attempt then", "elseif false then"), ("elseif not mine then", "elseif false then")),
         (
             "tests/stage1/test_killed.py::test_a_frozen_agent_is_replaced_and_ends_itself_when_it_resumes",
-            "tests/store/test_verbs.py",
+            "tests/common/store/test_verbs.py",
         ),
     ),
     Guard(
         "a claim needs the lease",
         "common/store/scripts/claim.lua",
         (("if redis.call('HGET', KEYS[9], 'boot') ~= boot then", "if false then"),),
-        ("tests/store/test_leases.py", "tests/store/test_verbs.py", "tests/store/test_model.py"),
+        ("tests/common/store/test_leases.py", "tests/common/store/test_verbs.py", "tests/common/store/test_model.py"),
     ),
     Guard(
         "the fence ends a frozen agent's tasks before its lease ends",
@@ -142,55 +142,57 @@ GUARDS = (
         "reuse: a call ends only when its worker is the last process",
         "common/executors/reuse/runner.py",
         ((" and worker.process.enclosure.alone()", ""),),
-        ("tests/reuse/test_ends.py::test_a_process_that_a_call_leaves_behind_ends_before_the_call",),
+        ("tests/common/executors/reuse/test_ends.py::test_a_process_that_a_call_leaves_behind_ends_before_the_call",),
     ),
     Guard(
         "reuse: a call ends only after its threads",
         "common/executors/warm/worker.py",
         (("other_threads() <= self._threads", "True"),),
-        ("tests/reuse/test_output.py",),
+        ("tests/common/executors/reuse/test_output.py",),
     ),
     Guard(
         "reuse: calls with other secrets have other workers",
         "common/executors/reuse/starter.py",
         (("*spec.secrets.items(),", ""),),
-        ("tests/reuse/test_server.py::test_a_secret_is_masked_in_each_call_and_no_other_call_gets_its_worker",),
+        (
+            "tests/common/executors/reuse/test_server.py::test_a_secret_is_masked_in_each_call_and_no_other_call_gets_its_worker",
+        ),
     ),
     Guard(
         "reuse: calls with other limits have other workers",
         "common/executors/reuse/starter.py",
         (("        spec.memory,\n", ""),),
-        ("tests/reuse/test_server.py::test_limits_hold_for_each_call_and_for_no_other",),
+        ("tests/common/executors/reuse/test_server.py::test_limits_hold_for_each_call_and_for_no_other",),
     ),
     Guard(
         "reuse: buffers are written before a call ends",
         "common/executors/warm/worker_state.py",
         (("self._flush_c(None)", "pass"),),
-        ("tests/reuse/test_output.py",),
+        ("tests/common/executors/reuse/test_output.py",),
     ),
     Guard(
         "reuse: log records are written before a call ends",
         "common/executors/warm/worker.py",
         (("not left and flush_records()", "False"),),
-        ("tests/reuse/test_output.py",),
+        ("tests/common/executors/reuse/test_output.py",),
     ),
     Guard(
         "reuse: changed code gets a new worker",
         "common/executors/warm/worker.py",
         (("self._code.changed() or ", ""),),
-        ("tests/reuse/test_output.py",),
+        ("tests/common/executors/reuse/test_output.py",),
     ),
     Guard(
         "reuse: a module can't keep the id of a task",
         "common/executors/warm/worker.py",
         (("self._variables.read_by_import()", "''"),),
-        ("tests/reuse/test_output.py",),
+        ("tests/common/executors/reuse/test_output.py",),
     ),
     Guard(
         "reuse: signal handlers and the umask are reset",
         "common/executors/warm/worker.py",
         ((" | self._process.restore()", ""),),
-        ("tests/reuse/test_ends.py",),
+        ("tests/common/executors/reuse/test_ends.py",),
     ),
 )
 

@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from tests.servers import RedisProcess
 from tests.stage1.chaos.__main__ import chaos
 from tests.stage1.chaos.faults import FaultResult
 from tests.stage1.chaos.verdict import check_run, late
 from tests.stage1.conftest import StartAgent
 from tests.stage1.journal import Journal
 from tests.stage1.queue_client import QueueClient
+from tests.support.servers import RedisProcess
 
 
 @pytest.mark.timed

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.crashing import POINTS, survives
 from tests.stage1.queue_client import QueueClient
+from tests.support.servers import RedisProcess
 
 LONG, TIMED = pytest.mark.long, pytest.mark.timed
 FAILURES = (

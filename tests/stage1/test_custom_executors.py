@@ -14,10 +14,10 @@ from common.domain.task import Task, TaskSpec
 from dts_tools.lab.until import until
 from stage1_mvp.agent.runner import execute
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.servers import FakeRedisServer
 from tests.stage1.custom_executors import NONSENSE, Echo
 from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import ThreadAgent, settings_of
+from tests.support.servers import FakeRedisServer
 
 STRANGERS = {
     name.upper(): f"tests.stage1.custom_executors:{name}"

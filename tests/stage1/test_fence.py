@@ -10,13 +10,13 @@ import pytest
 from common.domain.result import Reason
 from common.domain.status import Status
 from dts_tools.lab.until import until
-from tests.background import passed
 from tests.conftest import OwnRedis
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.journal import Journal
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import QueueClient
+from tests.support.background import passed
+from tests.support.servers import RedisProcess
 
 LEASE = 3
 """Seconds, for tests that wait for its end. On a busy machine, an agent can miss a shorter lease."""

@@ -9,10 +9,10 @@ import pytest
 from common.domain.status import Status
 from common.store.keys import Keys
 from dts_tools.lab.until import until
-from tests.servers import RedisServer
 from tests.stage1.conftest import StartThreadAgent
 from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import ThreadAgent, settings_of
+from tests.support.servers import RedisServer
 
 
 def test_if_the_queue_is_full_messages_stay_until_there_is_room(

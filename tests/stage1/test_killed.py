@@ -9,11 +9,11 @@ import pytest
 from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from dts_tools.lab.until import until
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.journal import ENDLESS_AT_FIRST, Journal
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import QueueClient
+from tests.support.servers import RedisProcess
 
 
 @pytest.mark.long

@@ -4,9 +4,9 @@ import pytest
 
 from common.domain.status import Answer, Status
 from dts_tools.lab.until import until
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.queue_client import QueueClient
+from tests.support.servers import RedisProcess
 
 MIB = 1 << 20
 MUCH = 128 * MIB

@@ -13,10 +13,10 @@ from common.domain.status import Status
 from common.executors.containment.cgroups import hierarchies
 from common.executors.containment.stale_groups import OWN
 from dts_tools.lab.until import until
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.processes import AgentProcess, gone
 from tests.stage1.queue_client import QueueClient
+from tests.support.servers import RedisProcess
 
 NOTE = "echo $$ >> {pids}"
 DAEMON = "env -i setsid sh -c {middle} &"

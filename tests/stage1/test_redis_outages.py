@@ -15,14 +15,14 @@ from dts_tools.lab.ports import free_ports
 from dts_tools.lab.servers.redis import redis_url
 from dts_tools.lab.until import until
 from stage1_mvp.__main__ import main
-from tests.background import passed
 from tests.conftest import OwnRedis
-from tests.lossy_proxy import lossy_proxy
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.journal import ENDLESS_AT_FIRST, Journal
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import WITHIN, QueueClient
+from tests.support.background import passed
+from tests.support.lossy_proxy import lossy_proxy
+from tests.support.servers import RedisProcess
 
 KEPT = ("--appendonly", "yes", "--appendfsync", "always")
 """The options of a server that keeps its data after a restart."""

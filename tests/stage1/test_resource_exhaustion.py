@@ -9,10 +9,10 @@ from common.domain.result import Reason
 from common.domain.status import Status
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.until import until
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import QueueClient
+from tests.support.servers import RedisProcess
 
 pytestmark = pytest.mark.long
 

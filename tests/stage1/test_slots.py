@@ -11,11 +11,11 @@ from common.store.leases import Leases
 from common.store.writing import BATCH
 from dts_tools.lab.until import until
 from stage1_mvp.agent.inbox import TaskInbox
-from tests.servers import RedisServer
 from tests.stage1.conftest import StartThreadAgent
 from tests.stage1.journal import Journal
 from tests.stage1.lossy_clients import DelayingClients
 from tests.stage1.queue_client import QueueClient
+from tests.support.servers import RedisServer
 
 
 def test_no_more_tasks_run_at_once_than_there_are_slots(

@@ -12,10 +12,10 @@ from common.domain.status import Status
 from dts_tools.lab.until import until
 from stage1_mvp.agent.safety.spool import Spool
 from tests.conftest import OwnRedis
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent
 from tests.stage1.journal import Journal
 from tests.stage1.queue_client import QueueClient
+from tests.support.servers import RedisProcess
 
 
 class RecordingReport:

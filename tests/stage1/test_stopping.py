@@ -9,12 +9,12 @@ from common.domain.status import Answer, Status
 from dts_tools.lab.ports import free_ports
 from dts_tools.lab.servers.redis import redis_url
 from dts_tools.lab.until import until
-from tests.background import passed
 from tests.conftest import OwnRedis
-from tests.servers import RedisProcess
 from tests.stage1.conftest import StartAgent, StartThreadAgent
 from tests.stage1.processes import gone
 from tests.stage1.queue_client import QueueClient
+from tests.support.background import passed
+from tests.support.servers import RedisProcess
 
 NEVER = 300
 """A wait in seconds that no test outlasts."""

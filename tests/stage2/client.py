@@ -8,8 +8,8 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
-from tests.shared_stage import keys_of
-from tests.succeeded import all_succeeded
+from tests.support.shared_stage import keys_of
+from tests.support.succeeded import all_succeeded
 
 SETTINGS = {"DTS_LEASE": "60", "DTS_SESSION": "2", "DTS_SLOTS": "2"}
 """No stall ends the lease. If one ends a session, only the leader changes."""

@@ -10,10 +10,10 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.scans.crash_loops import BOOTS
-from tests.registries.test_ensemble import leading_node
-from tests.shared_stage import on_shared_servers
+from tests.common.registries.test_ensemble import leading_node
 from tests.stage1.journal import Journal
 from tests.stage2.client import SETTINGS, WITHIN, Client
+from tests.support.shared_stage import on_shared_servers
 
 pytestmark = pytest.mark.long
 

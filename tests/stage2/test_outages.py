@@ -18,8 +18,8 @@ from common.store.leases import Leases
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import until
-from tests.background import passed
 from tests.stage2.client import SETTINGS, WITHIN, Client
+from tests.support.background import passed
 
 pytestmark = pytest.mark.long
 

@@ -15,8 +15,8 @@ from common.store.wakeup import WakeupSignal
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.leader import Leader
 from stage2_zk.scheduler.live_agents import GROUP
-from tests.servers import RedisServer
 from tests.stage2.conftest import EPOCH, RecordingDispatch
+from tests.support.servers import RedisServer
 
 
 @pytest.fixture

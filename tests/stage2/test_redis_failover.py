@@ -12,10 +12,10 @@ from common.store.leases import Leases
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.scans.redis_failover import RedisFailoverScan
-from tests.background import passed
 from tests.conftest import AddressOf, OwnRedis
-from tests.shared_stage import on_shared_servers
 from tests.stage2.client import WITHIN, Client
+from tests.support.background import passed
+from tests.support.shared_stage import on_shared_servers
 
 
 def test_a_restarted_redis_ends_the_term_and_is_logged(own_redis: OwnRedis, caplog: pytest.LogCaptureFixture) -> None:

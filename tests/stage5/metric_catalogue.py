@@ -22,7 +22,7 @@ from stage5_ops.system.metrics.joined import JoinedEndMetrics, export_joined_loa
 from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
 from stage5_ops.system.metrics.scheduler import LeaderMetrics
 from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
-from tests.servers import FakeRedisServer
+from tests.support.servers import FakeRedisServer
 
 
 @dataclass(frozen=True, slots=True)

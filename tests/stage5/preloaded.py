@@ -11,7 +11,7 @@ import sys
 import dts_start
 from common.process import failpoints
 from stage5_ops.base.children import die_with
-from tests.patience import LIMITS, PATIENCE
+from tests.support.patience import LIMITS, PATIENCE
 
 os.environ[failpoints.VARIABLE] = "@failpoint"
 importlib.reload(failpoints)

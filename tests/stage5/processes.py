@@ -9,8 +9,8 @@ from functools import partial
 from pathlib import Path
 
 from stage5_ops.base.children import die_with
-from tests.forks import Fork, Program
 from tests.house.shell import Shell
+from tests.support.forks import Fork, Program
 
 PROGRAM = Path(sys.executable).with_name("dts")
 COMMANDS = {"dts": (PROGRAM,), "stage5_ops": (sys.executable, "-P", "-m", "stage5_ops")}

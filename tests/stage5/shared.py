@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from dts_tools.lab.errors import MissingServer
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 
 __all__ = ["chrome", "own_site", "shared_browser", "shared_site", "site"]
 

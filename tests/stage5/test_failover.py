@@ -8,8 +8,8 @@ import pytest
 
 from dts_tools.lab.until import until
 from tests.conftest import BinaryOf
-from tests.sentinels import DURABLE, SentinelGroup, sentinel_group
 from tests.stage5.roles import WITHIN, Roles, roles
+from tests.support.sentinels import DURABLE, SentinelGroup, sentinel_group
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]
 

@@ -17,9 +17,9 @@ from common.transports.redis.client import check_server_safety, connect, redis_e
 from dts_tools.lab.ports import free_ports
 from dts_tools.lab.until import until
 from tests.conftest import BinaryOf
-from tests.sentinels import PROFILES
-from tests.servers import kill_when_we_die
 from tests.stage5.deployment_files import DEPLOY
+from tests.support.sentinels import PROFILES
+from tests.support.servers import kill_when_we_die
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]
 

@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.until import until
-from tests.archives import local_variables
 from tests.conftest import OwnRedis
-from tests.server.running import ServerProcess
+from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.roles import WITHIN, roles
+from tests.support.archives import local_variables
 from tests.upgrade.conftest import SETTINGS, SourceOf
 
 pytestmark = pytest.mark.long

@@ -10,7 +10,7 @@ import pytest
 
 from dts_client import Status
 from dts_tools.lab.until import until
-from tests.server.running import QUICK, ServerProcess
+from tests.stage5.hosting.server.running import QUICK, ServerProcess
 from tests.upgrade.conftest import SourceOf
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from dts_tools.lab.until import until
-from tests.joined.by_hand import AgentByHand
+from tests.stage5.agents.joined.by_hand import AgentByHand
 from tests.stage5.roles import WITHIN, Roles
 from tests.upgrade.conftest import SourceOf
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.until import until
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
 from tests.upgrade.conftest import SourceOf
 
 # The old release keeps its short time limits.

@@ -12,7 +12,7 @@ COMMANDS = {
     "cancel": "dts_tools.cli.commands.tasks:cancel",
     "retry": "dts_tools.cli.commands.tasks:retry",
     # A plug-in has it, but finding that would take longer than the command.
-    "run": "stage5_ops.automation.job_commands.run:run",
+    "run": "stage5_ops.automation.jobs.cli.run:run",
     "schedule": "dts_tools.cli.commands.schedule:schedule",
     "workflow": "dts_tools.cli.commands.workflow:workflow",
     "dlq": "dts_tools.cli.commands.dead_letters:dlq",

@@ -16,7 +16,7 @@ from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from dts_client.http import Document, Http
-    from stage5_ops.automation.job_commands.connection import JobApi
+    from stage5_ops.automation.jobs.cli.connection import JobApi
 
 
 def _print_schema(ctx: click.Context, _: click.Parameter, wanted: bool) -> None:
@@ -62,7 +62,7 @@ def apply(ctx: click.Context, /, paths: Sequence[str], source: str | None, as_js
     from dts_client.apply_files import files_document
     from dts_client.http import Refused
     from stage5_ops.automation.apply.views import print_errors
-    from stage5_ops.automation.job_commands.connection import open_jobs
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
 
     if given["offline"] and given["check"]:
         raise click.UsageError("--check compares the files with the server, so it can't be used with --offline.")

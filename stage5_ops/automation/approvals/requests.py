@@ -12,7 +12,7 @@ from common.service.operations import Document
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.approvals.keys import waiting_key
-from stage5_ops.automation.flows.review import review_step
+from stage5_ops.automation.jobs.flows.review import review_step
 from stage5_ops.automation.jobs.values import variable_of
 
 MOST_WAITING = 10_000

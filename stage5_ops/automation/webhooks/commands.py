@@ -6,7 +6,7 @@ import click
 
 from dts_tools.cli.options import api_option, json_option
 from dts_tools.output.console import print_json
-from stage5_ops.automation.job_commands.job import job_argument
+from stage5_ops.automation.jobs.cli.job import job_argument
 
 
 @click.group(short_help="Test the webhooks that start jobs.")
@@ -46,7 +46,7 @@ def deliveries(ctx: click.Context, job_id: str, as_json: bool) -> None:
     \b
     Exit codes: 0 listed, even if there is none · 3 there is no such job · 4 not allowed · 5 no server
     """
-    from stage5_ops.automation.job_commands.connection import open_jobs
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
     from stage5_ops.automation.webhooks.terminal import HookApi, print_deliveries
 
     with open_jobs(ctx) as jobs, jobs.suggesting(job_id):
@@ -100,7 +100,7 @@ def send(
     Exit codes: 0 accepted, even if it started nothing · 2 wrong usage, or invalid values ·
     4 the secret is wrong, or there is no such hook · 5 no server
     """
-    from stage5_ops.automation.job_commands.connection import open_jobs
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
     from stage5_ops.automation.webhooks.terminal import HookApi, print_answer, read_body, read_secret
 
     if more:

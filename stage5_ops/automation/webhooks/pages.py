@@ -6,7 +6,7 @@ from flask import Response
 
 from common.service.operations import role_of
 from stage4_api.api.access import is_local
-from stage5_ops.automation.job_pages.lookup import find_job, is_editable, unknown
+from stage5_ops.automation.jobs.console.lookup import find_job, is_editable, unknown
 from stage5_ops.automation.webhooks.operations import StoreHooks
 from stage5_ops.console.page_request import PageRequest, PageRoute
 from stage5_ops.console.security import origin

@@ -12,7 +12,7 @@ from dts_client.webhooks import Webhooks
 from dts_tools.cli.errors import Refused
 from dts_tools.cli.views.times import ago
 from dts_tools.output.console import Cell, on_terminal, print_details, print_line, print_note, print_table
-from stage5_ops.automation.job_commands.connection import is_id
+from stage5_ops.automation.jobs.cli.connection import is_id
 from stage5_ops.automation.webhooks.delivery import LARGEST
 from stage5_ops.base.refusals import WrongInput
 from stage5_ops.base.runs import RunRef

@@ -10,7 +10,7 @@ from common.service.operations import Document, role_of
 from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.approvals.pages import SHOWN
-from stage5_ops.automation.job_pages.job_list import find_jobs, list_jobs
+from stage5_ops.automation.jobs.console.job_list import find_jobs, list_jobs
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.page_request import PageRequest, PageRoute, redirect_to
 from stage5_ops.console.task_summary import last_line

@@ -17,7 +17,7 @@ from stage4_api.api.problems import Problem, task_not_found
 from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.workflow_models import StepListing
 from stage4_api.api.workflows import read_steps
-from stage5_ops.automation.job_pages.last_success import since_last_success
+from stage5_ops.automation.jobs.console.last_success import since_last_success
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 from stage5_ops.system.pages.charts import step_bar

@@ -25,7 +25,7 @@ from common.service.tasks import ServiceProxy, TaskService
 from common.store.reading import Progress
 from common.store.search import matches_query
 from stage4_api.api.problems import FORBIDDEN, Problem, task_not_found
-from stage5_ops.automation.job_pages.operations import JobYear, LastSuccess, StoreJobYear
+from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear
 from stage5_ops.automation.jobs.documents import JobDocument, JobList, RunList, Started
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.late_runs.model import LateList

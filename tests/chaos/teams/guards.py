@@ -16,14 +16,14 @@ APPROVALS, AUDIENCE = f"{STAGE_5}/approvals.lua", "stage5_ops/automation/notific
 
 GUARDS = (
     *tested_by(
-        "trust/test_holes_of_0_5.py",
+        "stage5/access/trust/test_holes_of_0_5.py",
         ("trust: a copy runs today's job", f"{JOBS}/resolver.py", "if run is None or revision is None:", "if True:"),
         ("trust: a named job is protected", f"{JOBS}/protection.py", "and self._is_own(outer)", "and False"),
         ("trust: results are withheld", "common/store/needed.py", "if not gives(wanted, trusted):", "if False:"),
         ("trust: no approval by an author", DECIDE, "has_caller(rule.writtenBy or {})", "false"),
     ),
     *tested_by(
-        "trust/test_todays_job.py",
+        "stage5/access/trust/test_todays_job.py",
         ("trust: a waiting step gets the approval", f"{STAGE_5}/tasks.lua", "uses_approvals == 1", "false"),
         ("trust: a removed job keeps its approval", APPROVALS, "if not summary.approval then", "if false then"),
         ("trust: no secret for an old retry", GATE, 'fields.get("vouched") == "0"', "False"),
@@ -32,30 +32,30 @@ GUARDS = (
         ("trust: a reused number is another revision", GATE, ", task.created_at)", ")"),
     ),
     *tested_by(
-        "trust/test_protected_jobs.py",
+        "stage5/access/trust/test_protected_jobs.py",
         ("trust: no input in an operator's workflow", f"{JOBS}/inputs.py", " if whole.trusted else NOTHING", ""),
         ("trust: no input after a late approval", APPROVALS, "      guard_input(task, workflow, job)\n", ""),
     ),
     *tested_by(
-        "trust/test_approvers.py",
+        "stage5/access/trust/test_approvers.py",
         ("trust: a run records its schedulers", f"{STAGE_5}/runs.lua", "  is_fired = true\n", ""),
         ("trust: a cancel ends an unapproved run", "common/store/workflows.py", "task.approval == WAITING", "False"),
     ),
     *tested_by(
-        "trust/test_receivers.py",
+        "stage5/access/trust/test_receivers.py",
         ("trust: a step borrows no receiver", AUDIENCE, "== run_of", "in jobs"),
     ),
     *tested_by(
-        "trust/test_trusted_tasks.py",
+        "stage5/access/trust/test_trusted_tasks.py",
         ("trust: not by a pause", "common/service/schedules.py", "acting_as(admin=False)", "acting_as(admin=True)"),
         ("trust: not with untrusted results", f"{JOBS}/inputs.py", " or (own.input and untrusted)", ""),
     ),
     *tested_by(
-        "artifacts/test_transfers.py",
+        "stage5/history/artifacts/test_transfers.py",
         ("trust: files are withheld", "stage5_ops/base/agent_api/needs.py", "if not self.input:", "if True:"),
     ),
     *tested_by(
-        "approvals/test_tasks.py",
+        "stage5/automation/approvals/test_tasks.py",
         ("approval: the leader assigns no unapproved task", f"{STORE}/assign.lua", "id, found[11]", "id, false"),
         ("approval: the start gate refuses it", f"{STORE}/start.lua", "stopped or found[9] or", "stopped or"),
         ("approval: the end uses it up", f"{STAGE_5}/tasks.lua", "if approval then", "if false then"),
@@ -66,27 +66,27 @@ GUARDS = (
         ("approval: not for another request", DECIDE, "approval.askedAt ~= seen", "false"),
     ),
     *tested_by(
-        "approvals/test_workflows.py",
+        "stage5/automation/approvals/test_workflows.py",
         ("approval: only with the role", DECIDE, "and rule.role ~= 'operator'", "and false"),
         ("approval: not by the schedule's author", f"{STAGE_5}/runs.lua", "    note_people(task)\n", ""),
         ("approval: also after its needs", f"{STORE}/resolve_dependencies.lua", "if found[9] then", "if false then"),
     ),
     *tested_by(
-        "late_runs/test_runs.py",
+        "stage5/automation/late_runs/test_runs.py",
         ("late: not if it ended in time", f"{LATE}/services.py", "if ended_by(", "if False and ended_by("),
         ("late: also if it has ended meanwhile", f"{LATE}/runs.py", "finished_at <= time", "finished_at"),
     ),
     *tested_by(
-        "late_runs/test_races.py",
+        "stage5/automation/late_runs/test_races.py",
         ("late: only once", MARK, "marked or not late_at or not unchanged(name, ARGV[4])", "not late_at"),
     ),
     *tested_by(
-        "late_runs/test_schedules.py",
+        "stage5/automation/late_runs/test_schedules.py",
         ("late: not again when the run is created", MARK, "if created < late_at or", "if true or"),
         ("late: counts from the nominal time", f"{STAGE_5}/runs.lua", "(nominal_time or now)", "now"),
     ),
     *tested_by(
-        "calendars/test_firing.py",
+        "stage5/automation/calendars/test_firing.py",
         (
             "calendar: a decision by an old one is refused",
             f"{STORE}/fire.lua",
@@ -107,7 +107,7 @@ GUARDS = (
         ),
     ),
     *tested_by(
-        "webhooks/test_deliveries.py",
+        "stage5/automation/webhooks/test_deliveries.py",
         ("hook: copies get one run", f"{HOOKS}/scripts/claim.lua", "if not seen then", "if true then"),
         ("hook: a ping can't come again as a push", f"{HOOKS}/receiver.py", "payload.event != claim.event", "False"),
         (
@@ -118,46 +118,46 @@ GUARDS = (
         ),
     ),
     *tested_by(
-        "webhooks/test_signatures.py",
+        "stage5/automation/webhooks/test_signatures.py",
         ("hook: an old timestamp is refused", f"{HOOKS}/signatures.py", "<= allowed", ">= 0"),
         ("hook: the signature is checked", f"{HOOKS}/signatures.py", "if any(hmac.", "if True or any(hmac."),
     ),
     *tested_by(
-        "webhooks/test_senders.py",
+        "stage5/automation/webhooks/test_senders.py",
         ("hook: Gitee's signature is for one body", f"{HOOKS}/receiver.py", "first.key == digest", "True"),
     ),
     *tested_by(
-        "login/test_code_flow.py",
+        "stage5/access/login/test_code_flow.py",
         ("login: the issuer is checked", PROVIDER, '"iss": {"essential": True, "value": config.issuer},', ""),
         ("login: the nonce is checked", PROVIDER, '"nonce": nonce, "client_id"', '"client_id"'),
         ("login: the expiry is checked", PROVIDER, "time()), LEEWAY)", "time()), 10**10)"),
     ),
     *tested_by(
-        "login/test_other_providers.py",
+        "stage5/access/login/test_other_providers.py",
         ("login: an address must be verified", f"{LOGIN}/oidc/claims.py", "name == kind and not verified", "False"),
         ("login: two clients give one person", PROVIDER, "if is_other and ", "if False and "),
     ),
     *tested_by(
-        "login/test_sessions.py",
+        "stage5/access/login/test_sessions.py",
         ("login: an ID token counts once", f"{LOGIN}/scripts/start_session.lua", "if used_by then", "if false then"),
     ),
     *tested_by(
-        "stage5/tokens/test_console.py",
+        "stage5/access/tokens/test_console.py",
         ("console: a logout ends copies of the cookie", CONSOLE, "if token is None or logged_out:", "if not token:"),
     ),
     *tested_by(
-        "runners/test_every_route.py",
+        "stage5/system/runners/test_every_route.py",
         ("console: no form of any size without a session", CONSOLE, "not 0 < (request", "not 0 <= (request"),
         ("login: a small body", f"{LOGIN}/device/routes.py", "DevicePoll, 16_384", "DevicePoll"),
     ),
     *tested_by(
-        "runners/test_runs.py",
+        "stage5/system/runners/test_runs.py",
         ("runner: no stored error", f"{RUNNERS}/views.py", "if result:", "if False:"),
         ("runner: no names in an approval", f"{RUNNERS}/views.py", "if job and job.approval:", "if False:"),
         ("runner: no foreign settings", f"{RUNNERS}/views.py", "_SPEC if own_job else _FOREIGN_SPEC", "_SPEC"),
     ),
     *tested_by(
-        "stage5/enrollment/test_join.py",
+        "stage5/agents/enrollment/test_join.py",
         ("secret: not for a free name", "stage5_ops/access/secrets/operations.py", "if not taken:", "if False:"),
         ("secret: its name is not free", JOIN, "return { 'HAS_SECRET' }", ""),
     ),

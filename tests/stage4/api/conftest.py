@@ -24,7 +24,7 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from stage4_api.api.app import Api, create_app
 from stage4_api.api.server import ApiServer
-from tests.servers import FakeRedisServer
+from tests.support.servers import FakeRedisServer
 
 BOOT = "b"
 

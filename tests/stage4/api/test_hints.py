@@ -17,10 +17,10 @@ from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.lab.until import until
 from stage4_api.api import output, task_watcher
-from tests.cli.conftest import SteppedClock
 from tests.conftest import OwnRedis
-from tests.secured import RULES
 from tests.stage4.api.conftest import ApiBackend, ApiClient, ApiResponse, MakeApi
+from tests.support.secured import RULES
+from tests.tools.cli.conftest import SteppedClock
 
 TASKS = "/api/v1/tasks"
 WITHIN = 20

@@ -18,9 +18,9 @@ from dts_tools.lab.until import until
 from stage4_api.api import server
 from stage4_api.api.certificate import ServerCertificate
 from stage5_ops.hosting.server.certificates import CertificateAuthority
-from tests.certificates import CertificateFiles, create_certificate
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 from tests.stage4.api.test_server import ASK, SUBMIT, answered, raw
+from tests.support.certificates import CertificateFiles, create_certificate
 
 HALF_A_HELLO = b"\x16\x03\x01\x02\x00\x01"
 

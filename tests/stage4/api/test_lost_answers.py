@@ -4,8 +4,8 @@ from itertools import chain, repeat
 
 import pytest
 
-from tests.cli.test_lost_answers import AWAY, LOST, fail
 from tests.stage4.api.conftest import ApiBackend, ApiClient
+from tests.tools.cli.test_lost_answers import AWAY, LOST, fail
 
 TASKS, WORKFLOWS = "/api/v1/tasks", "/api/v1/workflows"
 

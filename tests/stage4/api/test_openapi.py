@@ -11,8 +11,8 @@ import pytest
 
 from stage4_api.api.app import ROUTES
 from stage4_api.api.problems import KINDS
-from tests.servers import RedisServer
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
+from tests.support.servers import RedisServer
 
 pytestmark = pytest.mark.long
 

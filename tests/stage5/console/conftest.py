@@ -33,7 +33,7 @@ from stage5_ops.base.overview import FullCluster
 from stage5_ops.system.pages.blueprint import add_to
 from stage5_ops.system.problems.finding.finder import ProblemFinder
 from stage5_ops.system.problems.scan import ProblemScan
-from tests.servers import FakeRedisServer
+from tests.support.servers import FakeRedisServer
 
 BOOT = "b"
 CALM = {"leader": {"scheduler": "s", "epoch": 1}, "schedulers": [], "health": []}

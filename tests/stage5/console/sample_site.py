@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import Any
 
 from dts_tools.lab.until import until
-from tests.joined.servers import Site
+from tests.stage5.agents.joined.servers import Site
+from tests.stage5.automation.jobs.console.sample_jobs import OTHERS, RELEASE, REPORT
 from tests.stage5.console.chromium import chromium
 from tests.stage5.console.login import log_in
-from tests.stage5.job_pages.sample_jobs import OTHERS, RELEASE, REPORT
 
 INSTALL = """seq -f "unpacking shop-$PARAM_VERSION, part %g of 60" 60
 if [ "$PARAM_VERSION ${TASK_ID##*.}" = "1.4.2 1" ]; then echo "tar: shop: No space left on device" >&2; exit 2; fi

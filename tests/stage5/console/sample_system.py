@@ -17,10 +17,10 @@ from common.process.settings import Settings
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
 from stage5_ops.base.job_keys import JobKeys
-from tests.servers import RedisProcess
+from tests.stage5.automation.jobs.console.sample_jobs import OTHERS, RELEASE, put, start
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, StubOverviewService
 from tests.stage5.console.sample_schedules import failed
-from tests.stage5.job_pages.sample_jobs import OTHERS, RELEASE, put, start
+from tests.support.servers import RedisProcess
 
 MACHINES = {"db1": "db", "web1": "web", "web2": "web", "web3": "web"}
 DAY = 86_400

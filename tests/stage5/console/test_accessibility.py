@@ -11,10 +11,10 @@ from common.domain.schedules.schedule import Schedule
 from common.domain.workflows.workflow import Workflow
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.store import CalendarStore
+from tests.stage5.automation.jobs.console.sample_jobs import add_sample_jobs
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import failed
-from tests.stage5.job_pages.sample_jobs import add_sample_jobs
 
 # One look at each page, with a long time limit, because other tests may use the processor.
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]

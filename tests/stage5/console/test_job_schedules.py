@@ -7,7 +7,7 @@ from common.domain.versions import STAGE_5_FEATURES
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, Writer
-from tests.jobs.conftest import REPORT
+from tests.stage5.automation.jobs.conftest import REPORT
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 DAILY = {"cron": "30 2 * * *", "params": {"day": "yesterday"}}

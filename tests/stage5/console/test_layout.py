@@ -3,11 +3,11 @@
 import pytest
 from selenium.webdriver import Chrome
 
+from tests.stage5.automation.jobs.console.sample_jobs import REPORT, play, put
 from tests.stage5.console.conftest import BOOT, ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import LONG, add_sample_schedules
 from tests.stage5.console.test_accessibility import LETTER, SERVERS
-from tests.stage5.job_pages.sample_jobs import REPORT, play, put
 
 pytestmark = pytest.mark.long
 

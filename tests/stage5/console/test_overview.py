@@ -11,10 +11,10 @@ from common.domain.timestamps import from_ms
 from stage5_ops.history.runs import day
 from stage5_ops.history.runs.operations import StoreRuns
 from stage5_ops.system.runners.service import RunnerService
+from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, play, put, start
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import add_sample_schedules, failed
-from tests.stage5.job_pages.sample_jobs import PLAIN, RELEASE, play, put, start
 
 HOURLY = PLAIN | {"schedule": {"every": "1h"}}
 

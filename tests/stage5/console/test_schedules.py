@@ -106,7 +106,7 @@ def test_the_list_can_be_searched_and_the_next_page_keeps_the_search(
     assert list(rows(browser.get("/schedules?search=+CERTBOT").text)) == ["renew-certificates"]
     assert list(rows(browser.get("/schedules?failing=1").text)) == ["backup-database", "nightly-etl"]
     assert "No job matches" in browser.get("/schedules?search=%3Cb%3E").text
-    monkeypatch.setattr("stage5_ops.automation.job_pages.job_list.LISTED", 1)
+    monkeypatch.setattr("stage5_ops.automation.jobs.console.job_list.LISTED", 1)
     (following,) = re.findall(r'rel="next" href="([^"]+)"', browser.get("/schedules?search=backup").text)
     last = browser.get(html.unescape(following)).text
     assert (list(rows(last)), 'rel="next"' in last) == (["backup-files"], False)

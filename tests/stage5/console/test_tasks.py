@@ -13,9 +13,9 @@ from common.domain.query import Query
 from common.domain.result import Reason, failure, success
 from common.domain.task import Submission
 from common.service.documents import task_document
-from tests.cli.test_lost_answers import LOST, fail
-from tests.servers import RedisServer
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
+from tests.support.servers import RedisServer
+from tests.tools.cli.test_lost_answers import LOST, fail
 
 IDS = re.compile(r'<tr data-key="([^"]+)"')
 

@@ -1,4 +1,4 @@
--- The end of a run, and the runs that others cause: followers (`after`) and child runs (stage5_ops/automation/flows).
+-- The end of a run, and the runs that others cause: followers (`after`) and child runs (stage5_ops/automation/jobs/flows).
 
 -- Returns the status of a workflow if all its tasks have ended, as `workflow_status` does. The workflow remembers a
 -- random task that has not, so that the ends of 1,000 tasks look through them about seven times.

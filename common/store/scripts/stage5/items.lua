@@ -1,4 +1,4 @@
--- The items of steps with `forEach` (stage5_ops/automation/flows/items.py). An item has the id of its step in `itemOf`.
+-- The items of steps with `forEach` (stage5_ops/automation/jobs/flows/items.py). An item has the id of its step in `itemOf`.
 -- A step ends after its items, and runs again with each of them.
 
 -- Returns the names of a workflow's tasks without its items, separated by blanks. `key` is its hash.

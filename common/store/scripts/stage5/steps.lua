@@ -1,4 +1,4 @@
--- Tasks of workflows that a task-manager resolves (stage5_ops/automation/flows). Their field `step` says what to do.
+-- Tasks of workflows that a task-manager resolves (stage5_ops/automation/jobs/flows). Their field `step` says what to do.
 -- No script gives a task to an agent while it has the field `unresolved`, which is one of:
 --   values  its condition and its values are not known yet
 --   ready   a server step has its values, and may wait for an approval or for its time

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from common.domain.phrases import decode_phrases, phrase
 from common.transports.redis.client import redis_errors
-from stage5_ops.automation.flows.followers import DueStart
+from stage5_ops.automation.jobs.flows.followers import DueStart
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.survey import Survey

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from common.domain.phrases import phrase
 from common.domain.status import Status
-from stage5_ops.automation.flows.store import StepStore
+from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.runs import RunRef
 from stage5_ops.system.problems.finding.survey import Survey, listed

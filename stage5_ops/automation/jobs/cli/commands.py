@@ -1,0 +1,6 @@
+"""The commands of this plug-in. Internal."""
+
+from stage5_ops.automation.jobs.cli.job import job
+from stage5_ops.automation.jobs.cli.run import run
+
+COMMANDS = [run, job]

@@ -1,0 +1,271 @@
+"""`dts job list`, `show`, `files`, `history`, `remove`. Internal."""
+
+import json
+from collections.abc import Mapping
+from itertools import islice
+from typing import Any
+
+import click
+
+from dts_tools.cli.errors import NotFound, Refused
+from dts_tools.cli.options import api_option, json_option
+from dts_tools.output.console import (
+    many_lines,
+    on_terminal,
+    print_details,
+    print_json,
+    print_line,
+    print_note,
+    print_table,
+)
+from stage5_ops.automation.jobs.cli.completion import job_ids
+
+job_argument = click.argument("job_id", metavar="JOB", shell_complete=job_ids)
+
+
+@click.group(short_help="List and show jobs and their runs.")
+def job() -> None:
+    """A job is a task or workflow with a name, parameters and revisions. `dts apply` creates and changes jobs, and
+    `dts run` starts one. `dts docs jobs` is the manual.
+
+    \b
+    Examples:
+      dts job list
+      dts job show report
+      dts job history report
+
+    \b
+    report.yaml, for `dts apply report.yaml`:
+      jobId: report
+      params:
+        day: {type: date, default: yesterday}
+      task:
+        content: ./report --day "$PARAM_DAY"
+    """
+
+
+@job.command("list", short_help="List the jobs that you may use.")
+@click.argument("search", default="")
+@json_option
+@api_option
+@click.pass_context
+def list_jobs(ctx: click.Context, search: str, as_json: bool) -> None:
+    """List all jobs, or those with SEARCH in their id or description.
+
+    In a pipe the columns are: id, status of the last run, its time, next time, revision, source, description.
+
+    \b
+    Examples:
+      dts job list backup
+      dts job list | awk -F'\\t' '$2 == "FAILED" {print $1}'
+
+    \b
+    Exit codes: 0 listed, even if there is none · 4 not allowed · 5 no server
+    """
+    from dts_tools.cli.problem_notes import note_stuck, with_stuck
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
+    from stage5_ops.automation.jobs.cli.views import JOB_COLUMNS, job_row
+
+    with open_jobs(ctx) as api:
+        found, now = with_stuck(api.place, "jobs", list(api.jobs(search))), api.place.clock.time()
+    if as_json:
+        print_json({"jobs": found})
+    elif found or not on_terminal():
+        print_table(JOB_COLUMNS, (job_row(one, now) for one in found), elastic=["source", "description"])
+        note_stuck(found)
+    else:
+        print_note(f"No job matches {search!r}." if search else "No jobs. `dts job --help` shows how to write one.")
+
+
+@job.command(short_help="Show a job and its parameters.")
+@job_argument
+@click.option("-r", "--revision", type=click.IntRange(1), metavar="N", help="Show this revision instead of the latest.")
+@click.option("--yaml", "as_yaml", is_flag=True, help="Print it as a file for `dts apply`.")
+@json_option
+@api_option
+@click.pass_context
+def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, as_json: bool) -> None:
+    """Show a job: its parameters and, except to runners, what it runs.
+
+    In a pipe, each line has a name and a value. Lines of parameters have: param, name, default, takes, description.
+
+    \b
+    Examples:
+      dts job show report
+      dts job show report --revision 2 --yaml > report.yaml
+      diff <(dts job show report -r 2 --yaml) <(dts job show report --yaml)
+
+    \b
+    Exit codes: 0 shown · 3 there is no such job or revision · 4 not allowed · 5 no server
+    """
+    from common.domain.yaml_files import yaml_text
+    from dts_tools.cli.problem_notes import with_stuck
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
+
+    if as_yaml and as_json:
+        raise click.UsageError("--yaml and --json can't be combined.")
+    with open_jobs(ctx) as api:
+        found, now = api.require(job_id, revision), api.place.clock.time()
+        shown = found if as_json or as_yaml else with_stuck(api.place, "jobs", [found])[0]
+    if as_json:
+        print_json(found)
+    elif not as_yaml:
+        _print_job(shown, now)
+    elif _fields(found, "task", "workflow"):
+        text = yaml_text([_fields(found, "jobId", "description", "params") | _definition(found)])
+        click.echo(many_lines(text) if on_terminal() else text, nl=False)
+    else:
+        raise Refused(f"your token may run {job_id}, but not read what it runs. Leave out --yaml")
+
+
+@job.command(short_help="List the files that a job brings, or print one.")
+@job_argument
+@click.argument("path", required=False)
+@click.option("-r", "--revision", type=click.IntRange(1), metavar="N", help="Use this revision instead of the latest.")
+@click.option("--step", metavar="NAME", help="Use the own files of this step of the job's workflow.")
+@json_option
+@api_option
+@click.pass_context
+def files(ctx: click.Context, /, job_id: str, path: str | None, as_json: bool, **given: Any) -> None:
+    """List the `files` of a job as the server stores them, or print the file PATH. Not for runners.
+
+    In a pipe the columns are: path, bytes, executable. With --json, PATH only selects its entry.
+
+    \b
+    Examples:
+      dts job files report
+      dts job files report report.py --revision 2 | diff - report.py
+
+    \b
+    Exit codes: 0 shown · 3 there is no such job, revision or file · 4 not allowed · 5 no server
+    """
+    from dts_client.bundles import Bundles
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
+
+    with open_jobs(ctx) as api:
+        bundle_id, bundles = _bundle_id(api.require(job_id, given["revision"]), given["step"] or ""), Bundles(api.http)
+        if not (bundle := bundles.get(bundle_id)):
+            raise NotFound(f"the server has lost the bundle {bundle_id}. Apply the job's files again")
+        if not (listed := [file for file in bundle["files"] if path in (None, file["path"])]):
+            raise NotFound(f"{job_id} has no file {path!r}. Leave out the path to list its files")
+        if as_json:
+            print_json(bundle | {"files": listed})
+        elif path:
+            data = bundles.read(bundle_id, path)
+            click.echo(many_lines(data.decode(errors="replace")) if on_terminal() else data, nl=False)
+        else:
+            rows = ((file["path"], str(file["size"]), "yes" if file["executable"] else "no") for file in listed)
+            print_table(("path", "bytes", "executable"), rows)
+
+
+@job.command(short_help="List the runs or the revisions of a job.")
+@job_argument
+@click.option("--revisions", is_flag=True, help="List who changed the job and when; not for runners.")
+@click.option("-l", "--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, help="At most so many.")
+@json_option
+@api_option
+@click.pass_context
+def history(ctx: click.Context, job_id: str, revisions: bool, limit: int, as_json: bool) -> None:
+    """List the runs of a job, newest first, also after the job was removed.
+
+    In a pipe the columns are: id, status, created, run time in seconds, started by, revision, parameters as JSON.
+    With --revisions they are: revision, time, changed by.
+
+    \b
+    Examples:
+      dts job history report
+      dts logs "$(dts job history report --limit 1 | cut -f1)"
+      dts job history report --revisions
+
+    \b
+    Exit codes: 0 listed, even if there is none · 3 there is no such job · 4 not allowed · 5 no server
+    """
+    from dts_tools.output import console
+    from stage5_ops.automation.jobs.cli import views
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
+
+    with open_jobs(ctx) as api, api.suggesting(job_id):
+        now = api.place.clock.time()
+        found: list[Any] = list(islice(api.job_revisions(job_id) if revisions else api.runs(job_id), limit + 1))
+    shown = found[:limit]
+    if as_json:
+        console.print_json({"revisions": shown} if revisions else {"runs": list(map(views.run_document, shown))})
+    elif revisions:
+        console.print_table(views.REVISION_COLUMNS, (views.revision_row(one, now) for one in shown))
+    elif shown or not console.on_terminal():
+        views.print_runs(shown, now)
+    else:
+        console.print_note(f"No runs. `dts run {job_id}` starts one.")
+    if len(found) > limit and console.on_terminal():
+        console.print_note("There are more; raise --limit.")
+
+
+@job.command(short_help="Remove a job.")
+@job_argument
+@json_option
+@api_option
+@click.pass_context
+def remove(ctx: click.Context, job_id: str, as_json: bool) -> None:
+    """Remove a job with its schedule. Runs that have been started continue.
+
+    \b
+    Example:
+      dts job remove report
+
+    \b
+    Exit codes: 0 removed · 3 there is no such job · 4 not allowed, or refused · 5 no server
+    """
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
+
+    with open_jobs(ctx) as api:
+        found = api.require(job_id)
+        api.remove(job_id, found["revision"])
+    if as_json:
+        print_json({"jobId": job_id})
+    else:
+        print_line(f"{job_id} is removed.")
+    if found.get("source"):
+        print_note(f"It came from {found['source']}. Delete its file there, or the next `dts apply` creates it again.")
+
+
+def _bundle_id(found: Mapping[str, Any], step: str) -> str:
+    from dts_client.bundle_changes import bundles_by_step
+
+    if not _fields(found, "task", "workflow"):
+        raise Refused(f"your token may run {found['jobId']}, but not read its files")
+    bundles = bundles_by_step(found)
+    if others := [name for name in bundles if name and name != step]:
+        print_note(f"Steps with files of their own, for --step: {', '.join(others)}")
+    if step not in bundles:
+        raise NotFound(f"{found['jobId']} has no {f'step {step!r} with ' if step else ''}files of its own")
+    return bundles[step]
+
+
+def _fields(found: Mapping[str, Any], *names: str) -> dict[str, Any]:
+    return {name: found[name] for name in names if found.get(name)}
+
+
+def _definition(found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return all that a job's file has besides id, description and parameters, so that no new field is left out."""
+    from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
+
+    others = {"jobId", "description", "params", *RESPONSE_FIELDS}
+    return _fields(found, *(name for name in found if name not in others))
+
+
+def _print_job(found: Mapping[str, Any], now: float) -> None:
+    from common.domain.yaml_files import yaml_text
+    from stage5_ops.automation.jobs.cli.values import parameters_of
+    from stage5_ops.automation.jobs.cli.views import job_details, parameter_row, parameter_text
+
+    parameters, definition = parameters_of(found), _definition(found)
+    print_details(job_details(found, now))
+    if not on_terminal():
+        print_table((), (parameter_row(name, one) for name, one in parameters.items()))
+        print_details((name, json.dumps(value, ensure_ascii=False)) for name, value in definition.items())
+        return
+    if parameters:
+        print_line("")
+        print_details((f"-p {name}", parameter_text(one)) for name, one in parameters.items())
+    if definition:
+        click.echo("\n" + many_lines(yaml_text([definition])), nl=False)

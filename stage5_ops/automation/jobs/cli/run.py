@@ -1,0 +1,232 @@
+"""`dts run`: starts a run of a job. Internal."""
+
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from common.domain.errors import DtsError
+from common.domain.stage5.parameter_values import RELATIVE_DAYS, TYPES, Value, texts_by_name, typed_value
+from common.domain.status import Answer
+from dts_client.status import Submitted
+from dts_tools.cli.options import api_option, json_option, only_once
+from dts_tools.output.console import print_json, print_line, print_note
+from stage5_ops.automation.jobs.cli.completion import job_ids, parameter_values
+
+if TYPE_CHECKING:
+    from dts_client.jobs import Run as Started
+    from dts_tools.cli.connection import TaskConnection
+    from stage5_ops.automation.jobs.cli.connection import JobApi
+    from stage5_ops.base.runs import Run
+
+
+def _pairs(ctx: click.Context, _: click.Parameter, words: Sequence[str]) -> list[tuple[str, str]]:
+    """Split each NAME=VALUE."""
+    pairs = []
+    for word in words:
+        name, sign, text = word.partition("=")
+        if not sign or not name:
+            raise click.BadParameter(f"{word!r} is not NAME=VALUE.", ctx)
+        pairs.append((name, text))
+    return pairs
+
+
+@click.command(short_help="Run a job with parameters.", context_settings={"allow_extra_args": True})
+@click.argument("job_id", metavar="JOB", shell_complete=job_ids)
+@click.option(
+    "-p",
+    "--param",
+    "pairs",
+    metavar="NAME=VALUE",
+    multiple=True,
+    callback=_pairs,
+    shell_complete=parameter_values,
+    help="The value of a parameter; once for each, and for each item of a list.",
+)
+@click.option("-w", "--wait", is_flag=True, help="Print its output as it comes, and wait for its end.")
+@click.option(
+    "--request-id",
+    metavar="ID",
+    multiple=True,
+    callback=only_once,
+    help="Repeating the command with this id starts no second run.",
+)
+@json_option
+@api_option
+@click.pass_context
+def run(ctx: click.Context, /, **options: Any) -> None:
+    """Start a run of JOB, and print the id of its task or workflow. `dts job show JOB` lists its parameters.
+
+    If a required parameter is missing, it asks on a terminal, and fails in a pipe. With --wait, each line of a
+    workflow's output begins with the name of its task; with --json, the task or workflow is printed at its end instead.
+
+    \b
+    Examples:
+      dts run report                                     asks for the parameters
+      dts run report -p day=2027-01-03 -p region=us --wait > report.csv
+      dts run release -p version=1.4.2 --request-id "ci-$BUILD" --wait
+
+    \b
+    Exit codes: 0 started (with --wait: it succeeded) · 1 it failed or was cancelled
+      2 a parameter is wrong or missing · 3 there is no such job · 5 no server
+      4 refused: not allowed, the request id is taken, or the queue is full · 6 output is incomplete
+    """
+    from dts_tools.cli.resubmission import reporting_stored
+    from stage5_ops.automation.jobs.cli.connection import open_jobs
+
+    if ctx.args:
+        example = ctx.args[0] if "=" in ctx.args[0] else "NAME=VALUE"
+        raise click.UsageError(f"{ctx.args[0]!r} is not an option. Write each parameter like -p {example!r}.")
+    if options["request_id"] == "":
+        raise click.BadParameter("it is empty, so it could not prevent a second run.", param_hint="--request-id")
+    with open_jobs(ctx) as api:
+        job = api.require(options["job_id"])
+        try:
+            typed = texts_by_name(job.get("params") or {}, options["pairs"])
+        except ValueError as error:
+            raise click.BadParameter(str(error), param_hint="--param") from None
+        started, values = _start(api, job, typed, options["request_id"])
+        with reporting_stored(f"Run {started.run_id}", _as_run(started).ref.show_command):
+            _note_dates(job, values, started)
+            _note(api.place, started, waits=options["wait"])
+            if options["wait"]:
+                ctx.exit(_wait(api.place, started, as_json=options["as_json"]))
+            _print_id(started, as_json=options["as_json"])
+
+
+def _start(
+    api: "JobApi", job: Mapping[str, Any], typed: Mapping[str, str], request_id: str | None
+) -> tuple["Started", dict[str, Value]]:
+    """Start a run, and return it with the values that were sent.
+
+    The API checks the values, so their models are loaded only to ask, or to explain a refusal.
+    """
+    import uuid
+
+    from dts_client.http import Refused
+    from dts_tools.cli.resubmission import submit_with_retries
+    from stage5_ops.base.refusals import error_for
+
+    job_id, own_id, complete = job["jobId"], request_id or uuid.uuid4().hex, _is_complete(job, typed)
+    values = _converted(job, typed) if complete else _checked_values(job, typed)
+    try:
+        started = submit_with_retries(lambda: api.run_job(job_id, values, request_id=own_id), {"--request-id": own_id})
+    except DtsError as error:
+        if complete:
+            _checked_values(job, typed)
+        if not isinstance(error, Refused):
+            raise
+        raise error_for(error, f"{job_id} was not started: ") from error
+    # If an id made here is known, an earlier try of this command has started the run.
+    return started if request_id else replace(started, existed=False), values
+
+
+def _is_complete(job: Mapping[str, Any], typed: Mapping[str, str]) -> bool:
+    """Return whether all required parameters are given, no others than the job has, and all are of known types."""
+    declared = job.get("params") or {}
+    return typed.keys() <= declared.keys() and all(
+        one.get("type", "text") in TYPES and (name in typed or one.get("default") is not None or one.get("optional"))
+        for name, one in declared.items()
+    )
+
+
+def _converted(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
+    return {name: typed_value(job["params"][name], text) for name, text in typed.items()}
+
+
+def _checked_values(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
+    from stage5_ops.automation.jobs.cli.values import values_for
+
+    return values_for(job, typed)
+
+
+def _note_dates(job: Mapping[str, Any], sent: Mapping[str, Value], started: "Started") -> None:
+    """Print on stderr which dates `today` and `yesterday` became, and warn if they are others on this machine."""
+    for name, parameter in (job.get("params") or {}).items():
+        word, day = sent.get(name, parameter.get("default")), started.params.get(name)
+        if parameter.get("type") != "date" or word not in RELATIVE_DAYS or not day:
+            continue
+        # A runner gets only the next time of a schedule.
+        hidden = not job.get("schedule") and (job.get("next") or job.get("paused"))
+        zone = "the job's time zone" if hidden else (job.get("schedule") or {}).get("timezone", "UTC")
+        print_note(f"{name} is {day} ({word} in {job.get('timezone') or zone}).")
+        local = str(datetime.now().astimezone().date() + timedelta(RELATIVE_DAYS[str(word)]))
+        if local != day and not started.existed:
+            print_note(f"Warning: on this machine, {word} is {local}. For that day, give -p {name}={local}.")
+
+
+def _note(place: "TaskConnection", started: "Started", *, waits: bool) -> None:
+    """Print on stderr if nothing new was started, where the run goes, and what it waits for."""
+    from dts_tools.cli.approval_notes import ApprovalNotes
+    from dts_tools.cli.commands.workflow import print_agents
+    from dts_tools.cli.steps import read_steps
+
+    if started.existed:
+        print_note(f"Nothing new was started: run {started.run_id} has this request id, and is {started.status}.")
+    with suppress(DtsError):
+        if started.is_workflow:
+            workflow = read_steps(place, started.run_id)
+            if not started.existed:
+                print_agents(workflow.get("each", {}))
+            if not waits:
+                ApprovalNotes(place).of_workflow(workflow)
+            return
+        decision = place.tasks.explain(started.run_id) or {}
+        if "approver" in decision:
+            ApprovalNotes(place).of_task(started.run_id)
+        if "hold" in decision and not started.existed:
+            print_note(f"Warning: this run waits: {decision['because']}.")
+        elif started.warning:
+            print_note(f"Warning: this run {started.warning}.")
+
+
+def _wait(place: "TaskConnection", started: "Started", *, as_json: bool) -> int:
+    from dts_tools.cli.commands.submit import watch_task
+    from dts_tools.cli.commands.workflow import watch_workflow
+    from stage5_ops.automation.jobs.cli.following import follow_workflow
+
+    if started.is_workflow:
+        return (
+            watch_workflow(place, started.run_id, as_json=True) if as_json else follow_workflow(place, started.run_id)
+        )
+    task = place.tasks.get(started.run_id)
+    submitted = Submitted(started.run_id, Answer.SAME if started.existed else Answer.OK)
+    encoding = task.spec.output_encoding if task else ""
+    return watch_task(place, submitted, encoding=encoding, follow=not as_json, as_json=as_json)
+
+
+def _print_id(started: "Started", *, as_json: bool) -> None:
+    if as_json:
+        from stage5_ops.automation.jobs.cli.views import run_document
+
+        print_json({**run_document(_as_run(started)), "answer": "SAME" if started.existed else "OK"})
+        return
+    print_line(started.run_id)
+    if sys.stderr.isatty():
+        name = _as_run(started).short_id
+        follows = "" if started.is_workflow else f"`dts logs -f {name}` follows it, "
+        print_note(f"{follows}`{replace(_as_run(started).ref, id=name).show_command}` shows it.")
+
+
+def _as_run(started: "Started") -> "Run":
+    """Convert the type of dts_client, which is installed without the rest of dts."""
+    from stage5_ops.base.runs import Run, RunRef
+
+    return Run(
+        RunRef("workflow" if started.is_workflow else "task", started.run_id),
+        started.status,
+        created_at=started.created_at,
+        started_at=started.started_at,
+        finished_at=started.finished_at,
+        late=started.late,
+        warnings=started.warnings,
+        job_id=started.job_id,
+        number=started.number,
+        revision=started.revision,
+        params=started.params,
+        started_by=started.started_by,
+    )

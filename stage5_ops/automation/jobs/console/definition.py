@@ -1,0 +1,49 @@
+"""The definition of a job as YAML, its revisions, and what each one changed. Internal."""
+
+from flask import Response, request
+
+from common.domain.notify_urls import hide_urls
+from common.domain.phrases import phrase
+from common.domain.yaml_files import yaml_text
+from stage4_api.api.problems import NOT_FOUND, Problem
+from stage5_ops.automation.jobs.console.lookup import find_job, is_editable, jobs_of
+from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
+from stage5_ops.console.page_request import PageRequest
+from stage5_ops.console.text_diff import changes
+
+
+def show_definition(visit: PageRequest) -> Response:
+    """Show the newest revision, or the one that the query names, and its changes from the one before."""
+    job, jobs = find_job(visit), jobs_of(visit)
+    revisions = jobs.job_revisions(job["jobId"]) or []
+    numbers = {str(one["revision"]): one["revision"] for one in revisions}
+    number = numbers.get(request.args.get("revision", str(job["revision"])))
+    shown = jobs.job(job["jobId"], number) if number else None
+    if not shown:
+        raise Problem(
+            NOT_FOUND,
+            phrase("page.no-revision", "this revision is not stored; the newest one of the job is {}", job["revision"]),
+        )
+    before = max((one for one in numbers.values() if one < shown["revision"]), default=0)
+    earlier = jobs.job(job["jobId"], before) if before else None
+    text = as_yaml(visit, shown)
+    return visit.page(
+        "job-definition.html",
+        live=False,
+        job=job,
+        editable=is_editable(visit, job),
+        revisions=revisions,
+        shown=number,
+        text=text,
+        definition=shown,
+        earlier=earlier,
+        before=before,
+        changes=list(changes(as_yaml(visit, earlier), text)) if earlier else None,
+    )
+
+
+def as_yaml(visit: PageRequest, job: JobDocument) -> str:
+    """Return the definition in an answer of the API as a file for `dts apply`, without what the user may not see."""
+    definition = {name: value for name, value in job.items() if value and name not in RESPONSE_FIELDS}
+    return yaml_text([definition if visit.may("operator") else hide_urls(definition)])

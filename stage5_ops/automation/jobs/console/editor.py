@@ -1,0 +1,167 @@
+"""Creates, edits and deletes jobs. A new one comes from a form or from YAML; changes are made in YAML. Internal."""
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from flask import Response, request
+
+from common.domain.errors import DtsError, Rejected, Unavailable
+from common.domain.stage5.parameter_values import RELATIVE_DAYS
+from common.domain.status import Answer
+from common.domain.text import with_unix_lines
+from stage4_api.api.routes import retry_once
+from stage5_ops.automation.jobs.console.definition import as_yaml
+from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding, about_id
+from stage5_ops.automation.jobs.console.lookup import find_job, id_of, jobs_of, unknown
+from stage5_ops.automation.jobs.console.new_job import DEFAULTS, NewJobForm, choices_of
+from stage5_ops.automation.jobs.console.preview import preview_job
+from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.automation.jobs.errors import NeedsAdmin
+from stage5_ops.console.page_request import FlashMessage, PageRequest
+from stage5_ops.console.sources import refuse_if_from_git
+from stage5_ops.console.text_diff import changes
+from stage5_ops.console.translation import translated
+
+EXAMPLE = """\
+jobId: hello
+description: Greets somebody
+params:
+  name: {type: text, default: world}
+  day: {type: date, default: today}
+task:
+  content: |
+    echo "Hello, $PARAM_NAME. It is $PARAM_DAY."
+# schedule: {cron: "30 2 * * *", timezone: UTC}
+"""
+WARNINGS = 3
+"""How many are shown. They must fit into a cookie."""
+_STAND_INS = {"name": "job-without-a-name-yet", "command": "true"}
+"""They fill the required fields for a preview, so that a form shows no error before people get to these."""
+
+
+def new(visit: PageRequest) -> Response:
+    """Show the form for a new job."""
+    return _previewed(visit, NewJobForm(DEFAULTS, visit.words))
+
+
+def edit(visit: PageRequest) -> Response:
+    """Show the editor with a job."""
+    job = find_job(visit)
+    refuse_if_from_git(visit, job)
+    return _previewed(visit, Draft(as_yaml(visit, job), job["jobId"], str(job["revision"])))
+
+
+def preview(visit: PageRequest) -> Response:
+    """Show the form or the editor again, with its errors or its preview. Stores nothing."""
+    return _previewed(visit, _sent(visit))
+
+
+def save(visit: PageRequest) -> Response:
+    """Store the job, unless somebody else has changed it. Otherwise, show the same input again with the error."""
+    sent = _sent(visit)
+    if isinstance(sent, Draft):
+        return _store(visit, sent, sent)
+    if sent.errors:
+        return _page(visit, sent, (), 422)
+    if "yaml" in request.form:
+        untouched = sent.draft == NewJobForm(DEFAULTS, visit.words).draft
+        return _previewed(visit, Draft(EXAMPLE) if untouched else sent.draft)
+    return _store(visit, sent, sent.draft)
+
+
+def _store(visit: PageRequest, sent: Draft | NewJobForm, draft: Draft) -> Response:
+    jobs = jobs_of(visit)
+    try:
+        job_id, job = draft.parse(visit.words)
+        if draft.job_id:
+            refuse_if_from_git(visit, jobs.job(job_id))
+        saved = retry_once(lambda: jobs.put_job(job_id, job, visit.by, draft.revision, None, visit.may("admin")))
+    except (Rejected, Unavailable) as error:
+        status = 403 if isinstance(error, NeedsAdmin) else 422 if isinstance(error, Rejected) else 503
+        return _page(visit, sent, [*draft.errors(str(error))], status)
+    if not saved.answer.done:
+        if draft.job_id:
+            return _conflict(visit, draft, job_id, jobs.job(job_id))
+        return _page(visit, sent, [*draft.errors(about_id(visit.words("jobs.exists", id=job_id)))], 409)
+    warnings = [
+        FlashMessage("jobs.mistake", "note", {"line": found.line, "why": translated(found.message, visit.words)[:300]})
+        for found in draft.warnings(job)[:WARNINGS]
+    ]
+    if saved.answer is Answer.SAME:
+        return visit.then(f"/jobs/{job_id}", FlashMessage("save.SAME", "note"), *warnings)
+    revision = (saved.document or {}).get("revision", "")
+    return visit.then(f"/jobs/{job_id}", FlashMessage("jobs.saved", values={"n": revision}), *warnings)
+
+
+def delete(visit: PageRequest) -> Response:
+    """Delete the job, unless somebody else has changed it. Its runs stay."""
+    job = find_job(visit)
+    refuse_if_from_git(visit, job)
+    job_id, revision = job["jobId"], _sent_revision()
+    try:
+        answer = retry_once(lambda: jobs_of(visit).delete_job(job_id, visit.by, revision, visit.may("admin")))
+    except Rejected as error:
+        refused = FlashMessage("jobs.delete-refused", "note", {"why": translated(str(error), visit.words)[:1000]})
+        return visit.then(f"/jobs/{job_id}/definition", refused)
+    if answer is Answer.NOT_FOUND:
+        raise unknown(job_id)
+    if not answer.done:
+        return visit.then(f"/jobs/{job_id}/definition", FlashMessage("jobs.not-deleted", "note"))
+    return visit.then("/jobs", FlashMessage("jobs.deleted", values={"id": job_id}))
+
+
+def _sent_revision() -> str:
+    """Return the revision of the form. It is never '', which would replace any revision."""
+    sent = request.form.get("revision", "")
+    return sent if re.fullmatch("[0-9]{1,15}", sent) else NEW
+
+
+def _sent(visit: PageRequest) -> Draft | NewJobForm:
+    text = with_unix_lines(request.form.get("text", ""))
+    if "job_id" in visit.path:
+        return Draft(text, id_of(visit), _sent_revision())
+    return Draft(text) if "text" in request.form else NewJobForm(request.form.to_dict(), visit.words)
+
+
+def _conflict(visit: PageRequest, draft: Draft, job_id: str, current: JobDocument | None) -> Response:
+    """Show what somebody else did. The user has then seen it, so the next save replaces it."""
+    if current is None:
+        return _page(visit, replace(draft, revision=NEW), (), 412, conflict=visit.words("jobs.deleted-meanwhile"))
+    opened = jobs_of(visit).job(job_id, int(draft.revision)) if int(draft.revision) else None
+    return _page(
+        visit,
+        replace(draft, revision=str(current["revision"])),
+        (),
+        412,
+        conflict=visit.words("jobs.conflict", n=current["revision"]),
+        changes=list(changes(as_yaml(visit, opened) if opened else draft.text, as_yaml(visit, current))),
+    )
+
+
+def _previewed(visit: PageRequest, sent: Draft | NewJobForm) -> Response:
+    if isinstance(sent, Draft):
+        draft = sent
+    elif sent.errors:
+        return _page(visit, sent, ())
+    else:
+        draft = NewJobForm(_STAND_INS | {name: text for name, text in sent.sent.items() if text}, visit.words).draft
+    try:
+        found = preview_job(visit, draft)
+    except Rejected as error:
+        return _page(visit, sent, [*draft.errors(str(error))])
+    except DtsError:
+        # The task-managers are away, or too old to check a draft.
+        return _page(visit, sent, [Finding(visit.words("editor.unchecked"), is_warning=True)])
+    return _page(visit, sent, found.warnings, preview=found)
+
+
+def _page(
+    visit: PageRequest, sent: Draft | NewJobForm, findings: Sequence[Finding], status: int = 200, **values: Any
+) -> Response:
+    values |= {"live": False, "refused": status != 200, "days": RELATIVE_DAYS}
+    if isinstance(sent, Draft):
+        return visit.page("job-editor.html", status, draft=sent, findings=findings, **values)
+    values |= choices_of(visit, sent)
+    return visit.page("new-job.html", status, sent=sent.sent, findings=sent.by_section(findings), **values)

@@ -1,0 +1,212 @@
+"""The page of a job: its form, its runs and their statistics. It also shows the tasks with one name. Internal."""
+
+import hashlib
+import json
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, date, datetime, timedelta
+from typing import Any
+from urllib.parse import urlencode
+
+from flask import Response, request
+
+from common.domain.errors import DtsError, Rejected, Unavailable
+from common.domain.phrases import phrase
+from common.domain.query import Query
+from common.domain.schedules.schedule import load_zone
+from common.domain.stage5.parameter_values import RELATIVE_DAYS
+from common.domain.status import Answer, Status
+from common.domain.timestamps import to_seconds_or_zero
+from common.service.documents import task_document
+from stage4_api.api.problems import BAD_QUERY, NOT_FOUND, REFUSED, Problem
+from stage4_api.api.requests import parse_path
+from stage4_api.api.routes import retry_once
+from stage5_ops.automation.jobs.console.form import RunForm, filled_fields, relative_dates, sent_fields
+from stage5_ops.automation.jobs.console.lookup import find_job, id_of, is_editable, jobs_of, unknown
+from stage5_ops.automation.jobs.console.operations import JobYear, StoreJobYear, cursor_before, start_of
+from stage5_ops.automation.jobs.console.run_statistics import statistics_of
+from stage5_ops.automation.jobs.console.year import chart_of, months_of
+from stage5_ops.automation.jobs.documents import JobDocument, Started
+from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.console.page_request import FlashMessage, PageRequest
+from stage5_ops.console.task_summary import last_line
+
+RUNS, CALLS = 200, 5
+"""How many runs are evaluated, and with how many calls tasks of one name are looked for."""
+LISTED, MARKS = 20, 10
+
+
+def show_job(visit: PageRequest) -> Response:
+    """Show the job in the path or, without one, the tasks that have the query's `name`."""
+    if "job_id" not in visit.path:
+        return _show_tasks(visit, request.args.get("name", "")[:200])
+    job = jobs_of(visit).job(id_of(visit))
+    return _show(visit, job, _first_form(visit, job) if job else None)
+
+
+def run_job(visit: PageRequest) -> Response:
+    """Start a run and go to its page, or show the form again with what is wrong."""
+    job, sent = find_job(visit), request.form
+    dates = {word: day[:20] for word in RELATIVE_DAYS if (day := sent.get(f"date-{word}"))}
+    form = RunForm(sent_fields(job, sent, visit.words), sent.get("opened", "")[:100], dates=dates)
+    if sent.get("revision") != str(job["revision"]):
+        # New parameters get their defaults. A box that is not ticked was not sent, but must stay so.
+        known = sent.get("fields", "").split()
+        typed = {one.name: one.value for one in form.fields if one.name in known}
+        return _show(visit, job, replace(form, fields=filled_fields(job, typed), note="jobs.changed"), 409)
+    if form.focus:
+        return _show(visit, job, form, 422)
+    request_id = _request_id(visit, form)
+    try:
+        started = retry_once(lambda: jobs_of(visit).run_job(job["jobId"], form.values, visit.by, request_id))
+    except Unavailable as error:
+        again = replace(form, note="jobs.unanswered") if error.may_have_happened else replace(form, error=str(error))
+        return _show(visit, job, again, 503)
+    except Rejected as error:
+        return _show(visit, job, replace(form, error=str(error)), 422)
+    return _after_start(visit, job, form, started)
+
+
+def _request_id(visit: PageRequest, form: RunForm) -> str:
+    """Return an id that is the same if a user sends one form twice. Several users can get the same rendered form."""
+    sent = [visit.session.form_key(visit.console.seal), form.opened or visit.context.ids.new(), form.values]
+    return f"console-{hashlib.blake2b(json.dumps(sent).encode(), digest_size=16).hexdigest()}"
+
+
+def _after_start(visit: PageRequest, job: JobDocument, form: RunForm, started: Started) -> Response:
+    answer = None if "problems" in started else Answer(started["answer"])
+    if answer and answer.done:
+        place = RunRef.of(started).page
+        return visit.then(place) if answer is Answer.OK else visit.then(place, FlashMessage("jobs.same"))
+    if answer is Answer.NOT_FOUND:
+        raise unknown(job["jobId"])
+    if answer is Answer.FULL:
+        refused = REFUSED["submit", answer]
+        return _show(visit, job, replace(form, error=refused.detail), refused.kind.status)
+    form = form.with_errors(started.get("problems") or {})
+    return _show(visit, job, form, 422) if form.focus else _show(visit, job, replace(form, note="jobs.changed"), 409)
+
+
+def _first_form(visit: PageRequest, job: JobDocument) -> RunForm:
+    """Return the form with the defaults, or with the parameters of the run that the query names."""
+    service, asked = visit.context.service, request.args
+    if asked.get("task"):
+        task = service.get(parse_path({"taskId": asked["task"]})["taskId"])
+        earlier = task_document(task) if task else None
+    elif asked.get("workflow"):
+        earlier = service.workflow(parse_path({"workflowId": asked["workflow"]})["workflowId"])
+    else:
+        return RunForm(filled_fields(job, {}))
+    if not earlier or (run := Run.of(earlier)).job_id != job["jobId"]:
+        return RunForm(filled_fields(job, {}), note="jobs.again-gone")
+    return RunForm(filled_fields(job, run.params), earlier=run.ref)
+
+
+def _show(visit: PageRequest, job: JobDocument | None, form: RunForm | None, status: int = 200) -> Response:
+    """Show a job. The runs of a deleted one, which is None, stay visible."""
+    job_id, cursor, day = id_of(visit), request.args.get("cursor", "")[:300], _asked_day()
+    try:
+        newest, _ = _runs(visit, RUNS)
+        listed, older = _runs_of_day(visit, job, day, cursor) if day else _runs(visit, LISTED, cursor)
+    except Unavailable:
+        if request.method == "GET" and (job is None or cursor or day):
+            raise
+        # The form matters more than the runs, which may be in an archive that is away.
+        newest, listed, older = [], None, ""
+    if job is None and not newest:
+        raise unknown(job_id)
+    year, year_unknown = None, False
+    try:
+        year = StoreJobYear.on(visit.context.service).job_year(job_id)
+    except DtsError:
+        # The form and the newest runs are of use without it.
+        year_unknown = True
+    return _page(
+        visit,
+        newest,
+        status,
+        name=job_id,
+        job=job,
+        form=form,
+        dates=(form and form.dates) or (relative_dates(year["lastDay"]) if year else {}),
+        editable=job and is_editable(visit, job),
+        listed=listed,
+        cursor=cursor,
+        older=older,
+        day=day and day.isoformat(),
+        failed_tasks=day and year and visit.may("viewer") and _failed_tasks_path(job_id, year, day),
+        year=year,
+        year_unknown=year_unknown,
+        months=year and months_of(year),
+        chart=year and chart_of(year["days"] or []),
+    )
+
+
+def _asked_day() -> date | None:
+    text = request.args.get("day", "")
+    with suppress(ValueError):
+        day = date.fromisoformat(text) if text else None
+        if day is None or 1970 < day.year < 9999:
+            return day
+    raise Problem(
+        BAD_QUERY, phrase("page.day", "{} is not a day; write it like 2027-01-31", repr(text[:50])), parameter="day"
+    )
+
+
+def _runs(visit: PageRequest, limit: int, cursor: str = "") -> tuple[list[Run], str]:
+    """Return a page of the job's runs, and the next cursor."""
+    page = jobs_of(visit).job_runs(id_of(visit), limit, cursor)
+    return (list(map(Run.of, page["runs"])), page["cursor"]) if page else ([], "")
+
+
+def _runs_of_day(visit: PageRequest, job: JobDocument | None, day: date, cursor: str) -> tuple[list[Run], str]:
+    """Return a page of the runs that were created on a day of the job's time zone."""
+    zone = load_zone((job and (job.get("timezone") or (job["schedule"] or {}).get("timezone"))) or "UTC").info
+    begins, cursor = start_of(day, zone), cursor or cursor_before(start_of(day + timedelta(1), zone))
+    page, older = _runs(visit, LISTED, cursor)
+    runs = [run for run in page if to_seconds_or_zero(run.created_at) >= begins]
+    return runs, older if len(runs) == len(page) else ""
+
+
+def _failed_tasks_path(job_id: str, year: JobYear, day: date) -> str:
+    """Return the list of the job's tasks that failed on a day; '' if none of its runs did."""
+    if not any(one["day"] == day.isoformat() and one["failed"] for one in year["days"] or ()):
+        return ""
+    zone = load_zone(year["timezone"]).info
+    first, end = (f"{datetime.fromtimestamp(start_of(one, zone), UTC):%FT%H:%M}" for one in (day, day + timedelta(1)))
+    return "/tasks?" + urlencode({"job": job_id, "status": "FAILED", "from": first, "to": end})
+
+
+def _show_tasks(visit: PageRequest, name: str) -> Response:
+    found, cursor = list[Run](), ""
+    for _ in range(CALLS if name else 0):
+        page = visit.context.service.find(Query(name=name), RUNS, cursor)
+        found += [Run.of(task_document(task)) for task in page.tasks if task.spec.name == name]
+        cursor = page.next_cursor
+        if not cursor or len(found) >= RUNS:
+            break
+    if not found:
+        raise Problem(NOT_FOUND, phrase("page.no-name", "there is no task with this name"))
+    return _page(visit, found[:RUNS], name=name, by_name=True, listed=found[:LISTED])
+
+
+def _page(visit: PageRequest, runs: Sequence[Run], status: int = 200, **values: Any) -> Response:
+    failure = next((run for run in runs if run.status is Status.FAILED), None)
+    live = request.method == "GET"
+    task = None
+    with suppress(Unavailable):
+        task = visit.context.service.get(failure.ref.id) if live and failure and failure.ref.kind == "task" else None
+    return visit.page(
+        "job.html",
+        status,
+        live=live,
+        runs=runs,
+        more=len(runs) >= RUNS,
+        figures=statistics_of(runs),
+        failure=failure,
+        last_words=last_line(task_document(task)) if task else "",
+        marks=MARKS,
+        days=RELATIVE_DAYS,
+        **values,
+    )

@@ -1,0 +1,57 @@
+"""Internal. Compares a run of a job with the last successful run before it."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from common.domain.errors import DtsError
+from stage5_ops.automation.jobs.console.definition import as_yaml
+from stage5_ops.automation.jobs.console.lookup import jobs_of
+from stage5_ops.automation.jobs.console.operations import StoreJobYear
+from stage5_ops.base.runs import Run
+from stage5_ops.console.page_request import PageRequest
+from stage5_ops.console.text_diff import changes
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """Pairs are the earlier value and the present one. All fields are empty if the earlier runs can't be read."""
+
+    success: Run | None = None
+    searched: int = 0
+    """Without a success: how many earlier runs were read."""
+    params: Mapping[str, tuple[object, object]] = field(default_factory=dict)
+    machines: tuple[str, str] | None = None
+    definition: Sequence[tuple[str, str]] = ()
+    """The lines of a diff. Empty for runners, and if a revision is no longer stored."""
+
+
+def since_last_success(visit: PageRequest, run: Run, machine: str | None) -> Comparison | None:
+    """Return what has changed; None if the run has no job, or is its first."""
+    if not (run.job_id and run.created_at):
+        return None
+    with suppress(DtsError):
+        found = StoreJobYear.on(visit.context.service).last_success(run.job_id, run.created_at)
+        if found and not found["run"]:
+            return Comparison(searched=found["searched"]) if found["searched"] else None
+        if found and found["run"] and not found["run"]["deleted"]:
+            return _compare(visit, Run.of(found["run"]), run, machine)
+    return Comparison()
+
+
+def _compare(visit: PageRequest, success: Run, run: Run, machine: str | None) -> Comparison:
+    pairs = {name: (success.params.get(name), run.params.get(name)) for name in (*run.params, *success.params)}
+    task = visit.context.service.get(success.ref.id) if machine and success.ref.kind == "task" else None
+    return Comparison(
+        success,
+        params={name: (old, new) for name, (old, new) in pairs.items() if old != new},
+        machines=(task.agent, machine) if task and machine and task.agent != machine else None,
+        definition=_diff(visit, success, run),
+    )
+
+
+def _diff(visit: PageRequest, success: Run, run: Run) -> list[tuple[str, str]]:
+    if success.revision == run.revision or not visit.may("viewer"):
+        return []
+    old, new = (jobs_of(visit).job(run.job_id, revision) for revision in (success.revision, run.revision))
+    return list(changes(as_yaml(visit, old), as_yaml(visit, new))) if old and new else []

@@ -1,0 +1,143 @@
+"""The form for a new job. It only writes YAML, which is then checked and saved like that of the editor. Internal."""
+
+import re
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from functools import cache
+from typing import Any, get_args
+from zoneinfo import available_timezones
+
+from common.domain.errors import DtsError
+from common.domain.notify import Event
+from common.domain.phrases import id_of, values_of
+from common.domain.stage5.parameter_values import typed_value
+from common.domain.text import with_unix_lines
+from common.domain.workflows.expansion import AGENT_LABEL
+from common.domain.yaml_files import yaml_text
+from stage5_ops.agents.enrollment.operations import Enrollment
+from stage5_ops.automation.jobs.console.draft import Draft, Finding
+from stage5_ops.console.catalogue import Catalogue
+from stage5_ops.console.page_request import PageRequest
+
+PARAMETER_ROWS = 10
+TYPES = ("text", "integer", "number", "boolean", "choice", "date", "agent")
+DEFAULTS = {"time": "02:30", "every": "15m", "monthday": "1"}
+_STEP = "run"
+_TICKED = "machine-"
+"""Each box has its own name, because a form that is kept over a login has one value for each."""
+
+
+class NewJobForm:
+    """What a browser sent, as a draft. `errors` has, by section, the input that the draft can't express."""
+
+    def __init__(self, sent: Mapping[str, str], words: Catalogue) -> None:
+        self.sent, self._words = sent, words
+        self.errors: dict[str, str] = {}
+        self.machines = [name.removeprefix(_TICKED) for name in sent if name.startswith(_TICKED)]
+        self._sections = {"jobId": "name", "description": "description", "params": "params", "schedule": "times"}
+        self.draft = Draft(yaml_text([self._document()]))
+
+    def by_section(self, findings: Iterable[Finding]) -> dict[str, list[Finding]]:
+        """Return its errors and the findings in its draft, by the section that they are about, or ''."""
+        found = {section: [Finding(message)] for section, message in self.errors.items()}
+        starts = {self.draft.line(path): section for path, section in self._sections.items()} | {0: ""}
+        for finding in findings:
+            section, message = starts[max(line for line in starts if line <= finding.line)], finding.message
+            if id_of(message) == "in-field" and section not in ("", "params"):
+                message = values_of(message)[1]
+            found.setdefault(section, []).append(Finding(message, is_warning=finding.is_warning))
+        return found
+
+    def _text(self, name: str) -> str:
+        return self.sent.get(name, "").strip()
+
+    def _document(self) -> dict[str, Any]:
+        task = {"content": with_unix_lines(self.sent.get("command", "")), **self._placement()}
+        kind, path = ("workflow", f"workflow.tasks.{_STEP}") if "onEach" in task else ("task", "task")
+        self._sections |= {kind: "command"} | {f"{path}.{name}": "machines" for name in task if name != "content"}
+        job: dict[str, Any] = {
+            "description": self._text("description"),
+            "params": self._parameters(),
+            kind: task if kind == "task" else {"tasks": {_STEP: task}},
+            "schedule": self._schedule(),
+        }
+        if urls := self._text("notify").split():
+            # The receivers of a schedule also get its missed times, and the runs that people start.
+            owner = "schedule" if job["schedule"] else kind
+            job[owner]["notify"] = {"url": urls, "on": list(get_args(Event))} if self._text("successes") else urls
+            self._sections[f"{owner}.notify"] = "messages"
+        elif self._text("successes"):
+            self.errors["messages"] = self._words("editor.no-receiver")
+        return {"jobId": self._text("name")} | {name: value for name, value in job.items() if value}
+
+    def _placement(self) -> dict[str, Any]:
+        how, _, label = self.sent.get("where", "").partition(":")
+        name, _, value = label.partition("=")
+        labels: dict[str, Any] = {"labels": {name: value}} if label else {}
+        if how == "named" and self.machines:
+            return {"onEach": self.machines} if self.machines[1:] else {"labels": {AGENT_LABEL: self.machines[0]}}
+        if how not in ("", "one", "each"):
+            self.errors["machines"] = self._words("editor.no-machine")
+        return labels | ({"onEach": True} if how == "each" else {})
+
+    def _schedule(self) -> dict[str, Any]:
+        if not (repeat := self._text("repeat")):
+            return {}
+        if repeat == "every":
+            return {"every": self._text("every")}
+        return {"cron": self._cron(repeat), "timezone": self._text("timezone") or "UTC"}
+
+    def _cron(self, repeat: str) -> str:
+        if repeat == "cron":
+            return self._text("cron")
+        days = {
+            "daily": ("*", "*"),
+            "weekdays": ("*", "1-5"),
+            "weekly": ("*", self._text("weekday")),
+            "monthly": (self._text("monthday"), "*"),
+        }
+        monthday, weekday = days.get(repeat, ("", ""))
+        time = re.fullmatch("([0-9]{1,2}):([0-9]{2})", self._text("time"))
+        if not (time and len(monthday.split()) == len(weekday.split()) == 1):
+            self.errors["times"] = self._words("editor.no-time")
+            return ""
+        return f"{int(time[2])} {int(time[1])} {monthday} * {weekday}"
+
+    def _parameters(self) -> dict[str, Any]:
+        parameters: dict[str, Any] = {}
+        for row in range(PARAMETER_ROWS):
+            name, default = self._text(f"name-{row}"), self.sent.get(f"default-{row}", "")
+            parameter: dict[str, Any] = {"type": self._text(f"type-{row}") or "text"}
+            if parameter["type"] == "choice":
+                choices = re.split("[,，]", self._text(f"choices-{row}"))
+                parameter["choices"] = [choice.strip() for choice in choices if choice.strip()]
+            if not (name or default or parameter.get("choices")):
+                continue
+            if not name or name in parameters:
+                self.errors["params"] = self._words("editor.own-name")
+            elif default:
+                parameter["default"] = typed_value(parameter, default)
+            elif self._text("repeat"):
+                self.errors["params"] = self._words("editor.needs-default", name=name)
+            parameters[name] = parameter
+        return parameters
+
+
+def choices_of(visit: PageRequest, form: NewJobForm) -> dict[str, Iterable[object]]:
+    """Return what the form offers. A machine or label that was chosen stays, even if it is unknown by now."""
+    machines, labels = set(form.machines), {form.sent.get("where", "").partition(":")[2]}
+    agents: list[Mapping[str, Any]] = []
+    with suppress(DtsError):
+        agents += visit.overview()["agents"]
+        # The overview has no labels for a machine that is off.
+        agents += Enrollment.on(visit.context.service).list_joined_agents()
+    for agent in agents:
+        machines.add(agent["agent"])
+        labels.update(f"{name}={value}" for name, value in (agent["labels"] or {}).items() if name != AGENT_LABEL)
+    fixed = {"zones": _zones(), "types": TYPES, "rows": range(PARAMETER_ROWS)}
+    return {"machines": sorted(machines), "labels": sorted(labels - {""}), **fixed}
+
+
+@cache
+def _zones() -> list[str]:
+    return sorted(available_timezones())

@@ -1,0 +1,160 @@
+"""Internal. The operations behind a job's year: its runs by day, and how long they usually take."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import date, datetime, time, timedelta, tzinfo
+from typing import Annotated, NotRequired
+
+from pydantic import Field
+from typing_extensions import TypedDict
+
+from common.domain.errors import Unavailable
+from common.domain.schedules.schedule import load_zone
+from common.domain.status import Status
+from common.domain.timestamps import to_seconds
+from common.process.tokens import Role
+from common.service.operations import Operations, reads
+from stage5_ops.automation.jobs.console.listing import StoreJobListing
+from stage5_ops.automation.jobs.console.usual import COMPARED, duration_of, times_usual, usual_duration
+from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.base.runs import Run, RunDocument
+from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.history.archive.reading.tasks import TaskReads
+from stage5_ops.history.runs.reader import RunReader
+
+SEARCHED = (2, 100)
+"""How many earlier runs are read: first a few, because the last success is usually among them."""
+
+
+class LastSuccess(TypedDict):
+    """The newest successful run among the `searched` ones."""
+
+    run: RunDocument | None
+    searched: int
+
+
+class JobDay(TypedDict):
+    """The ended runs that were created on one day. `meanSeconds` is the duration of the successful ones."""
+
+    day: str
+    succeeded: int
+    failed: int
+    cancelled: int
+    meanSeconds: float | None
+
+
+class JobLastRun(TypedDict):
+    """The newest ended run. `timesUsual` is set if it took at least twice as long as usual, and 5 seconds longer."""
+
+    taskId: NotRequired[Annotated[str | None, Field(default=None)]]
+    workflowId: NotRequired[Annotated[str | None, Field(default=None)]]
+    seconds: float
+    usualSeconds: float | None
+    timesUsual: float | None
+
+
+class JobYear(TypedDict):
+    """A job over twelve months. `days` has only days with runs, oldest first; it is null without an archive."""
+
+    timezone: str
+    firstDay: str
+    lastDay: str
+    days: list[JobDay] | None
+    lastRun: JobLastRun | None
+
+
+class StoreJobYear(Operations):
+    """The history of one job."""
+
+    @reads(Role.VIEWER, "GET /api/v1/jobs/{jobId}/year", fresh=2.0)
+    def job_year(self, job_id: str) -> JobYear | None:
+        """Return the number and duration of a job's ended runs for each day of this month and the eleven before it.
+
+        Days are those of the job's time zone. Without an archive, `days` is null. Returns None for an unknown job.
+        """
+        runs = RunReader(self._store).page(job_id, 2 * COMPARED).runs
+        stored = JobStore(self._store).summaries([job_id])
+        if not (runs or stored):
+            return None
+        zone = (stored[0].summary.get("dayZone", stored[0].timezone) if stored else "") or "UTC"
+        info = load_zone(zone).info
+        today = datetime.fromtimestamp(self._store.now(), info).date()
+        first = date(today.year - (today.month < 12), today.month % 12 + 1, 1)
+        return {
+            "timezone": zone,
+            "firstDay": first.isoformat(),
+            "lastDay": today.isoformat(),
+            "days": self._days(job_id, first, today, info),
+            "lastRun": _last_run(runs),
+        }
+
+    @reads(Role.VIEWER, fresh=30.0)
+    def usual_seconds(self, job_id: str, before: str) -> float | None:
+        """Return how long the job's runs usually took before this time; None if that is unknown.
+
+        It is only a hint on the page of a run, which must also open while the archive is away.
+        """
+        with suppress(Unavailable):
+            cursor = cursor_before(to_seconds(before))
+            return usual_duration(RunReader(self._store).page(job_id, COMPARED, cursor).runs)
+        return None
+
+    @reads(Role.VIEWER, fresh=5.0)
+    def last_success(self, job_id: str, before: str) -> LastSuccess | None:
+        """Find the job's last successful run that was created before this time; None while the archive is away."""
+        with suppress(Unavailable):
+            for limit in SEARCHED:
+                page = RunReader(self._store).page(job_id, limit, cursor_before(to_seconds(before)))
+                success = next((run.document() for run in page.runs if run.status is Status.SUCCESS), None)
+                if success or not page.cursor:
+                    break
+            return {"run": success, "searched": len(page.runs)}
+        return None
+
+    def _days(self, job_id: str, first: date, last: date, zone: tzinfo) -> list[JobDay] | None:
+        if not (isinstance(self._store, TaskReads) and archive_of(self._store)):
+            return None
+        # Only task-managers load SQLAlchemy.
+        from stage5_ops.history.archive.sql.run_totals import totals_between
+
+        days = [first + timedelta(number) for number in range((last - first).days + 2)]
+        times = [round(start_of(day, zone) * 1000) for day in days]
+        totals = self._store.source.ask(lambda database: totals_between(database, job_id, times))
+        return [
+            {
+                "day": day.isoformat(),
+                "succeeded": one.succeeded,
+                "failed": one.failed,
+                "cancelled": one.cancelled,
+                "meanSeconds": round(one.succeeded_ms / one.succeeded / 1000, 3) if one.succeeded else None,
+            }
+            for day, one in zip(days, totals, strict=False)
+            if one.succeeded or one.failed or one.cancelled
+        ]
+
+
+def start_of(day: date, zone: tzinfo) -> float:
+    """Return when a day begins in a time zone, in seconds since 1970."""
+    return datetime.combine(day, time(), zone).timestamp()
+
+
+def cursor_before(seconds: float) -> str:
+    """Return the cursor for the runs of a job that were created before a time. `~` sorts after every run's name."""
+    return f"{max(0, round(seconds * 1000) - 1)}:~"
+
+
+def _last_run(runs: Sequence[Run]) -> JobLastRun | None:
+    """Return the newest run that has ended, compared with those before it."""
+    for place, run in enumerate(runs):
+        if (seconds := duration_of(run)) is not None:
+            usual = usual_duration(runs[place + 1 :])
+            return {
+                **run.ref.document(),
+                "seconds": round(seconds, 3),
+                "usualSeconds": usual,
+                "timesUsual": times_usual(seconds, usual),
+            }
+    return None
+
+
+OPERATIONS = [StoreJobYear, StoreJobListing]

@@ -1,0 +1,30 @@
+"""The addresses of the pages of jobs. Internal."""
+
+from common.service.operations import role_of
+from stage5_ops.automation.jobs.console import editor
+from stage5_ops.automation.jobs.console.definition import show_definition
+from stage5_ops.automation.jobs.console.job import run_job, show_job
+from stage5_ops.automation.jobs.console.job_list import list_jobs
+from stage5_ops.automation.jobs.console.lookup import open_run
+from stage5_ops.automation.jobs.console.year import slowness
+from stage5_ops.automation.jobs.operations import StoreJobs
+from stage5_ops.base.machines import machines_of
+from stage5_ops.console.page_request import PageRoute
+
+TEMPLATE_GLOBALS = {"machines_of": machines_of, "slowness": slowness}
+PAGES = [
+    PageRoute("GET", "/jobs", role_of(StoreJobs.jobs), list_jobs),
+    PageRoute("GET", "/schedules", role_of(StoreJobs.jobs), list_jobs),
+    PageRoute("GET", "/jobs/<job_id>", role_of(StoreJobs.job), show_job),
+    PageRoute("POST", "/jobs/<job_id>/run", role_of(StoreJobs.run_job), run_job, tall=True),
+    PageRoute("GET", "/jobs/<job_id>/runs/<number>", role_of(StoreJobs.job_run), open_run),
+    PageRoute("GET", "/jobs/<job_id>/definition", role_of(StoreJobs.job_revisions), show_definition),
+    # Not /jobs/new, because a job may be called "new".
+    PageRoute("GET", "/new-job", role_of(StoreJobs.put_job), editor.new),
+    PageRoute("POST", "/new-job", role_of(StoreJobs.put_job), editor.save, tall=True),
+    PageRoute("POST", "/new-job/preview", role_of(StoreJobs.put_job), editor.preview, tall=True),
+    PageRoute("GET", "/jobs/<job_id>/edit", role_of(StoreJobs.put_job), editor.edit),
+    PageRoute("POST", "/jobs/<job_id>/edit", role_of(StoreJobs.put_job), editor.save, tall=True),
+    PageRoute("POST", "/jobs/<job_id>/edit/preview", role_of(StoreJobs.put_job), editor.preview, tall=True),
+    PageRoute("POST", "/jobs/<job_id>/delete", role_of(StoreJobs.delete_job), editor.delete),
+]

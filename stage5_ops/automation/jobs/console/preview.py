@@ -1,0 +1,48 @@
+"""What a job would be like if it were saved: its form, its steps and its next times. Internal."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, cast
+
+from common.domain.errors import InvalidSchedule
+from common.domain.phrases import phrase
+from common.service.schedule_documents import preview_of
+from stage5_ops.automation.jobs.console.draft import Draft, Finding, about_id
+from stage5_ops.automation.jobs.console.form import RunForm, filled_fields
+from stage5_ops.automation.jobs.console.lookup import jobs_of
+from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.automation.jobs.errors import InvalidJob
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.console.page_request import PageRequest
+
+
+@dataclass(frozen=True, slots=True)
+class Preview:
+    """`job` has only the definition, without revision and runs."""
+
+    job: JobDocument
+    form: RunForm
+    steps: Sequence[Mapping[str, Any]]
+    times: Mapping[str, Any] | None
+    warnings: Sequence[Finding]
+
+
+def preview_job(visit: PageRequest, draft: Draft) -> Preview:
+    """Check a draft as saving does, but store nothing. Raises Rejected and Unavailable."""
+    (job_id, job), jobs = draft.parse(visit.words), jobs_of(visit)
+    if not draft.job_id and jobs.job_revisions(job_id):
+        raise InvalidJob(about_id(visit.words("jobs.exists", id=job_id)))
+    agents = jobs.check_job_draft(job_id, job, visit.may("admin"))
+    document = cast(JobDocument, {"jobId": job_id, "params": {}, "allowedAgents": agents} | job.document())
+    tasks = job.workflow.tasks if job.workflow else {}
+    steps = [{"name": name, "needs": task.needs} for name, task in tasks.items()]
+    return Preview(document, RunForm(filled_fields(document, {})), steps, _times(visit, job), draft.warnings(job))
+
+
+def _times(visit: PageRequest, job: Job) -> Mapping[str, Any] | None:
+    if job.schedule is None:
+        return None
+    try:
+        return preview_of(visit.context.service, job.schedule, int(visit.context.clock.time()))
+    except InvalidSchedule as error:
+        raise InvalidJob(phrase("in-field", "{}: {}", "schedule", str(error))) from None

@@ -1,0 +1,72 @@
+"""Puts values into the task of a step: into its environment and keyword arguments, never into a script. Internal."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from common.domain.errors import InvalidWorkflow
+from common.domain.phrases import phrase
+from common.domain.stage5.job_run import JobRun
+from common.domain.stage5.references import BadValue
+from common.domain.task import Submission
+from common.domain.timestamps import to_seconds
+from common.store.codec import encode_submission
+from stage5_ops.automation.jobs.errors import InvalidParams
+from stage5_ops.automation.jobs.flows.delivery import delivery_fields
+from stage5_ops.automation.jobs.flows.steps import Step
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
+
+BOUND = ("content", "env", "kwargs", "labels", "jobParams")
+"""The fields of a task's hash that the parameters of a named job can change."""
+
+
+class Binder:
+    """Builds the task of one step, for any number of values."""
+
+    def __init__(self, step: Step) -> None:
+        self._task = task = step.task
+        self._stored = step.fields
+        self._job = Job.parse(step.plan.named) if step.plan.named else None
+        fields = {**vars(task.spec), "task_id": task.task_id, "request_id": None}
+        self._template = Submission.trusted(fields).as_run(task.job).with_trust(task.trust)
+
+    def bind(self, values: Mapping[str, Any]) -> Submission:
+        """Return the task with these parameters, for `admit`. Raises InvalidWorkflow."""
+        task = self._template
+        if self._job and task.job_run:
+            return self._run_of(self._job, task.job_run, values)
+        changes = self._delivered(values)
+        return task.model_copy(update={name: json.loads(changes[name]) for name in changes.keys() & {"env", "kwargs"}})
+
+    def fields(self, values: Mapping[str, Any]) -> dict[str, str]:
+        """Return the fields of the step's hash that differ with these parameters. Raises InvalidWorkflow."""
+        if not self._job:
+            return self._delivered(values)
+        flat = encode_submission(self.bind(values))
+        return {name: value for name, value in zip(flat[::2], flat[1::2], strict=True) if name in BOUND}
+
+    def _delivered(self, values: Mapping[str, Any]) -> dict[str, str]:
+        try:
+            return delivery_fields(self._stored, values)
+        except BadValue as error:
+            raise InvalidWorkflow(*error.args) from None
+
+    def _run_of(self, job: Job, run: JobRun, values: Mapping[str, Any]) -> Submission:
+        task, known = self._template, run.params.keys() - values.keys()
+        request = RunRequest("", run.started_by, to_seconds(self._task.created_at), {**run.params, **values})
+        try:
+            built = build_run(Revision(run.job_id, run.revision, job), replace(request, stored=known))
+        except InvalidParams as error:
+            raise InvalidWorkflow(phrase("trouble.job", "job {}: {}", repr(run.job_id), str(error))) from None
+        assert isinstance(built, Submission)  # noqa: S101
+        assert built.job_run  # noqa: S101
+        # The stored environment also has the variables of a schedule.
+        changes = {
+            "content": built.content,
+            "env": task.env | built.env,
+            "kwargs": built.kwargs,
+            "labels": built.labels,
+        }
+        return task.model_copy(update=changes).as_run(replace(built.job_run, approval=run.approval))

@@ -1,0 +1,138 @@
+"""Steps that name a job with a workflow: each starts a child run, and ends as that run does. Internal.
+
+The scripts that create or retry the child run also set the step's `childRound` (common/store/scripts/stage5/ends.lua).
+"""
+
+import hashlib
+import json
+from dataclasses import replace
+
+from common.domain.errors import InvalidWorkflow, NeedsAdmin
+from common.domain.formatting import compact_json
+from common.domain.phrases import phrase
+from common.domain.schedules.runs import PendingRun
+from common.domain.stage5.references import Reference, reference_in
+from common.domain.stage5.steps import StepPlan
+from common.domain.status import Answer, Status
+from common.domain.timestamps import to_seconds
+from common.domain.tracing import acting_as
+from common.domain.workflows.dependencies import workflow_status
+from common.process.failpoints import failpoint
+from common.service.workflows import retry_failed
+from common.store.tasks import TaskStore
+from common.store.workflows import StoredWorkflow
+from stage5_ops.automation.jobs.flows.run_values import read_run_values, sources_of
+from stage5_ops.automation.jobs.flows.steps import End, Step, Wait
+from stage5_ops.automation.jobs.inputs import listed
+from stage5_ops.automation.jobs.resolver import SCHEDULED
+from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
+from stage5_ops.base.runs import Kind, RunRef
+from stage5_ops.history.runs.reader import RunReader
+
+SUCCEEDED = "childSucceeded"
+"""The field with the child run that a step has succeeded with. If the step runs again, it needs a new one."""
+_OF_PARENT = ("job", "jobStartedBy", "createdBy", "createdAt", "lineage", "parent", "trusted")
+
+
+class ChildRuns:
+    """The kind of server step (steps.Kind)."""
+
+    def __init__(self, store: TaskStore, by: str) -> None:
+        self._store, self._by = store, by
+        self._runs, self._starter = RunReader(store), JobStarter(store)
+
+    def advance(self, step: Step) -> End | Wait:
+        child_id = step.fields.get("child", "")
+        (child,) = self._store.workflows([child_id]) if child_id else (None,)
+        if child and child.fields.get("parent") != step.task_id:
+            child = None
+        if step.fields.get("childRound") == str(step.round):
+            if child is None:
+                raise InvalidWorkflow(phrase("nested.gone", "{} does not exist any more", child_id))
+            return self._follow(step, child)
+        if step.cancel_requested:
+            return End(Status.CANCELLED)
+        return self._again(step, child) if child else self._start(step)
+
+    def _follow(self, step: Step, child: StoredWorkflow) -> End | Wait:
+        tasks, child_id = self._store.members(child), child.workflow_id
+        status = workflow_status(tasks)
+        if not status.final:
+            if step.cancel_requested:
+                cancels = [entry["by"] for entry in self._store.history(step.task_id) if entry["verb"] == "cancel"]
+                self._store.cancel_workflow(child_id, cancels[-1] if cancels else self._by)
+            return _waiting(child_id)
+        if status is Status.CANCELLED:
+            return End(status)
+        if status is Status.FAILED:
+            failed = listed([task.name for task in tasks if task.status is Status.FAILED])
+            show = RunRef("workflow", child_id).show_command
+            return End(status, phrase("nested.failed", "failed in its child run: {}. See `{}`", failed, show))
+        results = read_run_values(self._store, sources_of(child), child.fields["createdAt"])
+        fields = {SUCCEEDED: child_id, **({} if results.trusted else {"trusted": ""})}
+        return End(status, returned=compact_json(results.values), fields=fields)
+
+    def _again(self, step: Step, child: StoredWorkflow) -> Wait:
+        """After a retry of the step, go on with its child run, unless that had other values."""
+        status = workflow_status(self._store.members(child))
+        if step.fields.get(SUCCEEDED) == child.workflow_id or child.fields.get("jobRequest") != _digest(step):
+            return self._start(step) if status.final else _waiting(child.workflow_id)
+        if status not in (Status.FAILED, Status.CANCELLED):
+            # Another task-manager has retried it, or the step had failed for a reason of its own.
+            return Wait(fields={"childRound": str(step.round)}, again=True)
+        # Nobody has named the child run, so no admin vouches for an old revision of its job.
+        try:
+            with acting_as(admin=False):
+                retry_failed(self._store, child, step.fields.get("retriedBy", self._by), step.round)
+        except NeedsAdmin:
+            english = (
+                "its child run {} can't continue: a job with secrets was changed or removed since; start a new run"
+            )
+            raise InvalidWorkflow(phrase("nested.outdated", english, child.workflow_id)) from None
+        return _waiting(child.workflow_id)
+
+    def _start(self, step: Step) -> Wait:
+        parent = self._fields("workflow", step.workflow_id, *_OF_PARENT)
+        start = Start(step.plan.job, step.values, parent.get("jobStartedBy", parent["createdBy"]), digest=_digest(step))
+        answer = self._starter.start_caused(start, self._cause(step, parent))
+        failpoint("child-run-created")
+        if answer is Answer.FULL:
+            return Wait(phrase("nested.full", "its child run can't start yet, because too many tasks wait"))
+        return Wait(again=True)
+
+    def _cause(self, step: Step, parent: dict[str, str]) -> Cause:
+        """`today` is that of the outermost run, so that a backfill reaches the child runs."""
+        jobs = [*json.loads(parent.get("lineage", "{}")).get("jobs", ()), parent.get("job", "")]
+        root_id, root, depth = step.workflow_id, parent, 1
+        while outer_id := "parent" in root and self._fields("task", root["parent"], "workflow").get("workflow"):
+            root_id, root, depth = outer_id, self._fields("workflow", outer_id, *_OF_PARENT), depth + 1
+        fields = ("parent", step.task_id, "parentRound", str(step.round))
+        cause = Cause(
+            fields, jobs, to_seconds(root["createdAt"]), trusted=self._has_trusted_values(step, parent), depth=depth
+        )
+        if scheduled := "jobStartedBy" in root and SCHEDULED.fullmatch(root_id):
+            (stored,), turn = self._store.schedules([scheduled[1]]), PendingRun.parse(scheduled[2])
+            zone = stored.schedule.timezone if stored else ""
+            return replace(cause, time=turn.time, timezone=zone, scheduled=(scheduled[1], turn))
+        return cause
+
+    def _has_trusted_values(self, step: Step, parent: dict[str, str]) -> bool:
+        """As in jobs/inputs.py, whoever writes the workflow chooses what a step gets, even from trusted steps."""
+        whole = step.fields.get("itemOf")
+        plan = StepPlan.parse(self._fields("task", whole, "step")["step"]) if whole else step.plan
+        references = (plan.for_each, *map(reference_in, plan.params.values()))
+        if not any(isinstance(reference, Reference) and reference.task for reference in references):
+            return True
+        needs = self._runs.fields([RunRef("task", need) for need in step.task.spec.needs], "trusted")
+        return all(fields.get("trusted") == "1" for fields in (parent, *needs))
+
+    def _fields(self, kind: Kind, run_id: str, *names: str) -> dict[str, str]:
+        return self._runs.fields([RunRef(kind, run_id)], *names)[0]
+
+
+def _waiting(child_id: str) -> Wait:
+    return Wait(phrase("nested.waits", "waits for its child run {}", child_id))
+
+
+def _digest(step: Step) -> str:
+    return hashlib.blake2b(json.dumps(step.values, sort_keys=True).encode(), digest_size=10).hexdigest()

@@ -1,0 +1,135 @@
+"""The list of a step with `forEach`, and the task for each of its items. Internal."""
+
+import hashlib
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from common.domain.errors import InvalidWorkflow, Rejected
+from common.domain.formatting import compact_json
+from common.domain.phrases import phrase
+from common.domain.stage5.parameter_values import as_text
+from common.domain.stage5.references import ITEM, BadValue, Reference, reference_in
+from common.domain.stage5.steps import JOB, StepPlan
+from common.domain.task import Submission
+from common.domain.work import Way
+from common.domain.workflows.step_spec import MAX_ITEMS
+from common.service.admission import admit
+from common.store.codec import encode_submission
+from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.flows.binding import Binder
+from stage5_ops.automation.jobs.flows.steps import PINNED, Step
+from stage5_ops.automation.jobs.flows.values import Values
+
+COUNT, DIGEST, MADE = "itemCount", "itemsDigest", "itemsMade"
+"""Fields of a step: the length of its list, a hash of the list and the other values, and how many items exist."""
+BATCH, BATCH_SIZE = 200, 1_048_576
+"""The most items that one script creates, and about how many characters they have."""
+LARGEST = 64 * 1_048_576
+"""The most characters in all items of a step. Each has a copy of the command and the parameters."""
+AT_ONCE = 1000
+"""The default of `atOnce`. One script cancels or stops all items that have a place."""
+TITLE_LENGTH = 60
+_OF_STEP_ONLY = ("notify", "lateAfter", "delay", "startAt", "needs")
+_INHERITED = ("workflow", "traceparent", "tracestate", "scheduledBy", "retriedBy", "vouched", "vouchedRevision")
+
+
+class Item(NamedTuple):
+    """The task for one item."""
+
+    task: Submission
+    fields: Sequence[str]
+    """The names and values of its hash."""
+    size: int
+
+
+class ItemList:
+    """Raises Rejected if the items can't run, and Unavailable."""
+
+    def __init__(self, store: TaskStore, step: Step, values: Values, params: Mapping[str, Any]) -> None:
+        """`params` are those that all items have in common."""
+        self._store, self._step, self._params = store, step, params
+        self._binder, self._items = Binder(step), _read_list(step, values)
+        references = {name: reference_in(value) for name, value in step.plan.params.items()}
+        renamed = {name: reference for name, reference in references.items() if reference and reference.param == ITEM}
+        self._references = renamed or {ITEM: Reference.model_validate({"from": ITEM})}
+        self._shared = _shared_fields(step)
+        self._digest = hashlib.sha256(json.dumps([self._items, params], sort_keys=True).encode()).hexdigest()[:24]
+        if MADE in step.fields and step.fields[DIGEST] != self._digest:
+            english = (
+                "forEach: the list or a parameter has changed since the items were created. "
+                "Start a new run: dts workflow retry {} --all"
+            )
+            raise InvalidWorkflow(phrase("items-changed", english, step.workflow_id))
+
+    def pin(self) -> dict[str, str]:
+        """Check all new items, so that none runs if one is invalid. Returns the fields that pin the list."""
+        size = 0
+        for batch in self.batches(int(self._step.fields.get(MADE, 0))):
+            size += sum(item.size for item in batch)
+            if size > LARGEST:
+                english = (
+                    "forEach: the items need more than 64 MiB, because each has a copy of the command and the "
+                    "parameters. Pass large scripts as `files`, and large values as artifacts"
+                )
+                raise InvalidWorkflow(phrase("items-large", english))
+        return {COUNT: str(len(self._items)), DIGEST: self._digest}
+
+    def batches(self, first: int) -> Iterator[list[Item]]:
+        """Yield the admitted items from this number on."""
+        batch, size = list[Item](), 0
+        for number in range(first, len(self._items)):
+            try:
+                batch.append(self._item(number))
+            except (Rejected, BadValue) as error:
+                raise InvalidWorkflow(phrase("items-invalid", "forEach: item {}: {}", number, str(error))) from None
+            size += batch[-1].size
+            if len(batch) == BATCH or size >= BATCH_SIZE or number == len(self._items) - 1:
+                admit(self._store, [item.task for item in batch], Way.TIME)
+                yield batch
+                batch, size = [], 0
+
+    def _item(self, number: int) -> Item:
+        value, job = self._items[number], self._step.plan.job
+        values = {**self._params, **{name: reference.select(value) for name, reference in self._references.items()}}
+        task = self._binder.bind({} if job else values)
+        if task.job_run and task.job_run.approval:
+            # The script gives it the approval of its step.
+            task = task.as_run(replace(task.job_run, approval=None))
+        flat = encode_submission(task)
+        own = dict(zip(flat[::2], flat[1::2], strict=True)) | self._binder.fields({} if job else values)
+        fields = [text for pair in own.items() if pair[0] not in _OF_STEP_ONLY for text in pair]
+        fields += [*self._shared, "title", _title(value)]
+        if job:
+            # Not in the plan's `params`, where an item could look like a reference.
+            fields += [*StepPlan(JOB, job).fields(), PINNED, compact_json(values)]
+        return Item(task, fields, sum(map(len, fields)) + len(self._step.fields.get("needs", "")))
+
+
+def _read_list(step: Step, values: Values) -> list[Any]:
+    source = step.plan.for_each
+    items = values.read(step, source) if isinstance(source, Reference) else source
+    if not isinstance(items, list):
+        english = "forEach: {} is not a list; return a JSON list, or use `returns: lines`"
+        raise InvalidWorkflow(phrase("items-no-list", english, str(source)))
+    if len(items) > MAX_ITEMS:
+        english = "forEach: the list has {:,} items, and the limit is {:,}; put more work into each item"
+        raise InvalidWorkflow(phrase("items-many", english, len(items), MAX_ITEMS))
+    return items
+
+
+def _shared_fields(step: Step) -> list[str]:
+    """Return the names and values that make a task an item of this step."""
+    fields: dict[str, object] = {name: step.fields.get(name) for name in _INHERITED}
+    fields |= {"itemOf": step.task_id, "group": step.task_id, "linked": 1, "stage5": 1}
+    fields |= {"atOnce": AT_ONCE, **step.plan.rollout}
+    return [text for name, value in fields.items() if value for text in (name, str(value))]
+
+
+def _title(value: object) -> str:
+    """Return an item as one short line. Paths and URLs often differ only at their end."""
+    text = as_text(value)
+    if len(text) > TITLE_LENGTH:
+        text = f"{text[: TITLE_LENGTH // 2 - 3]}...{text[-TITLE_LENGTH // 2 :]}"
+    return "".join(character if character.isprintable() else " " for character in text)

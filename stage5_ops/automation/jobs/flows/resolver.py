@@ -1,0 +1,117 @@
+"""StepResolver: the service of every task-manager that decides on steps whose needs have ended. Internal."""
+
+import logging
+import threading
+from collections.abc import Collection, Mapping
+
+from common.domain.errors import Rejected, Unavailable
+from common.domain.formatting import compact_json
+from common.domain.phrases import phrase
+from common.domain.result import Reason
+from common.domain.stage5.references import BadValue, Condition, Reference, reference_in
+from common.domain.stage5.steps import CONDITION_FAILED, FOR_EACH, OPEN
+from common.domain.status import Status
+from common.domain.versions import STEPS
+from common.domain.work import Way
+from common.process.failpoints import failpoint
+from common.process.service import LONG_WAIT, UNTIL_WOKEN, Service, interrupt_of
+from common.service.admission import admit
+from common.store.tasks import TaskStore
+from common.store.wakeup import WakeupSignal
+from stage5_ops.automation.jobs.flows.binding import Binder
+from stage5_ops.automation.jobs.flows.item_list import ItemList
+from stage5_ops.automation.jobs.flows.steps import PINNED, End, Kind, Resolved, Step, Wait
+from stage5_ops.automation.jobs.flows.store import StepStore
+from stage5_ops.automation.jobs.flows.values import Values
+
+log = logging.getLogger("dts.steps")
+
+BATCH = 20
+
+
+class StepResolver(Service):
+    """Several may run: the store takes one decision about each state of a step."""
+
+    name = "steps"
+
+    def __init__(
+        self,
+        store: TaskStore,
+        by: str,
+        kinds: Mapping[str, Kind],
+        bell: WakeupSignal | None = None,
+        used: Collection[str] = (STEPS,),
+    ) -> None:
+        """It sends no command until STEPS is among the `used` features. Without a bell, `step` never blocks."""
+        self._store, self._steps, self._kinds = store, StepStore(store, by), kinds
+        self._bell, self._used, self._busy = bell, used, True
+        self.wakeup: threading.Event = threading.Event()
+        self.interrupt = interrupt_of(bell)
+
+    def step(self) -> float:
+        if STEPS not in self._used:
+            return UNTIL_WOKEN
+        if self._busy or not self._bell or self._bell.wait(LONG_WAIT):
+            self._busy = self.resolve_due()
+        return 0 if self._busy or self._bell else LONG_WAIT
+
+    def resolve_due(self) -> bool:
+        """Decide on some of the steps that are due. Returns whether there may be more."""
+        steps, more = self._steps.take(BATCH)
+        values = Values(self._store)
+        for step in steps:
+            try:
+                outcome = self.decide(step, values)
+            except Unavailable as error:
+                log.warning("step %s is tried again in 5 s: %s", step.task_id, error)
+                outcome = Wait(str(error), interrupted=True)
+            failpoint("step-decided")
+            self._steps.commit(step, outcome)
+        return more or bool(steps)
+
+    def decide(self, step: Step, values: Values) -> Resolved | End | Wait:
+        """Return what becomes of a step. Raises Unavailable."""
+        try:
+            if step.fields["unresolved"] == OPEN:
+                return self._kinds[step.plan.kind].advance(step)
+            return _skip(step, values) or self._resolve(step, values)
+        except Unavailable:
+            raise
+        except (Rejected, BadValue) as error:
+            return End(Status.FAILED, str(error), reason=Reason.SPAWN_ERROR)
+        except Exception:
+            # Otherwise it would come back every 5 s, and hold up the other steps of its batch.
+            log.exception("step %s can't be resolved", step.task_id)
+            why = phrase("flow.unresolved", "the task-manager could not resolve this step; its log has the error")
+            return End(Status.FAILED, why, reason=Reason.UNREADABLE)
+
+    def _resolve(self, step: Step, values: Values) -> Resolved:
+        params = step.plan.params
+        late = {name: values.read(step, reference) for name, reference in _late(step).items()}
+        constants = {name: value for name, value in params.items() if not reference_in(value)}
+        if step.plan.kind:
+            pinned = {**step.values, **constants, **late}
+            of_list = ItemList(self._store, step, values, pinned).pin() if step.plan.kind == FOR_EACH else {}
+            return Resolved({PINNED: compact_json(pinned), **of_list})
+        binder = Binder(step)
+        admit(self._store, binder.bind(late), Way.TIME)
+        # The run of a named job has its constants already, with `today` as a date.
+        return Resolved(binder.fields(late if step.plan.named else constants | late))
+
+
+def _late(step: Step) -> dict[str, Reference]:
+    """Return the parameters that come from other steps."""
+    references = {name: reference_in(value) for name, value in step.plan.params.items()}
+    return {name: reference for name, reference in references.items() if reference and reference.task}
+
+
+def _skip(step: Step, values: Values) -> End | None:
+    """Return the end of a step that refers to a skipped one, or whose condition does not hold."""
+    condition = step.plan.only_if
+    for reference in (condition, step.plan.for_each, *_late(step).values()):
+        if isinstance(reference, Reference) and (end := values.skip(step, reference)):
+            return end
+    if condition is False or (isinstance(condition, Condition) and not condition.holds(values.whole(step, condition))):
+        cause = {"cause": f"ok {step.task_id}"}
+        return End(Status.CANCELLED, CONDITION_FAILED.format(step.task_id), fields=cause, reason=Reason.SKIPPED)
+    return None

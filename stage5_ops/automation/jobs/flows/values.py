@@ -1,0 +1,108 @@
+"""Reads the values that a step refers to, under the rule for trusted tasks. Internal."""
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from common.domain.errors import InvalidWorkflow, Unavailable
+from common.domain.phrases import phrase
+from common.domain.result import Reason
+from common.domain.stage5.references import BadValue, Reference
+from common.domain.stage5.trust import NOTHING, gives
+from common.domain.status import FINAL, Status
+from common.domain.workflows.expansion import name_of, task_id_of
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.jobs.flows.delivery import read_values
+from stage5_ops.automation.jobs.flows.steps import End, Step
+
+
+class _Source(NamedTuple):
+    """Fields of a task's hash."""
+
+    status: str
+    reason: str
+    cause: str
+    error: str
+    trusted: str
+    stub: str
+
+
+class Values:
+    """Reads each task once, so create it after reading the steps that it is for. Raises Unavailable."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store = store
+        self._sources: dict[str, _Source] = {}
+        self._values: dict[tuple[str, ...], list[Any]] = {}
+
+    def skip(self, step: Step, reference: Reference) -> End | None:
+        """Return the end of a step that refers to a skipped one: it is skipped for the same cause."""
+        for source in self._read(_ids(step, reference)):
+            if source.reason == Reason.SKIPPED:
+                return End(Status.CANCELLED, source.error, fields={"cause": source.cause}, reason=Reason.SKIPPED)
+        return None
+
+    def read(self, step: Step, reference: Reference) -> Any:
+        """Return the value that a reference points at. Raises InvalidWorkflow if the step can't have it."""
+        try:
+            return reference.select(self.whole(step, reference))
+        except BadValue as error:
+            raise InvalidWorkflow(*error.args) from None
+
+    def whole(self, step: Step, reference: Reference) -> Any:
+        """Like `read`, without the pointer. The value of a group is the list of its tasks' values."""
+        values = self.of_tasks(step, _ids(step, reference))
+        return values if reference.task in step.plan.groups else values[0]
+
+    def of_tasks(self, step: Step, task_ids: Sequence[str]) -> list[Any]:
+        """Return the values of tasks; None for one that returned nothing. Raises InvalidWorkflow."""
+        for task_id, source in zip(task_ids, self._read(task_ids), strict=True):
+            _check(step, name_of(task_id, step.workflow_id), source)
+        if (key := tuple(task_ids)) not in self._values:
+            self._values[key] = self._returned(step, task_ids)
+        return self._values[key]
+
+    def _returned(self, step: Step, task_ids: Sequence[str]) -> list[Any]:
+        try:
+            return read_values(self._store, task_ids)
+        except BadValue as error:
+            group = name_of(task_ids[0], step.workflow_id).partition(".")[0]
+            raise InvalidWorkflow(phrase("flow.of", "{}: {}", group, str(error))) from None
+
+    def _read(self, task_ids: Sequence[str]) -> list[_Source]:
+        unknown = [task_id for task_id in task_ids if task_id not in self._sources]
+        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
+            for task_id in unknown:
+                pipe.hmget(self._store.keys.task(task_id), *_Source._fields)
+            for task_id, row in zip(unknown, pipe.execute(), strict=True):
+                self._sources[task_id] = _Source._make(value or "" for value in row)
+        return [self._sources[task_id] for task_id in task_ids]
+
+
+def _ids(step: Step, reference: Reference) -> list[str]:
+    task_id, size = task_id_of(step.workflow_id, reference.task), step.plan.groups.get(reference.task)
+    return [task_id] if size is None else [f"{task_id}.{number}" for number in range(size)]
+
+
+def _check(step: Step, name: str, source: _Source) -> None:
+    if not source.status or source.stub:
+        raise InvalidWorkflow(
+            phrase("flow.gone", "the value of {} does not exist any more; start a new run", repr(name))
+        )
+    if source.status not in FINAL:
+        raise Unavailable(phrase("flow.retried", "{} was retried, and has not ended yet", repr(name)))
+    if source.status == Status.FAILED:
+        raise InvalidWorkflow(phrase("flow.failed", "{} has no value, because it failed", repr(name)))
+    if source.status != Status.SUCCESS:
+        raise InvalidWorkflow(phrase("flow.cancelled", "{} has no value, because it was cancelled", repr(name)))
+    if not gives(wanted := step.fields.get("input"), source.trusted):
+        why = (
+            phrase("flow.no-admin", "no admin wrote this workflow. An admin can store the workflow")
+            if wanted == NOTHING
+            else phrase("flow.untrusted", "that step is not trusted. An admin can store the job of that step")
+        )
+        english = (
+            "it does not get the value of {}, because its job is protected and {}, "
+            "or give this job `anyInput: true`; then start a new run"
+        )
+        raise InvalidWorkflow(phrase("flow.withheld", english, repr(name), why))

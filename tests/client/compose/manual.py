@@ -1,0 +1,12 @@
+"""The programs of docs/functions.md."""
+
+import re
+from pathlib import Path
+
+ROOT = Path(__file__).parents[3]
+
+
+def write_programs(folder: Path) -> None:
+    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/functions.md").read_text(), re.DOTALL)
+    for name, code in zip(("pages", "total", "deploy"), blocks[:3], strict=True):
+        (folder / f"{name}.py").write_text(code)

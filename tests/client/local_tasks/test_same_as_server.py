@@ -1,0 +1,119 @@
+"""The same programs give the same results and errors in the test mode and with a real server."""
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from dts_client import Client, DtsError, TaskFailed
+from dts_client.function_task import default_client
+from dts_client.testing import LocalTasks
+from tests.stage5.agents.joined.servers import Site
+
+
+def step_in_two_workflows(shop: Any) -> Any:
+    first = shop.share.step(2)
+    shop.same.step(first).submit()
+    return shop.share.step(first).submit()
+
+
+def same_id_twice(shop: Any) -> Any:
+    once = shop.same.options(task_id="local-once")
+    assert once.submit(1).created_at == once.submit(1).created_at
+    return once.submit(2)
+
+
+def by_hand(shop: Any) -> Any:
+    def step(**fields: Any) -> dict[str, Any]:
+        return {"content": shop.same, **({} if "params" in fields else {"args": [0]}), **fields}
+
+    tasks = {
+        "build": step(args=[{"tags": ["v1"], "changed": False}]),
+        "part": step(params={"value": {"task": "build", "at": "/tags/0"}}),
+        "equal": step(only_if={"task": "part", "equals": "v1"}),
+        "no-boolean": step(only_if={"task": "part"}),
+        "skipped": step(only_if={"task": "build", "at": "/changed"}),
+        "after-skipped": step(needs="skipped"),
+        "uses-skipped": step(params={"value": {"task": "skipped"}}),
+        "missing": step(params={"value": {"task": "build", "at": "/tags/1"}}),
+        "after-failure": step(needs="missing"),
+        "rollback": step(needs="after-failure", when="failure"),
+        "no-rollback": step(needs="build", when="failure"),
+        "uses-failure": step(params={"value": {"task": "missing"}}, when="always"),
+    }
+    client = default_client()
+    ended = client.wait_for_workflow(client.submit_workflow(tasks))
+    steps = sorted((task["name"], task["status"], task["needs"], task["error"]) for task in ended["tasks"])
+    return ended["status"], steps
+
+
+def stopped(shop: Any) -> Any:
+    task = shop.share.map([1, 0, 2]).options(at_once=1, stop_after=1).submit()
+    return sorted(default_client().wait_for_workflow(task.workflow)["counts"].items())
+
+
+CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
+    "a call": (lambda shop: shop.share.submit(3, of=21), "^7$"),
+    "a tuple": (lambda shop: shop.same.submit((1, "é")), r"\[1, 'é'\]"),
+    "a coroutine": (lambda shop: shop.variable.options(env={"SHOP": "open"}).submit("SHOP"), "^'open'$"),
+    "an exception": (lambda shop: shop.share.submit(0), "ZeroDivisionError.*of // people"),
+    "retries": (lambda shop: shop.third_time.options(retries=2, retry_on=[ConnectionError]).submit([]), r"^\['3'\]"),
+    "too few retries": (lambda shop: shop.third_time.options(retries=1).submit([]), "attempt 2"),
+    "no retry": (lambda shop: shop.third_time.options(retries=2, retry_on=[KeyError]).submit([]), "attempt 1"),
+    "exit": (lambda shop: shop.leave.submit(3), "TaskFailed.*code 3"),
+    "no name": (lambda _: default_client().call(lambda: 1), "InvalidTask.*top level"),
+    "a wrong argument": (lambda shop: shop.share.submit(), "TypeError.*share"),
+    "an argument is not JSON": (lambda shop: shop.same.submit({1}), "InvalidTask.*same.*sorted"),
+    "a large argument": (lambda shop: shop.same.submit("x" * 1_000_001), "InvalidTask.*1,000,000"),
+    "a result is not JSON": (lambda shop: shop.new_year.options(retries=1).submit(), "new_year.*isoformat"),
+    "a large result": (lambda shop: shop.repeated.submit(70_000), "repeated.*65,536"),
+    "a large item": (lambda shop: shop.repeated.map([70_000]).submit(), "repeated.*65,536"),
+    "large items": (lambda shop: shop.repeated.map([2_200_000] * 2).options(returns="json").submit(), "4,194,304"),
+    "a large value of a step": (lambda shop: shop.add_up.step(shop.repeated.step(40_000, [1])).submit(), "^40000$"),
+    "a fan-out": (lambda shop: shop.add_up.step(shop.share.map(shop.same.step([1, 2, 3]))).submit(), "^22$"),
+    "no items": (lambda shop: shop.share.map([]).submit(), r"^\[\]$"),
+    "an item like a reference": (lambda shop: shop.same.map([{"task": "x"}]).submit(), r"^\[{'task': 'x'}\]$"),
+    "a failed item": (lambda shop: shop.add_up.step(shop.share.map([1, 0])).submit(), r"share\.1.*ZeroDivisionError"),
+    "not a list": (lambda shop: shop.share.map(shop.same.step(1)).submit(), "is not a list"),
+    "too many items": (lambda shop: shop.share.map(shop.repeated.step(10_001, [1])).submit(), "10,001 items"),
+    "a stopped fan-out": (stopped, "'CANCELLED', 1.*'FAILED', 2.*'SUCCESS', 1"),
+    "a step in two workflows": (step_in_two_workflows, "InvalidTask.*share.*another workflow"),
+    "an id twice": (same_id_twice, "Rejected.*other fields"),
+    "an unknown need": (lambda shop: shop.same.options(needs=["none"]).submit(1), "there is no task none"),
+    "a workflow by hand": (by_hand, "'rollback', 'SUCCESS'.*'uses-skipped', 'CANCELLED'"),
+}
+
+
+def outcome(case: str, shop: Any) -> str:
+    """Return the value or the error as text, without ids and folders."""
+    try:
+        result = CASES[case][0](shop)
+        text = repr(result.get(timeout=120) if hasattr(result, "get") else result)
+    except TaskFailed as error:
+        text = repr((error, error.type, error.message, error.traceback))
+    except (DtsError, TypeError) as error:
+        text = repr(error)
+    return re.sub(r'\b([0-9a-f]{32}|[0-9A-Z]{26})\b|File "[^"]*/', "", text)
+
+
+@pytest.mark.usefixtures("dts_tasks")
+@pytest.mark.parametrize("case", CASES)
+def test_the_test_mode_gives_the_expected_outcome(case: str, shop: Any) -> None:
+    assert re.search(CASES[case][1], outcome(case, shop))
+
+
+@pytest.mark.long
+def test_a_server_gives_the_same_outcomes(shop: Any, site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("DTS_API_URL", site.url)
+    monkeypatch.setenv("DTS_API_TOKEN", site.server.token)
+    with LocalTasks():
+        local = {case: outcome(case, shop) for case in CASES}
+    with Client() as client:
+        assert client.get("local-once") is None
+    try:
+        with default_client():
+            real = {case: outcome(case, shop) for case in CASES}
+    finally:
+        default_client.cache_clear()
+    assert local == real, "\n".join(f"{local[case]}\n{real[case]}" for case in CASES if local[case] != real[case])

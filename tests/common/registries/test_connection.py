@@ -1,0 +1,43 @@
+"""Connecting to ZooKeeper: slow connections are awaited, and failed ones started again."""
+
+import threading
+
+import pytest
+
+from common.domain.errors import Unavailable
+from common.registries.zookeeper.client import _Connection
+from dts_tools.lab.until import until
+from tests.common.registries.observers import GROUP, boots
+from tests.common.registries.registry_server import RegistryServer
+
+
+@pytest.mark.long
+def test_a_request_before_the_connection_waits_for_it(
+    in_zookeeper: RegistryServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    begin, loop = threading.Event(), _Connection.zk_loop
+
+    def late(connection: _Connection) -> None:
+        begin.wait(30)
+        loop(connection)
+
+    monkeypatch.setattr(_Connection, "zk_loop", late)
+    registry = in_zookeeper.handle()
+    with pytest.raises(Unavailable):
+        registry.members(GROUP)
+    begin.set()
+    until(lambda: boots(registry) == {})
+
+
+def test_a_failed_connection_is_started_again(in_zookeeper: RegistryServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    gave_up, loop = threading.Event(), _Connection.zk_loop
+
+    def at_first_not(connection: _Connection) -> None:
+        if gave_up.is_set():
+            loop(connection)
+        gave_up.set()
+
+    monkeypatch.setattr(_Connection, "zk_loop", at_first_not)
+    registry = in_zookeeper.handle()
+    assert gave_up.wait(30)
+    until(lambda: boots(registry) == {})

@@ -1,0 +1,99 @@
+"""Settings of a server that can lose tasks: processes refuse them, and `dts doctor` names them."""
+
+import logging
+
+import pytest
+from redis import Redis
+
+from common.clock import SystemClock
+from common.domain.errors import UnsafeServer
+from common.process.running import Signals, wait_for_redis
+from common.process.settings import Settings
+from common.transports.redis.client import check_server_safety, connect
+from dts_tools.doctor.server import server_checks
+from dts_tools.doctor.verdicts import CheckResult, Verdict
+from dts_tools.lab.ports import LOOPBACK
+from dts_tools.lab.until import until
+from tests.conftest import OwnRedis
+from tests.support.secured import RULES
+from tests.support.sentinels import on_both_servers
+
+DURABLE = ("--appendonly", "yes", "--appendfsync", "always")
+
+
+def checked(client: Redis, name: str, durability: str = "durable") -> CheckResult:
+    found = server_checks(client, Settings.load({}, durability=durability), SystemClock())
+    return next(one for one in found if one.name == name)
+
+
+@on_both_servers
+def test_durable_refuses_each_setting_that_delays_the_write_to_disk(own_redis: OwnRedis) -> None:
+    client = own_redis(*DURABLE).client()
+    for name, wrong, right in (
+        ("appendfsync", "no", "always"),
+        ("appendfsync", "everysec", "always"),
+        ("no-appendfsync-on-rewrite", "yes", "no"),
+        ("appendonly", "no", "yes"),
+    ):
+        assert check_server_safety(client, "durable") == []
+        assert checked(client, "persistence").verdict is Verdict.OK
+        client.config_set(name, wrong)
+        with pytest.raises(UnsafeServer, match=f"{name} {right}"):
+            check_server_safety(client, "durable")
+        assert checked(client, "persistence").verdict is Verdict.BAD
+        assert check_server_safety(client, "fast") == []
+        client.config_set(name, right)
+
+
+@on_both_servers
+@pytest.mark.parametrize(
+    "hidden",
+    [("--user", "default", "on", "nopass", *RULES.split()), ("--rename-command", "CONFIG", "")],
+    ids=["no permission", "no command"],
+)
+def test_a_setting_that_can_not_be_checked_is_a_warning(
+    own_redis: OwnRedis, hidden: tuple[str, ...], caplog: pytest.LogCaptureFixture
+) -> None:
+    server = own_redis("--appendonly", "yes", "--appendfsync", "no", *hidden)
+    wait_for_redis(Settings.load({}, redis_url=server.url, durability="durable"), Signals(), logging.getLogger("test"))
+    assert "appendfsync and no-appendfsync-on-rewrite can't be checked" in caplog.text
+    for durability in ("durable", "fast"):
+        found = checked(server.client(), "persistence", durability)
+        assert (found.verdict, "can't be checked" in found.seen) == (Verdict.WARN, True)
+
+
+@pytest.mark.parametrize(
+    ("rules", "verdict"),
+    [
+        ("-@all", Verdict.BAD),
+        ("-@sortedset", Verdict.BAD),
+        ("resetkeys ~other:*", Verdict.BAD),
+        ("-@dangerous", Verdict.OK),
+        ("off", Verdict.OK),
+    ],
+)
+def test_the_user_default_must_be_able_to_replay_the_changes(own_redis: OwnRedis, rules: str, verdict: Verdict) -> None:
+    server = own_redis(*DURABLE, "--user", "dts", "on", ">secret", *RULES.split())
+    server.client().execute_command("ACL", "SETUSER", "default", *rules.split())  # type: ignore[no-untyped-call]
+    with connect(f"redis://dts:secret@{LOOPBACK}:{server.port}") as client:
+        assert checked(client, "default user", "fast").verdict is verdict
+        assert len(check_server_safety(client, "fast")) == (verdict is Verdict.BAD)
+
+
+def test_a_user_default_that_can_not_be_checked_is_a_warning(own_redis: OwnRedis) -> None:
+    server = own_redis(*DURABLE, "--user", "default", "on", "nopass", *RULES.split(), "-acl")
+    found = checked(server.client(), "default user")
+    assert (found.verdict, "+acl|dryrun" in found.advice) == (Verdict.WARN, True)
+
+
+@on_both_servers
+def test_replicas_that_are_missing_or_not_waited_for_are_reported(own_redis: OwnRedis) -> None:
+    master = own_redis(*DURABLE)
+    with connect(f"{master.url}?replicas=1") as waiting:
+        assert checked(waiting, "replicas").verdict is Verdict.BAD
+        replica = own_redis("--replicaof", f"{LOOPBACK} {master.port}")
+        until(lambda: checked(waiting, "replicas").verdict is Verdict.OK, what="the replica to connect")
+    with connect(f"{replica.url}?replicas=1") as at_the_replica:
+        assert checked(at_the_replica, "replicas").verdict is Verdict.OK
+    found = checked(master.client(), "replicas")
+    assert (found.verdict, found.advice) == (Verdict.WARN, "set DTS_REDIS_REPLICAS=1")

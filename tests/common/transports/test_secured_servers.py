@@ -1,0 +1,237 @@
+"""Real servers with authentication: dts uses the credentials in its settings, and others are refused."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from kazoo.client import KazooClient
+from kazoo.exceptions import NoAuthError
+from kazoo.security import OPEN_ACL_UNSAFE
+
+from common.clock import SystemClock
+from common.contracts import Registry
+from common.domain.errors import Unavailable, Unready
+from common.domain.ids import IdGenerator
+from common.domain.status import Answer
+from common.domain.task import Submission
+from common.domain.term import Term
+from common.messaging.kafka.access import kafka_access
+from common.process.settings import Settings
+from common.store.tasks import TaskStore
+from common.transports.kafka.client import KafkaConnections, Topic, end_offsets
+from common.transports.redis.client import check_server_safety, connect, redis_errors
+from dts_tools.lab.cluster.cluster import Cluster
+from dts_tools.lab.errors import MissingServer
+from dts_tools.lab.until import until
+from tests.common.registries.registry_server import raw_client, registry_by
+from tests.conftest import BinaryOf, skip_or_fail
+from tests.stage5.roles import WITHIN, roles
+from tests.support.certificates import CertificateFiles, create_certificate
+from tests.support.secured import SecuredKafka, files, redis_environment, secured_kafka, secured_redis
+from tests.support.tls_proxy import tls_proxy
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture(scope="module")
+def ours(tmp_path_factory: pytest.TempPathFactory) -> CertificateFiles:
+    return create_certificate(tmp_path_factory.mktemp("certificates"))
+
+
+@pytest.fixture
+def redis_port(binary_of: BinaryOf, tmp_path: Path, ours: CertificateFiles) -> Iterator[int]:
+    """Return the port of a Redis that accepts only a certificate and the user `dts`."""
+    with secured_redis(binary_of("real"), tmp_path, ours) as (_, port):
+        yield port
+
+
+def url_by(environ: dict[str, str], **other: str) -> str:
+    return Settings.load({**environ, **other}).redis_url
+
+
+def test_redis_can_be_used_by_tls_with_the_documented_permissions(redis_port: int, ours: CertificateFiles) -> None:
+    with connect(url_by(redis_environment(ours, redis_port))) as client:
+        check_server_safety(client, "fast")
+        submitted = TaskStore(client).submit(
+            [Submission(type="SHELL", content="true")], "test", IdGenerator(SystemClock())
+        )
+        assert submitted[0].answer is Answer.OK
+        with pytest.raises(Unready, match="the user lacks a permission"), redis_errors():
+            client.flushall()
+
+
+def test_redis_refuses_a_wrong_password_a_missing_certificate_and_another_authority(
+    redis_port: int, ours: CertificateFiles, tmp_path: Path
+) -> None:
+    environ = redis_environment(ours, redis_port)
+    for other, raised in (
+        ({"DTS_REDIS_PASSWORD": "wrong"}, "wrong user or password"),
+        ({"DTS_REDIS_CERTIFICATE": "", "DTS_REDIS_KEY": ""}, "requires a client certificate|is away"),
+        ({"DTS_REDIS_CA": str(create_certificate(tmp_path).ca)}, "certificate verify failed"),
+    ):
+        given = {name: value for name, value in {**environ, **other}.items() if value}
+        with connect(url_by(given), repeats=0) as client, pytest.raises(Unavailable, match=raised), redis_errors():
+            client.ping()
+
+
+def test_only_dts_can_change_its_nodes_in_zookeeper(zookeeper: Cluster) -> None:
+    hosts = zookeeper.environment["DTS_ZOOKEEPER"]
+    where = {"DTS_ZOOKEEPER": f"{hosts}/digest", "DTS_SESSION": "60"}
+    with raw_client(hosts) as anybody, closing(registry_by({**where, "DTS_ZOOKEEPER_AUTH": "dts:secret"})) as registry:
+        registry.register("live-agents", "agent-1", {"boot": "b1"})
+        until(lambda: registry.members("live-agents"), what="the registration")
+        for act, *args in (
+            (anybody.get, "/digest/live-agents/agent-1"),
+            (anybody.create, "/digest/live-agents/imposter", b"{}"),
+            (anybody.create, "/digest/scheduler", b""),
+            (anybody.delete, "/digest/live-agents/agent-1"),
+            (anybody.set_acls, "/digest/live-agents", OPEN_ACL_UNSAFE),
+        ):
+            with pytest.raises(NoAuthError):
+                act(*args)
+        with closing(registry_by(where)) as without, pytest.raises(Unready, match="DTS_ZOOKEEPER_AUTH"):
+            without.members("live-agents")
+        with closing(registry_by({**where, "DTS_ZOOKEEPER_AUTH": "dts:secret"})) as another:
+            assert set(another.members("live-agents")) == {"agent-1"}
+    ours = KazooClient(hosts, auth_data=[("digest", "dts:secret")])
+    ours.start()
+    ours.delete("/digest", recursive=True)
+    ours.stop()
+    ours.close()
+
+
+@pytest.fixture
+def zookeeper_by_tls(zookeeper: Cluster, ours: CertificateFiles) -> Iterator[dict[str, str]]:
+    """Return settings for a ZooKeeper that accepts only TLS with a certificate."""
+    port = int(zookeeper.environment["DTS_ZOOKEEPER"].rpartition(":")[2])
+    with tls_proxy(port, ours) as by_tls:
+        yield {"DTS_ZOOKEEPER": f"localhost:{by_tls}/by-tls", "DTS_SESSION": "60", **files("ZOOKEEPER", ours)}
+    with raw_client(zookeeper.environment["DTS_ZOOKEEPER"]) as client:
+        client.delete("/by-tls", recursive=True)
+
+
+def test_zookeeper_works_by_tls_and_reports_members_and_leaders(
+    zookeeper_by_tls: dict[str, str],
+) -> None:
+    with closing(registry_by(zookeeper_by_tls)) as one, closing(registry_by(zookeeper_by_tls)) as other:
+        seen: list[set[str]] = []
+        terms: list[Term] = []
+        watching = other.watch("live-agents", lambda members: seen.append(set(members)))
+        big = {"boot": "b1", "words": "x" * 60_000}
+        registration = one.register("live-agents", "agent-1", big)
+        until(lambda: seen[-1:] == [{"agent-1"}], what="the agent to be seen")
+        assert other.members("live-agents") == {"agent-1": big}
+        campaign = one.campaign("scheduler", "scheduler-1", lambda term: _lead(term, terms))
+        until(lambda: other.leader("scheduler") and terms, what="a leader")
+        campaign.close()
+        registration.close()
+        until(lambda: seen[-1] == set(), what="the agent to be gone")
+        watching.close()
+
+
+def test_answers_of_zookeeper_that_arrive_in_one_tls_record_are_all_read(zookeeper_by_tls: dict[str, str]) -> None:
+    with closing(registry_by(zookeeper_by_tls)) as one, closing(registry_by(zookeeper_by_tls)) as other:
+        for number in range(30):
+            one.register("live-agents", f"agent-{number}", {})
+
+        # It asks for all members at once, and the proxy forwards their answers together.
+        until(lambda: len(other.members("live-agents")) == 30)
+
+
+def _lead(term: Term, terms: list[Term]) -> None:
+    terms.append(term)
+    term.lost.wait()
+
+
+def test_zookeeper_refuses_a_missing_certificate_and_another_authority(
+    zookeeper_by_tls: dict[str, str], tmp_path: Path
+) -> None:
+    for other, why in (
+        ({"DTS_ZOOKEEPER_CERTIFICATE": "", "DTS_ZOOKEEPER_KEY": ""}, "broken"),
+        ({"DTS_ZOOKEEPER_CA": str(create_certificate(tmp_path).ca)}, "certificate verify failed"),
+        ({"DTS_ZOOKEEPER_CA": "", "DTS_ZOOKEEPER_CERTIFICATE": "", "DTS_ZOOKEEPER_KEY": ""}, "broken"),
+        ({"DTS_ZOOKEEPER": "localhost:1/by-tls"}, "refused"),
+    ):
+        given = {name: value for name, value in {**zookeeper_by_tls, **other}.items() if value}
+        with closing(registry_by(given)) as registry:
+            until(lambda registry=registry, why=why: why in _refused(registry), what=why)  # type: ignore[misc]
+
+
+def _refused(registry: Registry) -> str:
+    """Return the error for a new client."""
+    with pytest.raises(Unavailable, match="ZooKeeper is away: no connection to") as raised:
+        registry.members("live-agents")
+    return str(raised.value)
+
+
+@pytest.fixture(scope="module")
+def kafka_by_tls(ours: CertificateFiles, tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecuredKafka]:
+    try:
+        with secured_kafka(tmp_path_factory.mktemp("kafka"), ours) as found:
+            yield found
+    except MissingServer as missing:
+        skip_or_fail(missing)
+
+
+def link_by(kafka: SecuredKafka, mechanism: str, **other: str) -> KafkaConnections:
+    settings = Settings.load({**kafka.environment(mechanism), **other})
+    return KafkaConnections(settings.kafka, "test", kafka_access(settings))
+
+
+@pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-512"])
+def test_kafka_works_by_tls_and_password(kafka_by_tls: SecuredKafka, mechanism: str) -> None:
+    topic = Topic(f"by-{mechanism}", 1, 3600)
+    with closing(link_by(kafka_by_tls, mechanism)) as link:
+        until(lambda: _made(link, topic), within=60, what="Kafka to make a topic")
+        link.send([(topic.name, None, b"hello", [])])
+        consumer = link.consumer()
+        with closing(consumer):
+            from kafka import TopicPartition
+
+            place = TopicPartition(topic.name, 0)
+            assert end_offsets(consumer, [place])[place] == 1
+        link.remove([topic.name])
+
+
+def _made(link: KafkaConnections, topic: Topic) -> bool:
+    try:
+        link.make([topic])
+    except Unavailable:
+        return False
+    return True
+
+
+@pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-512"])
+def test_kafka_refuses_a_wrong_password(kafka_by_tls: SecuredKafka, mechanism: str) -> None:
+    with closing(link_by(kafka_by_tls, mechanism)) as right:
+        until(lambda: _made(right, Topic("ready", 1, 3600)), within=60, what="Kafka to serve")
+    with (
+        closing(link_by(kafka_by_tls, mechanism, DTS_KAFKA_PASSWORD="wrong")) as link,
+        pytest.raises(Unavailable, match="refuses our user or certificate"),
+    ):
+        link.topics()
+
+
+def test_a_whole_stage_5_works_with_all_connections_secured(
+    redis_port: int, zookeeper: Cluster, kafka_by_tls: SecuredKafka, ours: CertificateFiles, tmp_path: Path
+) -> None:
+    directory, members = tmp_path / "roles", ("manager-1", "scheduler-1", "api-1", "agent-1")
+    directory.mkdir()
+    environ = {
+        **redis_environment(ours, redis_port),
+        **kafka_by_tls.environment("PLAIN"),
+        **files("RPC", ours),
+        "DTS_RPC_SECRET": "known to these processes alone",
+        "DTS_ZOOKEEPER": f"{zookeeper.environment['DTS_ZOOKEEPER']}/secured",
+        "DTS_ZOOKEEPER_AUTH": "dts:only ours",
+        "DTS_SESSION": "60",
+    }
+    with roles(directory, environ) as running:
+        running.start(*members)
+        status, raised = running.ask("POST", "/tasks", {"content": "echo hello"})
+        assert status == 201, raised
+        until(lambda: running.ended_well(raised["taskId"]), within=WITHIN, what="a task to succeed")
+        assert running.ask("GET", f"/tasks/{raised['taskId']}")[1]["result"] == "hello\n"
+        for name in members:
+            assert "only ours" not in running.log(name)

@@ -1,3 +1,0 @@
-from tests.gateway.rig import rig
-
-__all__ = ["rig"]

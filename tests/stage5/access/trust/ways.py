@@ -1,0 +1,243 @@
+"""The ways in. Each prepares what it needs, like a schedule or a failed run, and returns its last step."""
+
+import json
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from common.domain.result import success
+from common.domain.schedules.timing import format_time
+from stage5_ops.automation.jobs.flows.resolver import StepResolver
+from stage5_ops.automation.jobs.flows.services import create_kinds
+from stage5_ops.automation.jobs.flows.store import StepStore
+from tests.stage5.access.trust.ways_site import ADMIN, STRANGER, Refused, Site
+from tests.stage5.automation.webhooks.conftest import SECRET, github
+
+Enter = Callable[[str], object]
+"""Lets somebody start the work. Raises Refused."""
+
+
+@dataclass
+class Work:
+    """One task, alone or in a job. `name` is the id of its job, schedule or workflow."""
+
+    site: Site
+    name: str
+    task: dict[str, Any]
+    author: str
+    in_job: bool
+    job: dict[str, Any] | None = None
+
+    def store_job(self, **fields: Any) -> None:
+        self.job = fields
+        self.site.do(self.author, "PUT", f"jobs/{self.name}", **fields)
+
+    def post(self, path: str, **body: Any) -> Enter:
+        return lambda who: self.site.do(who, "POST", path, **body)
+
+
+def submit(work: Work) -> Enter:
+    return work.post("tasks", **work.task)
+
+
+def batch(work: Work) -> Enter:
+    return work.post("tasks:batch", tasks=[work.task])
+
+
+def workflow(work: Work) -> Enter:
+    if work.in_job:
+        work.store_job(task=work.task)
+    return work.post("workflows", tasks={"step": {"job": work.name} if work.in_job else work.task})
+
+
+def run(work: Work) -> Enter:
+    work.store_job(task=work.task)
+    return work.post(f"jobs/{work.name}/runs", params={})
+
+
+def run_steps(work: Work) -> Enter:
+    work.store_job(workflow={"tasks": {"step": work.task}})
+    return work.post(f"jobs/{work.name}/runs", params={})
+
+
+def hook(work: Work) -> Enter:
+    work.site.do(ADMIN, "PUT", "secrets/hook", value=SECRET, jobs=[work.name])
+    work.store_job(task=work.task, hook={"secret": "hook"})
+
+    def deliver(who: str) -> None:
+        headers = github(b"{}", secret="guessed" if who == STRANGER else SECRET)
+        answer = work.site.api.app.test_client().post(f"/api/v1/hooks/{work.name}", data=b"{}", headers=headers)
+        if answer.status_code >= 400:
+            raise Refused(f"{answer.status_code} {answer.text}")
+
+    return deliver
+
+
+def after(work: Work) -> Enter:
+    """The first run has gone to the archive before a task-manager sees its end."""
+    site, first = work.site, f"before-{work.name}"
+    site.do(ADMIN, "PUT", f"jobs/{first}", task={"content": "./first", "returns": "json"})
+    work.store_job(task=work.task, params={"tag": {}}, after={"job": first, "params": {"tag": {"task": first}}})
+    task_id = site.do(work.author, "POST", f"jobs/{first}/runs", params={})["taskId"]
+    site.backend.ends(site.backend.run(task_id), replace(success(), returned_json='"v1"'))
+    site.mover.settle()
+    assert not site.redis.hexists(site.keys.task(task_id), "returned")
+    return lambda _who: site.lead()
+
+
+def child(work: Work) -> Enter:
+    work.store_job(workflow={"tasks": {"step": work.task}})
+    work.post("workflows", workflowId=work.name, tasks={"outer": {"job": work.name}})(work.author)
+    return lambda _who: _open_step(work)
+
+
+def item(work: Work) -> Enter:
+    """The step is open, and its task-manager has died before it created the item."""
+    site, tasks = work.site, {"step": {**work.task, "forEach": ["only"]}}
+    if work.in_job:
+        work.store_job(workflow={"tasks": tasks})
+    (work.post(f"jobs/{work.name}/runs", params={}) if work.in_job else work.post("workflows", tasks=tasks))(
+        work.author
+    )
+    StepResolver(site.store, "m1", create_kinds(site.store, "m1")).resolve_due()
+    assert StepStore(site.store).take(10)[0]
+    return lambda _who: site.lead()
+
+
+def retry_item(work: Work) -> Enter:
+    """The run is in the archive."""
+    run_id = _failed(work, item)
+    work.site.notify()
+    work.site.mover.settle()
+
+    def retry_step(who: str) -> None:
+        work.post(f"tasks/{run_id}.step/retry")(who)
+        work.site.lead()
+
+    return retry_step
+
+
+def retry_child(work: Work) -> Enter:
+    """Both runs are in the archive."""
+    run_id = _failed(work, child)
+    work.site.lead()
+    work.site.notify()
+    work.site.mover.settle()
+    assert not work.site.redis.hexists(work.site.keys.task(f"{run_id}.step"), "content")
+
+    def retry_outer(who: str) -> None:
+        work.post(f"workflows/{work.name}/retry")(who)
+        _open_step(work)
+
+    return retry_outer
+
+
+def _open_step(work: Work) -> None:
+    work.site.lead()
+    if error := work.site.do(ADMIN, "GET", f"tasks/{work.name}.outer")["error"]:
+        raise Refused(error)
+
+
+def _schedule(work: Work) -> int:
+    """Store a daily schedule, and return its last time. The next one is hours away."""
+    time = int(work.site.store.now()) // 60 * 60 - 60
+    if work.in_job:
+        work.store_job(task=work.task)
+    runs = {"job": work.name} if work.in_job else {"task": work.task}
+    cron = f"{time // 60 % 60} {time // 3600 % 24} * * *"
+    work.site.do(work.author, "PUT", f"schedules/{work.name}", cron=cron, **runs)
+    return time
+
+
+def schedule_time(work: Work) -> Enter:
+    site, time = work.site, _schedule(work)
+
+    def make_due(_who: str) -> None:
+        times = {"since": format_time(time - 1), "last": format_time(time - 1), "next": format_time(time)}
+        site.redis.hset(site.keys.schedule(work.name), mapping=times)
+        site.lead()
+
+    return make_due
+
+
+def schedule_run(work: Work) -> Enter:
+    _schedule(work)
+    return work.post(f"schedules/{work.name}/run")
+
+
+def backfill(work: Work) -> Enter:
+    time = _schedule(work)
+    return work.post(f"schedules/{work.name}/backfill", **{"from": format_time(time - 1), "until": format_time(time)})
+
+
+def _failed(work: Work, way: Callable[[Work], Enter] | None = None) -> str:
+    """Return the id of a task or workflow that came in this way, and has failed."""
+    (way or (run if work.in_job else submit))(work)(work.author)
+    (task_id,) = work.site.pending()
+    task = work.site.run(task_id, fails=True)
+    assert task
+    return task.workflow or task_id
+
+
+def retry(work: Work) -> Enter:
+    return work.post(f"tasks/{_failed(work)}/retry")
+
+
+def retry_ids(work: Work) -> Enter:
+    return work.post("tasks:retry", taskIds=[_failed(work), "another"])
+
+
+def retry_filter(work: Work) -> Enter:
+    work.task["tags"] = {"case": work.name}
+    _failed(work)
+    return work.post("tasks:retry", filter={"tags": work.task["tags"]})
+
+
+def retry_archived(work: Work) -> Enter:
+    task_id = _failed(work)
+    work.site.notify()
+    work.site.mover.settle()
+    assert not work.site.redis.hexists(work.site.keys.task(task_id), "content")
+    return work.post(f"tasks/{task_id}/retry")
+
+
+def retry_workflow(work: Work) -> Enter:
+    return work.post(f"workflows/{_failed(work, workflow)}/retry")
+
+
+def retry_steps(work: Work) -> Enter:
+    return work.post(f"workflows/{_failed(work, run_steps)}/retry")
+
+
+def copy_workflow(work: Work) -> Enter:
+    return work.post(f"workflows/{_failed(work, workflow)}/retry", all=True)
+
+
+def copy_steps(work: Work) -> Enter:
+    return work.post(f"workflows/{_failed(work, run_steps)}/retry", all=True)
+
+
+def push(work: Work) -> Enter:
+    def send(_who: str) -> None:
+        work.site.redis.lpush(work.site.keys.tasks_queue, json.dumps(work.task))
+        work.site.lead()
+
+    return send
+
+
+def replay(work: Work) -> Enter:
+    site = work.site
+    site.redis.lpush(site.keys.tasks_queue, json.dumps(work.task))
+    (message,) = site.pushed.take(1, 60)
+    site.pushed.reject(message, "refused earlier")
+    site.pushed.ack()
+
+    def press(who: str) -> None:
+        browser = site.api.browser()
+        browser.log_in(site.secrets[who])
+        answer = browser.post("/dead-letters/replay", all="1")
+        if not answer.headers.get("Location", "").startswith("/dead-letters"):
+            raise Refused(str(answer.status))
+        site.lead()
+
+    return press

@@ -1,0 +1,71 @@
+"""Adding and revoking machines in the console."""
+
+import re
+
+import pytest
+from selenium.webdriver import Chrome, Keys
+
+from stage5_ops.agents.enrollment.join_tokens import JoinTokens
+from tests.stage5.access.tokens.test_browser import log_in
+from tests.stage5.access.tokens.test_console import logged_in
+from tests.stage5.agents.enrollment.conftest import join
+from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
+from tests.stage5.console.test_layout import FAULTS
+
+FORM = {"labels": "role=db, zone=a", "lifetime": "hour", "uses": "1", "reuse": ""}
+
+
+def test_only_admins_add_and_revoke_a_machine(make_api: MakeApi, tokens: Tokens) -> None:
+    api = make_api(api_tokens=tokens.path)
+    admin, operator = logged_in(api, tokens.admin), logged_in(api, tokens.operator)
+    shown = admin.post("/join", **FORM)
+    (token,) = re.findall(r'id="command">dts agent join http://localhost ([^<]+)<', shown.text)
+    assert (shown.headers["Cache-Control"], "--listen 0.0.0.0" in shown.text) == ("no-store", True)
+    assert token not in admin.get("/join").text
+    assert join(api, token).json["labels"] == {"role": "db", "zone": "a"}
+    assert operator.post("/join", **FORM).status == operator.post("/agents/db1/revoke").status == 403
+    assert not re.search('href="/join"|/revoke', operator.get("/agents").text)
+    page = admin.followed(admin.post("/agents/db1/revoke", back="/agents/db1")).text
+    assert ("db1 is revoked" in page, 'href="/join?reuse=db1"' in page) == (True, True)
+    assert 'value="role=db, zone=a"' in admin.get("/join?reuse=db1").text
+
+
+@pytest.mark.parametrize(
+    ("form", "message"),
+    [
+        ({"labels": "<b>"}, "Write up to 32 labels"),
+        ({"labels": "a=1, a=2"}, "each name once"),
+        ({"lifetime": "ever"}, "Choose how long"),
+        ({"uses": "2", "reuse": "db1"}, "is for one machine"),
+        ({"reuse": "<b>"}, "The name of a machine"),
+    ],
+)
+def test_a_wrong_form_is_shown_again_with_the_reason(make_api: MakeApi, form: dict[str, str], message: str) -> None:
+    shown = make_api().browser().post("/join", **FORM | form)
+    assert (shown.status, message in shown.text, "<b>" in shown.text) == (422, True, False)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("width", "height", "language"), [(1400, 900, "en"), (390, 844, "zh-CN")])
+def test_an_admin_copies_the_command_and_revokes_the_agent(
+    chrome: Chrome, api: ConsoleApp, admin: str, backend: ConsoleBackend, width: int, height: int, language: str
+) -> None:
+    JoinTokens(backend.redis, backend.keys).announce("https://dts.example.com:8443", f"sha256:{'ab' * 32}")
+    page = log_in(chrome, api, admin)
+    page.resize(width, height)
+    page.open(f"/language?to={language}&back=/agents")
+    page.click('a[href="/join"]')
+    page.type("input[name=labels]", "role=db", Keys.ENTER)
+    page.shows("#command", "dts agent join https://dts.example.com:8443 dts_join_")
+    command = page.text("#command")
+    page.click("[data-copy]")
+    assert (page.run("return String(getSelection())").strip(), page.run(FAULTS)) == (command, [])
+    join(api, command.split()[-1])
+    backend.leases.take("db1", "b", 600, {"joined": 1, "slots": 4, "host": "db1.example.com"})
+    for path in ("/join", "/agents"):
+        page.open(path)
+        assert page.run(FAULTS) == [], path
+    page.run("window.confirm = () => true")
+    page.click('form[action="/agents/db1/revoke"] button')
+    page.shows(".messages", "db1")
+    assert (page.run(FAULTS), page.complaints()) == ([], [])

@@ -1,0 +1,32 @@
+"""Changing the labels of a joined agent, by the REST API and in the console."""
+
+from tests.stage5.access.tokens.conftest import ask
+from tests.stage5.access.tokens.test_console import logged_in
+from tests.stage5.agents.enrollment.conftest import join, new_token
+from tests.stage5.console.conftest import ConsoleApp, MakeApi, Tokens
+
+LABELS = "/api/v1/agents/db1/labels"
+
+
+def test_labels_change_and_a_repeated_join_keeps_them(api: ConsoleApp, admin: str) -> None:
+    assert ask(api, admin, "POST", LABELS, remove=["old"]).status_code == 404
+    join(api, token := new_token(api, admin, labels={"role": "db", "old": "1"}))
+    changed = ask(api, admin, "POST", LABELS, labels={"zone": "b"}, remove=["old"]).json
+    assert changed == join(api, token).json == {"agent": "db1", "labels": {"role": "db", "zone": "b"}}
+    assert ask(api, admin, "POST", LABELS, labels={"dts.agent": "db2"}).status_code == 422
+    assert ask(api, admin, "POST", LABELS, labels={"a": "1"}, remove=["a"]).status_code == 422
+    assert ask(api, admin, "POST", LABELS, labels={f"n{number}": "1" for number in range(31)}).status_code == 409
+    ask(api, admin, "POST", "/api/v1/agents/db1/revoke")
+    assert "revoked" in ask(api, admin, "POST", LABELS, remove=["role"]).json["detail"]
+
+
+def test_the_form_changes_only_what_was_edited(make_api: MakeApi, tokens: Tokens) -> None:
+    api = make_api(api_tokens=tokens.path)
+    join(api, new_token(api, tokens.admin, labels={"role": "db", "old": "1"}))
+    browser, path = logged_in(api, tokens.admin), "/agents/db1/labels"
+    assert f'href="{path}"' in browser.get("/agents/db1").text
+    assert 'value="old=1, role=db"' in browser.get(path).text
+    assert browser.post(path, before="", labels="<b>").status == 422
+    ask(api, tokens.admin, "POST", LABELS, labels={"role": "web"})
+    page = browser.followed(browser.post(path, before="old=1, role=db", labels="role=db, zone=b")).text
+    assert ("role=web" in page, "zone=b" in page, "old=1" in page) == (True, True, False)

@@ -1,0 +1,138 @@
+"""A joined agent's lease, and its desired state."""
+
+import json
+from typing import Any
+
+import pytest
+
+from common.domain.errors import Unavailable
+from common.store.leases import Leases
+from stage5_ops.agents.gateway.endpoints import Endpoints
+from stage5_ops.agents.presence.store import Presence
+from stage5_ops.base.agent_api.calls import CALLS
+from tests.stage5.agents.gateway.rig import INFO, Agent, Rig
+
+
+def test_name_and_labels_come_from_the_credential_not_from_the_request(rig: Rig) -> None:
+    agent, claims = rig.agent("db1", leased=False), {"agent": "web1", "labels": {"role": "admin"}, "joined": "0"}
+    answer = agent.ask("lease", info=INFO | claims, **claims)
+    lease: Any = rig.redis.hgetall("agent:db1")
+    assert answer == {"agent": "db1", "labels": {"role": "db"}, "seconds": 30, "renewEvery": 10}
+    assert json.loads(lease["labels"]) == json.loads(lease["info"])["labels"] == {"role": "db"}
+    assert (lease["joined"], rig.redis.exists("agent:web1")) == ("1", 0)
+
+
+def test_a_new_boot_waits_for_the_lease_unless_it_proves_the_end_of_the_old_one(rig: Rig) -> None:
+    agent = rig.agent("db1")
+    old, agent.boot = agent.boot, "second-boot"
+    doubtful = {"boot": old, "proof": {"by": "group and mark", "certain": False}}
+    for ended in ([], [doubtful], [{"boot": "some-other-boot"}]):
+        assert agent.refused("lease", info=INFO, ended=ended).startswith("LEASE_HELD")
+    agent.ask("lease", info=INFO, ended=[{"boot": old, "proof": {"by": "cgroup"}}], spooled=["a"])
+    found = rig.redis.hmget("agent:db1", ["boot", "before", "proof", "ended", "spooled"])
+    assert found == ["second-boot", old, '{"by": "cgroup"}', json.dumps({old: "fence"}), '["a"]']
+    assert agent.refused("renew", boot=old).startswith("LEASE_LOST")
+    agent.ask("release", boot=old)
+    assert rig.redis.hget("agent:db1", "boot") == "second-boot"
+
+
+def test_a_proof_never_ends_the_lease_of_another_agent_or_of_a_direct_one(rig: Rig) -> None:
+    other, agent = rig.agent("web1"), rig.agent("db1", leased=False)
+    rig.redis.hset("agent:db1", "boot", "direct-boot")
+    assert agent.refused("lease", info=INFO, ended=[{"boot": "direct-boot"}]).startswith("LEASE_HELD")
+    assert agent.refused("renew", boot="direct-boot").startswith("LEASE_LOST")
+    agent.ask("release", boot="direct-boot")
+    assert rig.redis.delete("agent:db1") == 1
+    agent.ask("lease", info=INFO, ended=[{"boot": other.boot}])
+    agent.ask("release", boot=other.boot)
+    assert Leases(rig.redis, rig.store.keys).renew("web1", other.boot, 30)
+
+
+def test_a_boot_takes_its_expired_lease_again_unless_it_was_evicted(rig: Rig) -> None:
+    agent = rig.agent("db1")
+    rig.redis.delete("agent:db1")
+    assert [agent.refused(name)[:10] for name in ("renew", "poll")] == ["LEASE_LOST"] * 2
+    agent.ask("lease", info=INFO)
+    agent.ask("renew")
+    rig.store.evict("db1", agent.boot, "test", 1)
+    assert agent.refused("lease", info=INFO).startswith("BOOT_ENDED")
+
+
+def test_the_boot_id_of_another_agent_is_refused_because_evicting_it_would_end_both(rig: Rig) -> None:
+    other, agent = rig.agent("web1"), rig.agent("db1", leased=False)
+    assert agent.refused("lease", info=INFO, boot=other.boot).startswith("BOOT_ENDED")
+
+
+def test_a_server_with_a_shorter_setting_does_not_shorten_a_lease(rig: Rig) -> None:
+    agent = rig.agent("db1")
+    rig.endpoints = Endpoints(rig.service, 1)
+    assert agent.ask("renew")["seconds"] == agent.ask("lease", info=INFO)["seconds"] == 30
+    assert rig.redis.pttl("agent:db1") > 1000
+
+
+def test_no_lease_is_given_while_a_scheduler_of_an_older_version_runs(rig: Rig) -> None:
+    agent = rig.agent("db1", leased=False)
+    rig.redis.delete(rig.store.keys.used_features)
+    rig.store.announce("scheduler old", [], [], 60)
+    with pytest.raises(Unavailable, match="scheduler old"):
+        agent.ask("lease", info=INFO)
+
+
+@pytest.mark.parametrize("name", [call.name for call in CALLS.values()])
+def test_unknown_and_revoked_credentials_are_refused_at_once(rig: Rig, name: str) -> None:
+    agent = rig.agent("db1")
+    rig.identities.revoke("db1", "admin")
+    assert agent.refused(name).startswith("REVOKED")
+    assert Agent(rig, "db1").refused(name).startswith("UNAUTHENTICATED")
+
+
+def test_a_poll_has_the_whole_desired_state_of_its_own_boot(rig: Rig) -> None:
+    agent, other = rig.agent("db1"), rig.agent("web1")
+    empty = agent.ask("poll")
+    waiting = agent.assigned("waiting")
+    for one, task_id in ((agent, "running"), (agent, "cancelled"), (other, "foreign")):
+        one.running(task_id)
+    rig.store.cancel(["cancelled", "foreign"], "test")
+    Presence(rig.redis, rig.store.keys).strays("db1", agent.boot, [("stray", 2)])
+    rig.store.drain("db1", "test")
+    state = agent.ask("poll")
+    cancel = [{"taskId": "cancelled", "attempt": 1}, {"taskId": "stray", "attempt": 2}]
+    assert state == {"version": state["version"], "assigned": [waiting], "cancel": cancel, "drain": True}
+    assert agent.ask("poll")["version"] == state["version"] != empty["version"]
+    assert other.refused("poll", boot=agent.boot).startswith("LEASE_LOST")
+
+
+def test_texts_of_an_agent_lose_their_control_characters(rig: Rig) -> None:
+    agent, text = rig.agent("db1", leased=False), "a\x1b[2J\nb\u202e"
+    agent.ask("lease", info=INFO | {"host": text, "version": text})
+    agent.ask("renew", unready=text)
+    assert rig.redis.hmget("agent:db1", ["host", "version", "unready"]) == ["a [2J b "] * 3
+
+
+@pytest.mark.parametrize(
+    "info",
+    [
+        *({"slots": slots} for slots in (0, -1, 10**9, 1.5, "2", True)),
+        *({"weight": weight} for weight in (0, 1e300, float("nan"))),
+        {"types": []},
+        {"types": ["SHELL,PYTHON"]},
+        {"fields": ["cwd\n"]},
+        {"users": ["a,root"]},
+        {"grace": -1},
+        {"host": "h" * 1000},
+    ],
+    ids=lambda info: str(info)[:30],
+)
+def test_absurd_properties_are_refused_by_name(rig: Rig, info: dict[str, Any]) -> None:
+    refusal = rig.agent("db1", leased=False).refused("lease", info=INFO | info)
+    assert refusal.startswith(f"INVALID_BODY: info.{next(iter(info))}")
+    assert not rig.redis.exists("agent:db1")
+
+
+def test_a_heartbeat_is_stored_under_the_agent_that_sent_it(rig: Rig) -> None:
+    agent, other = rig.agent("db1"), rig.agent("web1")
+    beat = {"number": 1, "running": 0, "free": 2, "waiting": [], "held": []}
+    agent.ask("renew", heartbeat=beat | {"agent": "web1", "boot": other.boot})
+    stored: Any = rig.redis.hgetall("joined:heartbeats")
+    assert {name: json.loads(one)["agent"] for name, one in stored.items()} == {"db1": "db1"}
+    assert agent.refused("renew", heartbeat=beat | {"cpu": float("inf")}).startswith("INVALID_BODY: heartbeat.cpu")

@@ -1,0 +1,42 @@
+"""docs/agent-protocol.md agrees with the code."""
+
+import json
+import re
+from typing import Any
+
+import pytest
+
+from common.domain.versions import STORED_BY_AGENT, fields_lacking
+from stage5_ops.agents.gateway.api.limits import LANES
+from stage5_ops.base.agent_api.calls import CALLS
+from stage5_ops.base.agent_api.protocol import ERRORS, JOIN, Call
+from tests.house.pages import ROOT
+from tests.stage5.agents.gateway.rig import INFO, Rig
+
+PAGE = (ROOT / "docs/agent-protocol.md").read_text()
+EXAMPLES = dict(re.findall(r"<!-- example: (.+?) -->\n```json\n(.*?)```", PAGE, re.DOTALL))
+
+
+@pytest.mark.parametrize("call", [JOIN, *CALLS.values()], ids=lambda call: call.name)
+def test_the_examples_are_valid_and_show_every_field(call: Call[Any, Any]) -> None:
+    for model, example in ((call.request, f"{call.name} request"), (call.answer, f"{call.name} answer")):
+        assert json.loads(model.model_validate_json(EXAMPLES[example]).encode()) == json.loads(EXAMPLES[example])
+
+
+def test_the_examples_of_a_task_and_an_error_are_what_the_server_sends(rig: Rig) -> None:
+    agent = rig.agent("db1")
+    (grant,) = agent.ask("start", attempts=[agent.assigned("a")])["grants"]
+    assert grant["task"].keys() == json.loads(EXAMPLES["start answer"])["grants"][0]["task"].keys()
+    problem = json.loads(EXAMPLES["problem"])
+    assert agent.refused("lease", info=INFO | {"slots": 10**6}) == f"{problem['code']}: {problem['detail']}"
+
+
+def test_the_tables_have_every_error_limit_and_feature() -> None:
+    errors = re.findall(r"^\| `([A-Z_]+)` \| (\d{3}) \|", PAGE, re.MULTILINE)
+    assert errors == [(code, str(status)) for code, (status, _) in ERRORS.items()]
+    limits = re.findall(r"` \| (\d) \| ([\d,]+) \|$", PAGE, re.MULTILINE)
+    assert limits == [(str(lane.at_once), f"{lane.rate:,}") for lane in LANES]
+    cells = re.findall(r"^\| (`.*?`) \|", PAGE.partition("## Versions")[2], re.MULTILINE)
+    assert (
+        set(re.findall(r"`(.+?)`", " ".join(cells))) == fields_lacking({"fields": "", "joined": "1"}) - STORED_BY_AGENT
+    )

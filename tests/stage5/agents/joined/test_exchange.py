@@ -1,0 +1,151 @@
+"""A busy joined agent sends its results with its next request to start. Whatever fails, nothing is lost or repeated."""
+
+import json
+import threading
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from redis import Redis
+
+from common.domain.errors import Unanswered, Unavailable
+from common.domain.result import Result, success
+from common.domain.status import Status
+from stage1_mvp.agent.batching import Reporter
+from stage1_mvp.agent.outbox import Outbox
+from stage1_mvp.agent.reporter import Spooler
+from stage1_mvp.agent.running_tasks import RunningTasks
+from stage1_mvp.agent.safety.spool import Spool
+from stage2_zk.agent.inbox import AssignedInbox
+from stage5_ops.agents.joined.exchange import Exchange
+from stage5_ops.agents.joined.http import Response
+from stage5_ops.base.agent_api.protocol import REPORT, START
+from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, problem
+
+
+class Busy(Joined):
+    """An agent with one slot. It runs the task a, while b and c wait."""
+
+    def __init__(self, redis: Redis, spool: Spool) -> None:
+        super().__init__(redis)
+        assert self.leases.take(AGENT, BOOT, 0, INFO)
+        self.runs, outbox = RunningTasks(), Outbox()
+        spooler = Spooler(self.runs, spool, outbox)
+        self.reporter = Reporter(self.runs, self.report, outbox, spooler, clock=self.clock, hurry=threading.Event())
+        self.runs.deliver = self.reporter.deliver
+        exchange = Exchange(self.client, self.backend, self.assigned, self.runs, self.reporter)
+        self.polls = threading.Event()
+        exchange.on_all_started = self.polls.set
+        self.inbox = AssignedInbox(self.assigned, exchange.start, self.report, decode=self.backend.decode)
+        self.assigned.add(self.assign(name)[:2] for name in "abc")
+        assert self.start_next() == ["a"]
+        self.sent.clear()
+
+    def start_next(self) -> list[str]:
+        return [run.task.task_id for run in self.runs.add(self.inbox.take(self.runs.wait_for_room(1, 0), 0))]
+
+    def end(self, result: Result | None = None) -> None:
+        (run,) = self.runs.running()
+        self.runs.ended(run, result or success())
+
+    def reports_separately(self) -> bool:
+        """Return whether the Reporter was woken, and then stores the result of a."""
+        woken = self.reporter.wakeup.is_set()
+        self.reporter.step()
+        return woken and self.task("a").status is Status.SUCCESS
+
+
+@pytest.fixture
+def agent(redis: Redis, tmp_path: Path) -> Iterator[Busy]:
+    with closing(Spool(tmp_path, BOOT)) as spool:
+        yield Busy(redis, spool)
+
+
+def test_only_the_last_result_needs_a_request_of_its_own(agent: Busy) -> None:
+    for name in "bc":
+        agent.end()
+        assert agent.start_next() == [name]
+    agent.end()
+    assert [path for path, _ in agent.sent] == [START.path, START.path, REPORT.path]
+    assert {agent.task(name).status for name in "abc"} == {Status.SUCCESS}
+    assert not agent.runs.held()
+
+
+def test_the_next_poll_is_due_when_the_last_waiting_task_has_started(agent: Busy) -> None:
+    for name in "bc":
+        assert not agent.polls.is_set()
+        agent.end()
+        assert agent.start_next() == [name]
+    assert agent.polls.is_set()
+
+
+def test_after_a_lost_answer_the_result_is_on_disk_and_the_task_starts_once(agent: Busy, tmp_path: Path) -> None:
+    def lose(path: str, body: bytes) -> Response:
+        agent.answer(path, body)
+        raise Unanswered("cut")
+
+    agent.end()
+    agent.proxy = lose
+    with pytest.raises(Unanswered):
+        agent.start_next()
+    assert [end.task.task_id for end in Spool(tmp_path, "next-boot").unreported()] == ["a"]
+    assert agent.task("b").status is Status.RUNNING
+    agent.recover()
+    assert agent.reports_separately()
+    assert agent.start_next() == ["b"]
+    assert agent.task("b").attempt == 1
+
+
+def test_a_cancelled_task_does_not_start_and_the_result_is_stored(agent: Busy) -> None:
+    agent.end()
+    agent.store.cancel(["b"], "test")
+    assert agent.start_next() == []
+    assert agent.task("a").status is Status.SUCCESS
+
+
+def test_nothing_starts_without_the_lease(agent: Busy) -> None:
+    agent.end()
+    agent.leases.release(AGENT, BOOT)
+    assert agent.start_next() == []
+
+
+def test_a_result_is_stored_if_the_agent_is_drained_before_its_next_start(agent: Busy) -> None:
+    agent.end()
+    agent.assigned.give_back()
+    agent.reporter.step()
+    assert agent.task("a").status is Status.SUCCESS
+
+
+def test_an_older_server_that_ignores_the_result_gets_it_again(agent: Busy) -> None:
+    def older(path: str, body: bytes) -> Response:
+        answer = json.loads(agent.answer(path, json.dumps(json.loads(body) | {"ends": []}).encode()).body)
+        return Response(200, json.dumps({"grants": answer["grants"]}).encode())
+
+    agent.proxy = lambda path, body: older(path, body) if path == START.path else None
+    agent.end()
+    assert agent.start_next() == ["b"]
+    assert agent.reports_separately()
+    agent.end()
+    assert agent.task("b").status is Status.SUCCESS
+
+
+@pytest.mark.parametrize("code", ["TOO_LARGE", "INVALID_BODY", "INTERNAL"])
+def test_a_result_that_fails_the_request_blocks_no_start(agent: Busy, code: str) -> None:
+    agent.proxy = lambda path, body: problem(code) if path == START.path and b"SUCCESS" in body else None
+    agent.end()
+    if code == "INTERNAL":
+        with pytest.raises(Unavailable):
+            agent.start_next()
+        agent.clock.ahead += agent.client.pause
+    assert agent.start_next() == ["b"]
+    assert agent.reports_separately()
+
+
+@pytest.mark.parametrize("text", ["x" * 65_530, '"' * 20_000], ids=["long", "escaped"])
+def test_a_large_result_gets_a_request_of_its_own(agent: Busy, text: str) -> None:
+    agent.end(replace(success(), returned_json=json.dumps(text)))
+    assert agent.start_next() == ["b"]
+    assert agent.reports_separately()
+    assert [path for path, _ in agent.sent] == [START.path, REPORT.path]

@@ -1,0 +1,50 @@
+"""The executors of an agent that is root and has DTS_UNTRUSTED=sandbox, with the real bubblewrap."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Self
+
+import pytest
+
+from common.domain.stage5.trust import SANDBOX, Trust
+from common.executors.containment.enclosure import Enclosures
+from common.executors.directory import remove_directory
+from common.process.settings import Settings
+from stage5_ops.agents.dependencies.executor import DependenciesExecutor
+from stage5_ops.agents.dependencies.wiring import FOLDER, find_uv
+from stage5_ops.agents.sandbox.executors import SandboxExecutors
+from stage5_ops.agents.sandbox.wiring import TrustCheck
+from tests.common.executors.conftest import Attempt, Content, enclosures, groups, task_of  # noqa: F401
+from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent
+from tests.stage5.agents.users.conftest import public  # noqa: F401
+
+
+class SandboxAgent(Agent):
+    """Its tasks are untrusted and run as nobody, unless they say otherwise."""
+
+    def __init__(self, home: Path, within: Enclosures | None = None, **given: Any) -> None:
+        super().__init__(home, within, **{"python": SYSTEM_PYTHON, **given})
+        settings = Settings(home=home, **{name: value for name, value in given.items() if name != "environ"})
+        self.users.sandboxed = SandboxExecutors(self.users, settings)
+        self.policy, self.root = SANDBOX, self.directory.parent.parent / FOLDER
+        uv = find_uv(settings)
+        self.scripts = DependenciesExecutor(self.users, self.users.context_of, uv, self.root, python_is_set=True)
+
+    def __enter__(self) -> Self:
+        super().__enter__()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        remove_directory(self.root)
+        super().__exit__()
+
+    def start(self, content: Content, *, trusted: bool = False, **spec: Any) -> Attempt:
+        task = replace(task_of(content, **spec), trust=Trust(trusted))
+        return Attempt(TrustCheck(self.scripts if task.spec.dependencies else self.users, self.policy), task)
+
+
+@pytest.fixture
+def agent(tmp_path: Path, enclosures: Enclosures) -> Iterator[SandboxAgent]:  # noqa: F811
+    with SandboxAgent(tmp_path, enclosures, grace=60) as started:
+        yield started

@@ -1,0 +1,62 @@
+"""Scripts, functions and their dependencies in a sandbox."""
+
+import subprocess
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from tests.stage5.agents.dependencies.wheels import add_wheel, script, settings_for
+from tests.stage5.agents.sandbox.conftest import SandboxAgent
+from tests.stage5.agents.users.agents import SYSTEM_PYTHON
+
+
+def test_a_python_in_a_home_works_without_the_rest_of_the_home(tmp_path: Path, public: Path) -> None:
+    subprocess.run([SYSTEM_PYTHON, "-m", "venv", "--without-pip", public], check=True)
+    (next(public.glob("lib/*/site-packages")) / "mine.py").touch()
+    (public / "token").touch()
+    with SandboxAgent(tmp_path, python=f"{public}/bin/python", sandbox_hide=(str(public),)) as agent:
+        code = "import mine, os, sys; print(os.getpid(), sys.prefix, 'token' in os.listdir(sys.prefix))"
+        assert agent.output(code, type="PYTHON") == f"2 {public} False"
+
+
+def test_a_function_gets_a_new_python_and_only_the_modules_of_the_agents_directory(
+    tmp_path: Path, public: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (public / "shop.py").write_text("import os\ndef look(where): return [os.getpid(), 'log' in os.listdir(where)]")
+    (public / "log").touch()
+    monkeypatch.chdir(public)
+    with SandboxAgent(tmp_path) as agent:
+        for reuse in (False, True):
+            result, output = agent.run("shop:look", type="CALL", args=[str(public)], reuse=reuse)
+            assert result.returned_json == "[2,false]", (result.error, output)
+        assert "FileNotFoundError" in agent.run("shop:look", type="CALL", args=["/var/log"])[0].error
+    monkeypatch.setenv("HOME", str(public))
+    with SandboxAgent(tmp_path) as agent:
+        assert "`dts docs sandbox` lists the modules" in agent.run("shop:look", type="CALL")[0].error
+
+
+@pytest.mark.long
+def test_untrusted_scripts_share_no_environment_with_trusted_ones(tmp_path: Path, public: Path) -> None:
+    add_wheel(public, "greeting")
+    text = script("greeting", code="import greeting, os, sys; print(sys.prefix, os.access(sys.prefix, os.W_OK))")
+    seen = []
+    with SandboxAgent(tmp_path, environ=settings_for(public)) as agent:
+        for kind in ({}, {"trusted": True, "sandbox": True}, {"trusted": True}):
+            venv, writable = agent.output(text, type="PYTHON", dependencies="inline", **kind).split()[-2:]
+            seen.append((Path(venv).parents[1].name, writable))
+        assert len(list(agent.root.glob("*/cache"))) == 3
+    assert seen == [("65534-untrusted", "False"), ("65534-sandbox", "False"), ("65534", "True")]
+
+
+@pytest.mark.long
+def test_a_package_is_built_inside(tmp_path: Path, public: Path) -> None:
+    (source := tmp_path / "curious-1.0").mkdir()
+    (source / "pyproject.toml").write_text('[build-system]\nrequires=[]\nbuild-backend="look"\nbackend-path=["."]')
+    (source / "look.py").write_text("import os\nraise SystemExit('outside=%s' % os.path.exists('/var/log'))")
+    with tarfile.open(public / "curious-1.0.tar.gz", "w:gz") as archive:
+        archive.add(source, source.name)
+    with SandboxAgent(tmp_path, environ=settings_for(public)) as agent:
+        for trusted in (False, True):
+            _, output = agent.run(script("curious"), type="PYTHON", dependencies="inline", trusted=trusted)
+            assert f"outside={trusted}" in output

@@ -1,0 +1,90 @@
+"""An admin declares an agent lost, and so releases the tasks that wait for it."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from common.domain.audit import AuditQuery
+from common.service.store_service import StoreService
+from dts_client import Client
+from dts_client.errors import NotAllowed
+from dts_client.http import Refused
+from dts_tools.lab.until import until
+from stage5_ops.agents.unreachable.operations import LostAgents
+from tests.stage5.agents.joined.servers import Site
+from tests.stage5.agents.unreachable.waiting import Outage
+
+
+def test_it_is_refused_with_a_lease_and_audited_once_without(outage: Outage) -> None:
+    service = LostAgents.on(StoreService(outage.store, outage.ids))
+    (task,) = outage.run()
+    assert service.declare_agent_lost("db2", "ann") is None
+    assert service.declare_agent_lost("db1", "ann") == {
+        "agent": "db1",
+        "connected": True,
+        "declared": False,
+        "tasks": [],
+    }
+    outage.cut_off()
+    outage.scan()
+    assert outage.status(task) == "RUNNING"
+
+    first, again = (service.declare_agent_lost("db1", "ann") or {} for _ in range(2))
+    assert (first["declared"], again["declared"]) == (True, False)
+    assert [one["taskId"] for one in first["tasks"]] == [one["taskId"] for one in again["tasks"]] == [task.task_id]
+    assert not outage.leases.take("db1", "b", 60, {})
+    outage.scan()
+    assert (outage.status(task), outage.last_entry(task)["declaredLostBy"]) == ("PENDING", "ann")
+    entries, _ = outage.store.audit_page(AuditQuery(), 10, "")
+    assert [(one["verb"], one["ids"]) for one in entries] == [("agent.lost", ["db1"])]
+
+
+def test_a_declaration_does_not_count_for_the_next_attempt(outage: Outage) -> None:
+    (task,) = outage.run()
+    outage.cut_off()
+    LostAgents(outage.store).declare_agent_lost("db1", "ann")
+    outage.scan()
+    outage.boot("c")
+    outage.start([task.task_id], "db1", "c")
+    outage.cut_off()
+    outage.scan()
+    assert (outage.status(task), outage.task(task.task_id).attempt) == ("RUNNING", 2)
+
+
+@pytest.mark.long
+def test_a_machine_goes_off_is_revoked_and_restored_and_only_an_admin_releases_its_task(tmp_path: Path) -> None:
+    with Site(tmp_path / "old") as old, Site(tmp_path / "new") as site:
+        machine = old.start().join("db1")
+        with old.client() as client:
+            task_id = old.dts("submit", "--on-agent-lost", "wait", "-n", "backup", "sleep 600").stdout.strip()
+            until(lambda: (task := client.get(task_id)) and task.wait_until, within=30)
+            with pytest.raises(Refused, match="has a lease"):
+                client.declare_agent_lost("db1")
+            assert client.declare_agent_lost("db2") is None
+            machine.kill()
+            assert client.revoke_agent("db1")
+            old.end_lease(machine)
+            until(lambda: (task := client.get(task_id)) and task.unreachable_since, within=30)
+        backup = tmp_path / "backup"
+        assert old.dts("backup", backup, "--data", old.server.data).returncode == 0
+        old.server.stop()
+        assert site.dts("restore", backup, "--data", site.server.data).returncode == 0
+        site.start()
+        assert site.dts("server", "resume", "--data", site.server.data).returncode == 0
+        site.join("db2")
+        assert site.dts("submit", "--wait", "true").returncode == 0
+
+        assert "dts agent lost db1" in site.dts("get", task_id, "--explain").stdout
+        unconfirmed = site.dts("agent", "lost", "db1")
+        assert (unconfirmed.returncode, task_id in unconfirmed.stdout) == (2, True)
+        assert "run twice at once" in unconfirmed.stderr
+        token = site.request("POST", "/api/v1/tokens", {"name": "bob", "role": "operator"}).json()["token"]
+        with Client(site.url, token) as operator, pytest.raises(NotAllowed):
+            operator.declare_agent_lost("db1")
+        assert json.loads(site.dts("get", task_id, "--json").stdout)["attempt"] == 1
+
+        assert json.loads(site.dts("agent", "lost", "db1", "--yes", "--json").stdout)["declared"]
+        with site.client() as client:
+            until(lambda: (task := client.get(task_id)) and task.agent == "db2", within=30)
+        assert "agent.lost" in site.dts("audit").stdout

@@ -1,0 +1,34 @@
+"""Agents that are root, with each way to start a process."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from common.executors.containment.cgroups import hierarchies
+from common.executors.containment.control_groups import ControlGroups
+from common.executors.launch.compiled import compiled
+from common.executors.launch.launcher import Launcher
+from tests.common.executors.conftest import groups  # noqa: F401
+from tests.stage5.agents.users.agents import SYSTEM_PYTHON, Agent, open_folder
+
+_GROUPS = any(one.writable and one.kills() for one in hierarchies())
+
+
+@pytest.fixture
+def public() -> Iterator[Path]:
+    with open_folder() as folder:
+        yield folder
+
+
+@pytest.fixture(
+    params=["launcher", *(pytest.param(one, marks=pytest.mark.long) for one in ("moved", "trees"))]
+    if _GROUPS
+    else ["trees"]
+)
+def agent(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Agent]:
+    made: ControlGroups | None = None if request.param == "trees" else request.getfixturevalue("groups")
+    if made:
+        made.launcher = Launcher(compiled().run) if request.param == "launcher" else None
+    with Agent(tmp_path, made, python=SYSTEM_PYTHON) as started:
+        yield started

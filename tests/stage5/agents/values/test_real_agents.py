@@ -1,0 +1,41 @@
+"""Values from commands and functions, with a real server and agent."""
+
+from typing import Any
+
+import pytest
+
+from tests.stage5.agents.joined.servers import Site
+
+pytestmark = pytest.mark.long
+
+LINES = {"content": 'seq -f %0400g 10000 > "$TASK_RETURN"', "returns": "lines"}
+REPEAT: dict[str, Any] = {"type": "CALL", "content": "operator:mul", "args": [["报告" * 66], 10_000]}
+
+
+def test_values_of_4_mb_go_from_step_to_step(site: Site) -> None:
+    look = "test $PARAM_X = @$TASK_PARAMS/x -a ! -e $TASK_NEEDS/lines/returned && cp $TASK_PARAMS/x $TASK_RETURN"
+    tasks: dict[str, dict[str, Any]] = {
+        "lines": LINES,
+        "copy": {"content": look, "params": {"x": {"task": "lines"}}, "returns": "json"},
+        "call": REPEAT,
+        "wrap": {"type": "CALL", "content": "builtins:dict", "params": {"x": {"task": "call"}}, "returns": "json"},
+        "worker": {**REPEAT, "reuse": True, "returns": "json"},
+        "plain": {**REPEAT, "reuse": True},
+        "secret": {"content": 'echo "is $KEY" > "$TASK_RETURN"', "returns": "text", "secrets": {"KEY": "returned"}},
+        "silent": {"type": "PYTHON", "content": "pass", "returns": "lines", "retries": 2},
+    }
+    with site.client() as client:
+        client.put_secret("returned", "correct-horse", any_task=True)
+        client.submit_workflow(tasks, "values")
+        client.wait_for_workflow("values", 120)
+    ends = {name: site.request("GET", f"/api/v1/tasks/values.{name}").json() for name in tasks}
+    errors = {name: end["error"] for name, end in ends.items() if end["status"] != "SUCCESS"}
+    assert errors.keys() == {"plain", "silent"}, errors
+    assert "set `returns: json`" in errors["plain"]
+    assert ("$TASK_RETURN was not written" in errors["silent"], ends["silent"]["attempt"]) == (True, 1)
+    assert list(map(int, ends["copy"]["returned"])) == list(range(1, 10_001))
+    assert ends["wrap"]["returned"]["x"] == ends["worker"]["returned"] == ["报告" * 66] * 10_000
+    assert ends["secret"]["returned"] == "is ***"
+    listed = site.request("GET", "/api/v1/tasks?tag=workflow:values").data
+    assert (b"values.wrap" in listed, len(listed) < 100_000) == (True, True)
+    assert site.dts("get", "values.wrap").stdout.count("MiB: dts get --json") == 2

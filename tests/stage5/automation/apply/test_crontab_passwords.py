@@ -1,0 +1,77 @@
+"""Passwords in a crontab are named, never printed, and become secrets with the commands that the import prints."""
+
+import json
+import shlex
+import subprocess
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from common.domain.passwords import is_password
+from dts_tools.cli.commands.schedule_import import import_crontab
+from dts_tools.crontab.parsing import parse_crontab
+from dts_tools.crontab.passwords import Passwords
+from tests.stage5.agents.joined.servers import Site
+
+
+def test_names_and_urls_show_what_is_a_password() -> None:
+    for name in ("PGPASSWORD", "MYSQL_PWD", "AWS_SECRET_ACCESS_KEY", "api_token", "DB_PASS", "SSHPASS", "API_KEY"):
+        assert is_password(name, "hunter2"), name
+    for name in ("PATH", "PWD", "PGPASSFILE", "RESTIC_PASSWORD_FILE", "AWS_ACCESS_KEY_ID", "BYPASS", "MAX_TOKENS"):
+        assert not is_password(name, "hunter2"), name
+    assert is_password("DB", "redis://:hunter2@db")
+    assert is_password("DSN", "host=db password=hunter2")
+    assert not is_password("DB", "postgres://app@db:5432/app")
+
+
+@pytest.mark.parametrize(
+    "word", ["https://u:hunter2@h/x", "'https://u:hunter2@h/x'", '"u://u:hunter2@h"', "--password=hunter2"]
+)
+def test_a_command_does_the_same_with_a_secret_in_place_of_its_password(word: str) -> None:
+    (entry,) = entries = parse_crontab(f"@daily echo 'a b' {word}", "UTC", system=False)
+    passwords = Passwords(entries, "")
+    assert entry.schedule
+
+    task = passwords.as_secrets(entry.schedule, [one.variable for one in passwords.found]).document()["task"]
+
+    printed = subprocess.check_output(
+        ["/bin/sh", "-c", task["content"]], env=dict.fromkeys(task["secrets"], "hunter2") | {"HOME": "/"}, text=True
+    )
+    assert "hunter2" not in json.dumps(task)
+    assert printed == f"a b {shlex.split(word)[0]}\n"
+
+
+@pytest.mark.parametrize("terminal", [True, False])
+def test_a_dry_run_hides_passwords_from_a_terminal_but_not_from_a_program(
+    terminal: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    crontab = tmp_path / "crontab"
+    crontab.write_text("PGPASSWORD=hunter2\n@daily dump\n")
+    monkeypatch.setattr("dts_tools.cli.commands.schedule_passwords.on_terminal", lambda: terminal)
+
+    shown = CliRunner().invoke(import_crontab, [str(crontab), "--user", "--dry-run"])
+
+    assert "PGPASSWORD" in shown.stdout
+    assert ("hunter2" in shown.stdout) is not terminal
+    assert "hunter2" not in shown.stderr
+
+
+@pytest.mark.long
+def test_the_printed_commands_turn_passwords_into_secrets(own_site: Site, tmp_path: Path) -> None:
+    crontab = tmp_path / "my crontab"
+    crontab.write_text(
+        "PGPASSWORD=hunter2a\n@daily dump\nPGPASSWORD=hunter2b\n@hourly curl https://u:hunter2c@example.com\n"
+    )
+    imported = own_site.server.succeeds("schedule", "import", crontab, "--user", "--source", "db1")
+    assert "hunter2" not in imported
+
+    commands = [shlex.split(line, comments=True) for line in imported.splitlines() if line.startswith("  dts ")]
+    assert len(commands) == 4
+    for _, *words in commands:
+        own_site.server.succeeds(*words, given="a value")
+
+    listed = own_site.request("GET", "/api/v1/schedules")
+    assert b"hunter2" not in listed.data
+    secrets = [one["task"]["secrets"]["PGPASSWORD"] for one in listed.json()["schedules"]]
+    assert secrets == ["db1-pgpassword.2", "db1-pgpassword"]

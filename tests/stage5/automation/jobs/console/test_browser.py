@@ -1,0 +1,99 @@
+"""The pages of jobs in a real browser."""
+
+import pytest
+from selenium.webdriver import Chrome
+from selenium.webdriver.common.keys import Keys
+
+from dts_tools.lab.until import until
+from stage5_ops.automation.jobs.operations import StoreJobs
+from tests.stage5.automation.jobs.console.sample_jobs import REPORT, play, put
+from tests.stage5.console.conftest import ConsoleBackend, MakeApi
+from tests.stage5.console.page import EVERY, PATIENCE, Page
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def page(chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend) -> Page:
+    put(backend, "report", REPORT)
+    page = Page(chrome, make_api())
+    page.resize(390, 844)
+    return page
+
+
+def test_a_report_is_started_from_a_phone_while_the_page_changes(page: Page, backend: ConsoleBackend) -> None:
+    page.open("/jobs")
+    page.click("td .button")
+    page.type("#param-note", " and more")
+    page.click("[value=today]")
+    page.type("#param-day", "01032027")
+    play(backend, "report", "-", day="today")
+    page.shows(".runs", "Failed")
+    assert page.run("return document.documentElement.scrollWidth <= innerWidth")
+    # The first request is on its way when the second click comes.
+    page.run("const form = document.getElementById('run'); form.requestSubmit(); setTimeout(() => form.submit(), 5)")
+    page.shows(".run-of", "daily and more")
+    run, _ = (StoreJobs.on(backend.service).job_runs("report", 10) or {})["runs"]
+    assert run["params"]["day"] == "2027-01-03"
+    backend.prints(backend.run(run["taskId"]), "42 rows\n")
+    page.shows("#log", "42 rows")
+    assert page.complaints() == []
+
+
+def test_new_runs_appear_in_the_list_and_arrow_keys_reach_them(page: Page, backend: ConsoleBackend) -> None:
+    page.open("/jobs")
+    page.shows("#pulse", "live")
+    first, _ = play(backend, "report", "+-", day="today")
+    page.shows(".last", "Failed")
+    page.type("tbody th a", Keys.TAB)
+    page.press(Keys.ARROW_LEFT)
+    page.press(Keys.ENTER)
+    page.shows(".times", first)
+
+
+def test_a_job_is_made_with_the_keyboard(page: Page) -> None:
+    page.open("/new-job")
+    page.type("[name=name]", "backup", Keys.TAB, Keys.TAB, "echo $PARAM_DB", Keys.TAB, Keys.TAB, "Mon")
+    page.shows("#preview", "02:30")
+    page.shows("#findings-command", "does not set PARAM_DB")
+    page.type("[name=name-0]", "db", Keys.TAB, Keys.TAB, "shop", Keys.TAB, "level", Keys.TAB, Keys.TAB, "9")
+    page.shows("#preview", "level")
+    page.press(Keys.ENTER)
+    page.shows("h1", "backup")
+
+
+def test_the_editor_marks_errors_while_one_types(page: Page, backend: ConsoleBackend) -> None:
+    put(backend, "daily", {"task": {"content": "echo <b>"}})
+    page.open("/jobs/daily/edit")
+    page.type(".editor textarea", Keys.CONTROL, Keys.END, Keys.NULL, "params:", Keys.ENTER, "day: {type: dat}")
+    page.shows(".editor .marked", "day: {type: dat}")
+    page.press(Keys.ARROW_LEFT, "e")
+    page.shows("#preview", "Yesterday")
+    assert (page.text(".marked"), page.text(".y-key"), "<b>" in page.text(".editor div")) == ("", "jobId", True)
+
+
+def test_the_editor_selects_the_wrong_line(page: Page) -> None:
+    page.open("/new-job")
+    page.click("[name=yaml]")
+    page.shows(".editor div", "hello")
+    page.run("const area = document.querySelector('.editor textarea'); area.value = area.value.replace('date', 'day')")
+    page.click("#save")
+    page.shows("#findings", "not saved")
+    # The browser applies `autofocus` only when it draws the page.
+    until(lambda: page.run("return document.activeElement.matches('.editor textarea')"), PATIENCE, EVERY)
+    selected = page.run(
+        "const one = document.activeElement; return one.value.slice(one.selectionStart, one.selectionEnd)"
+    )
+    assert selected == "  day: {type: day, default: today}"
+
+
+def test_a_job_without_a_schedule_takes_the_day_of_the_browser(page: Page, backend: ConsoleBackend) -> None:
+    put(backend, "daily", {"params": {"day": {"type": "date", "default": "yesterday"}}, "task": {"content": "true"}})
+    page.open("/jobs/daily")
+    page.run(
+        "const Real = Date; Date = class extends Real { constructor(time) { super(time ?? '2020-03-01T00:30') } };"
+        "document.querySelectorAll('input[data-days]').forEach(useLocalDate); Date = Real"
+    )
+    page.shows(".days", "2020-02-29")
+    page.click("#start")
+    page.shows(".run-of", "2020-02-29")

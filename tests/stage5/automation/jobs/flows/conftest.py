@@ -1,0 +1,14 @@
+from collections.abc import Iterator
+
+import pytest
+from redis import Redis
+
+from tests.common.store.invariants import assert_consistent
+from tests.stage5.automation.jobs.flows.stepped import Flows
+
+
+@pytest.fixture
+def flows(redis: Redis) -> Iterator[Flows]:
+    found = Flows(redis)
+    yield found
+    assert_consistent(redis, found.keys)

@@ -1,0 +1,87 @@
+"""A store with an agent, whose leader and resolver work only when a test says so."""
+
+import json
+from dataclasses import replace
+from typing import Any
+
+from redis import Redis
+
+from common.domain.result import Reason, failure, success
+from common.domain.status import Answer
+from common.domain.task import Task
+from common.domain.versions import FEATURES, STAGE_5_FEATURES
+from common.domain.workflows.workflow import Workflow
+from common.service.admission import admit, store_workflow
+from stage5_ops.automation.approvals.operations import StoreApprovals
+from stage5_ops.automation.jobs.flows.resolver import StepResolver
+from stage5_ops.automation.jobs.flows.services import create_kinds
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
+from tests.stage5.console.conftest import ConsoleBackend
+
+ANN, BOB, ROOT = "api-1/ann", "api-1/bob", "api-1/root"
+
+
+def workflow(tasks: dict[str, dict[str, Any]]) -> dict[str, Any]:
+    """Return a workflow. By default, the command of a task that names no job is ./NAME."""
+    return {
+        "tasks": {name: task if "job" in task else {"content": f"./{name}", **task} for name, task in tasks.items()}
+    }
+
+
+class Flows:
+    def __init__(self, redis: Redis) -> None:
+        self.backend = backend = ConsoleBackend(redis)
+        self.redis, self.keys, self.store, self.service = redis, backend.keys, backend.store, backend.service
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**6)
+        self.jobs, self.approvals = StoreJobs.on(self.service), StoreApprovals.on(self.service)
+        self.kinds = create_kinds(self.store, "manager-1")
+        self.resolver = StepResolver(self.store, "manager-1", self.kinds)
+        backend.agent()
+
+    def submit(self, tasks: dict[str, dict[str, Any]], id: str = "w") -> str:  # noqa: A002
+        admitted = admit(self.store, Workflow.of(workflow(tasks)))
+        assert store_workflow(self.store, id, admitted, ANN).answer is Answer.OK
+        return id
+
+    def put_job(self, document: dict[str, Any], *, admin: bool = True) -> None:
+        """`document` has a `jobId`."""
+        assert self.jobs.put_job(document["jobId"], Job.of(document), ROOT if admin else ANN, admin=admin).answer.done
+
+    def run(self, job_id: str, **params: Any) -> str:
+        started = self.jobs.run_job(job_id, params, ANN)
+        return str(started.get("taskId") or started["workflowId"])
+
+    def settle(self) -> None:
+        """Let the leader and the resolver work until neither has anything to do."""
+        while self.store.promote("leader") or self.resolver.resolve_due():
+            pass
+
+    def ready(self) -> list[str]:
+        """Settle, and return the tasks that wait for an agent."""
+        self.settle()
+        return sorted(map(str, self.redis.zrange(self.keys.pending, 0, -1)))
+
+    def finish(self, task_id: str, returned: Any = None, *, ok: bool = True, settle: bool = True) -> None:
+        """Run a ready task to its end."""
+        assert task_id in self.ready()
+        good = replace(success(), returned_json="" if returned is None else json.dumps(returned))
+        self.backend.ends(
+            self.backend.run(task_id), good if ok else failure(Reason.EXIT_CODE, "exit code 1", exit_code=1)
+        )
+        if settle:
+            self.settle()
+
+    def task(self, task_id: str) -> Task:
+        found = self.store.get(task_id)
+        assert found
+        return found
+
+    def error(self, task_id: str) -> str:
+        result = self.task(task_id).result
+        return result.error if result else ""
+
+    def let_time_pass(self) -> None:
+        """Make all delayed tasks due."""
+        for task_id in self.redis.zrange(self.keys.delayed, 0, -1):
+            self.redis.zadd(self.keys.delayed, {str(task_id): 0})

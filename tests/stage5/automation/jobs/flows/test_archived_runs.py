@@ -1,0 +1,93 @@
+"""Child runs and followers whose tasks leave Redis as early as they can."""
+
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+from redis import Redis
+
+from stage5_ops.history.archive.moving.mover import Mover
+from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.needs import NeedsRestorer
+from stage5_ops.history.archive.reading.store import ArchivedStore
+from tests.stage5.access.trust.office import MENDED, PLAIN, SHIP
+from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG, Nesting
+from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
+
+pytestmark = pytest.mark.long
+
+
+class Archiving(Nesting):
+    mover: Mover
+
+    def settle(self) -> None:
+        self.mover.settle()
+        super().settle()
+        assert isinstance(self.store, ArchivedStore)
+        while self.store.redis.exists("archive:wanted"):
+            NeedsRestorer(self.store).step()
+            super().settle()
+        self.mover.settle()
+
+
+@pytest.fixture(params=[HASH_LEAVES, STUB_LEAVES], ids=["stub", "row"])
+def office(request: Any, redis: Redis, local_archive: Archive, tmp_path: Path, monkeypatch: Any) -> Iterator[Nesting]:
+    monkeypatch.setattr("tests.stage5.console.conftest.TaskStore", partial(ArchivedStore, archive=local_archive))
+    found = Archiving(redis, tmp_path)
+    found.mover = Mover(found.store, local_archive, "m1", request.param)
+    yield found
+    found.api.close()
+
+
+def test_a_retry_goes_on_in_an_archived_child_run_and_followers_start_once(office: Nesting) -> None:
+    office.flow("inner", {"a": RETURNS, "b": RETURNS | {"params": {"n": {"task": "a"}}}}, params={"item": {}})
+    office.flow("outer", {"list": RETURNS, "go": {"job": "inner", "forEach": {"task": "list"}}})
+    after = {"job": "outer", "params": {"tag": {"task": "go", "at": "/0/b"}}}
+    office.put("root", "jobs/report", task=PLAIN, params=TAG, after=after)
+    office.put("root", "jobs/always", task=PLAIN, after={"job": "outer", "when": "always"})
+    run = office.start("outer")
+    office.finish(f"{run}.list", ["x"])
+    (child,) = office.runs_of("inner")
+    office.finish(f"{child}.a", 7)
+    office.finish(f"{child}.b", ok=False)
+    office.settle()
+    assert not office.store.redis.hexists(f"workflow:{child}", "spec")
+    assert "子运行" in office.browser("ann").get(f"/tasks/{run}.go.0", **{"Accept-Language": "zh"}).text
+
+    assert f"dts workflow retry {run}" in office.refused("ann", "POST", f"workflows/{child}/retry")
+    office.post("ann", f"workflows/{run}/retry")
+    assert [office.now(f"{child}.b")[name] for name in ("status", "env")] == [
+        "PENDING",
+        {"PARAM_ITEM": "x", "PARAM_N": "7"},
+    ]
+    office.finish(f"{child}.b", "done")
+
+    assert office.now(*office.runs_of("report"))["env"] == {"PARAM_TAG": "done"}
+    assert (office.runs_of("inner"), len(office.runs_of("always"))) == ([child], 1)
+
+
+def test_a_retried_child_run_asks_again_before_it_gets_its_secret(office: Nesting) -> None:
+    office.flow("release", {"a": SHIP}, approval={})
+    office.post("ann", "workflows", workflowId="w", tasks={"go": {"job": "release"}})
+    (child,) = office.runs_of("release")
+    for _ in range(2):
+        assert office.asks(f"{child}.a")
+        office.post("bob", f"tasks/{child}/approve")
+        assert office.given(f"{child}.a", fails=True).secrets
+        office.settle()
+        office.post("ann", "workflows/w/retry")
+        office.settle()
+
+
+def test_a_child_run_of_a_changed_job_with_a_secret_does_not_continue(office: Nesting) -> None:
+    office.flow("release", {"a": SHIP})
+    office.post("ann", "workflows", workflowId="w", tasks={"go": {"job": "release"}})
+    (child,) = office.runs_of("release")
+    office.given(f"{child}.a", fails=True)
+    office.settle()
+    office.flow("release", {"a": MENDED})
+    office.post("root", "workflows/w/retry")
+    assert office.now("w.go")["error"].endswith("was changed or removed since; start a new run")
+    assert office.now(f"{child}.a")["status"] == "FAILED"

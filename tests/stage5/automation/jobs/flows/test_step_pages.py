@@ -1,0 +1,34 @@
+"""A large fan-out is counted without reading all its items, with the same answers."""
+
+from typing import Any
+
+import pytest
+
+from common.service import workflow_samples
+from common.store.tasks import TaskStore
+from tests.stage5.automation.jobs.flows.stepped import Flows
+
+
+@pytest.mark.parametrize("in_redis", [True, False])
+def test_a_sample_gives_the_answers_of_all_items(flows: Flows, monkeypatch: pytest.MonkeyPatch, in_redis: bool) -> None:
+    monkeypatch.setattr("common.domain.workflows.steps.PAGE", 2)
+    if not in_redis:
+        monkeypatch.setattr(TaskStore, "outlines", lambda *_: None)
+
+    def answers(few: int) -> list[Any]:
+        monkeypatch.setattr(workflow_samples, "FEW", few)
+        pages = [flows.service.workflow_steps("w", "check", page) for page in (1, 2, 9)]
+        pages.append(flows.service.workflow_steps("w", "check.5"))
+        assert "'w.check.5'" in str(pages[-1])
+        return [*pages, flows.service.workflow_steps("w", since="1970"), flows.service.workflows(5)]
+
+    flows.submit({"check": {"forEach": list("abcdefg"), "atOnce": 1, "stopAfter": 1}})
+    for number, ok in ((0, True), (1, True), (2, False), (2, True), (3, False)):
+        flows.service.retry_workflow("w", "ann")
+        flows.settle()
+        flows.finish(f"w.check.{number}", ok=ok)
+        flows.settle()
+        assert answers(few=0) == answers(few=100)
+    (step,) = answers(few=0)[2]["steps"]
+    assert step["counts"] == {"failed": 1, "succeeded": 3, "skipped": 3}
+    assert [task["error"] for task in step["tasks"]] == ["skipped: check (d) failed"]

@@ -1,0 +1,149 @@
+"""Notifications by e-mail: logins, TLS, addresses, and refusals."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from common.domain.errors import BadSetting
+from stage5_ops.automation.notifications.delivery.mail import MailServer
+from tests.stage5.automation.notifications.conftest import NotificationHarness
+from tests.stage5.automation.notifications.servers import SmtpServer, server_context, serving
+from tests.support.certificates import create_certificate
+
+OPS = "mailto:ops@example.com"
+
+
+@pytest.fixture
+def mailbox(harness: NotificationHarness) -> Iterator[SmtpServer]:
+    mailbox = SmtpServer()
+    with serving(mailbox.handle) as mailbox.port:
+        harness.set(smtp_url=f"smtp://127.0.0.1:{mailbox.port}")
+        yield mailbox
+
+
+def test_a_mail_is_sent_once_accepted(harness: NotificationHarness, mailbox: SmtpServer) -> None:
+    harness.set(smtp_url=f"SMTP://127.0.0.1:{mailbox.port}", smtp_from="Jörg <dts@bücher.example>")
+    mailbox.answers["QUIT"] = "421 closing"
+    harness.ends("job", name="Sicherung täglich", notify={"url": "MailTo:ops@example.com"})
+    harness.notifies()
+    (mail,) = mailbox.mails
+    assert (mail["To"], mail["Subject"]) == ("ops@example.com", "dts: task job failed")
+    assert mail["From"] == "Jörg <dts@xn--bcher-kva.example>"
+    assert "name: Sicherung täglich" in mail.get_content()
+    assert harness.sent()[0]["state"] == "sent"
+
+
+def test_a_mail_without_a_server_says_what_is_missing(harness: NotificationHarness) -> None:
+    assert harness.tests(OPS)["error"] == "there is no mail server: DTS_SMTP_URL is not set"
+
+
+@pytest.mark.parametrize("scheme", ["smtp", "smtps"])
+def test_a_relay_on_this_machine_needs_no_valid_certificate(
+    scheme: str, harness: NotificationHarness, mailbox: SmtpServer, tmp_path: Path
+) -> None:
+    mailbox.tls = server_context(create_certificate(tmp_path, names="subjectAltName=DNS:relay.example"))
+    mailbox.tls_at_once = scheme == "smtps"
+    harness.set(smtp_url=f"{scheme}://localhost:{mailbox.port}")
+    assert harness.tests(OPS)["state"] == "sent"
+    assert ("STARTTLS" in mailbox.commands) == (scheme == "smtp")
+
+
+def test_with_a_ca_the_certificate_is_verified_and_tls_required(
+    harness: NotificationHarness, mailbox: SmtpServer, tmp_path: Path
+) -> None:
+    (tmp_path / "other").mkdir()
+    ours, other = create_certificate(tmp_path), create_certificate(tmp_path / "other")
+    harness.set(smtp_url=f"smtp://127.0.0.1:{mailbox.port}", smtp_ca=ours.ca)
+    assert "offers no TLS" in harness.tests(OPS)["error"]
+    mailbox.tls = server_context(other)
+    assert "DTS_SMTP_CA names a file" in harness.tests(OPS)["error"]
+    assert mailbox.mails == []
+    mailbox.tls = server_context(ours)
+    assert harness.tests(OPS)["state"] == "sent"
+
+
+@pytest.mark.parametrize("mechanisms", ["PLAIN", "LOGIN"])
+@pytest.mark.parametrize("login", ["ann%40example.com:B%C3%A4r%23", "ann@example.com:Bär%23"])
+def test_the_login_is_sent_in_utf_8_and_is_the_sender(
+    mechanisms: str, login: str, harness: NotificationHarness, mailbox: SmtpServer
+) -> None:
+    mailbox.mechanisms = mechanisms
+    harness.set(smtp_url=f"smtp://{login}@127.0.0.1:{mailbox.port}")
+    assert harness.tests(OPS)["state"] == "sent"
+    assert mailbox.logins == [["ann@example.com", "Bär#"]]
+    assert mailbox.mails[0]["From"] == "ann@example.com"
+
+
+def test_smtps_on_a_port_without_tls_says_what_to_write(harness: NotificationHarness, mailbox: SmtpServer) -> None:
+    harness.set(smtp_url=f"smtps://127.0.0.1:{mailbox.port}")
+    assert harness.tests(OPS)["error"].endswith("write smtp instead of smtps in DTS_SMTP_URL")
+
+
+def test_a_login_that_is_no_address_is_not_the_sender() -> None:
+    assert MailServer.of("smtp://apikey:x@mail.example.com", "").sender == "dts@mail.example.com"
+
+
+def test_a_wrong_password_is_tried_once_and_not_shown(harness: NotificationHarness, mailbox: SmtpServer) -> None:
+    mailbox.answers["AUTH"] = "535 hunter2 is wrong"
+    harness.set(smtp_url=f"smtp://ann:hunter2@127.0.0.1:{mailbox.port}")
+    harness.ends("job", notify=OPS)
+    harness.notifies()
+    harness.notifies(after=3600)
+    assert len(mailbox.logins) == 1
+    assert harness.sent()[0]["error"] == "the mail server refused the login in DTS_SMTP_URL: 535 *** is wrong"
+
+
+@pytest.mark.parametrize("command", ["AUTH", "MAIL", "RCPT", "DATA"])
+@pytest.mark.parametrize(("code", "state"), [(451, "waiting"), (550, "failed")])
+def test_only_temporary_refusals_are_tried_again(
+    command: str, code: int, state: str, harness: NotificationHarness, mailbox: SmtpServer
+) -> None:
+    mailbox.answers[command] = f"{code} not now"
+    harness.set(smtp_url=f"smtp://ann:hunter2@127.0.0.1:{mailbox.port}")
+    harness.ends("job", notify=OPS)
+    harness.notifies()
+    assert harness.sent()[0]["state"] == state
+    assert harness.sent()[0]["error"].endswith(f"{code} not now")
+
+
+@pytest.mark.parametrize(
+    ("written", "address"),
+    [
+        ("ops%2Bdts@example.com", "ops+dts@example.com"),
+        ("ops+dts@example.com", "ops+dts@example.com"),
+        ("ops@bücher.example", "ops@xn--bcher-kva.example"),
+        ("ops@b%C3%BCcher.example", "ops@xn--bcher-kva.example"),
+    ],
+)
+def test_an_address_is_decoded(written: str, address: str, harness: NotificationHarness, mailbox: SmtpServer) -> None:
+    assert harness.tests(f"mailto:{written}")["state"] == "sent"
+    assert f"rcpt to:<{address}>" in map(str.lower, mailbox.commands)
+
+
+@pytest.mark.parametrize(
+    "written", ["a%0D%0ABcc:b@example.com", "a%2Cb@example.com", "a%40b@example.com", "jörg@example.com"]
+)
+def test_an_address_that_cannot_be_sent_to_fails_at_once(
+    written: str, harness: NotificationHarness, mailbox: SmtpServer
+) -> None:
+    harness.ends("job", notify=f"mailto:{written}")
+    harness.notifies()
+    assert (harness.sent()[0]["state"], mailbox.mails) == ("failed", [])
+
+
+@pytest.mark.parametrize(
+    ("wrong", "name"),
+    [
+        ({"smtp_url": "smtp://ann:hunter2#x@mail.example.com"}, "DTS_SMTP_URL"),
+        ({"smtp_url": "smtp://ann:1234/hunter2@mail.example.com"}, "DTS_SMTP_URL"),
+        ({"smtp_url": "smtp://ann:hunter2＠@mail.example.com"}, "DTS_SMTP_URL"),
+        ({"smtp_url": "smtp://mail.example.com", "smtp_ca": "/no/such.pem"}, "DTS_SMTP_CA"),
+        ({"smtp_url": "smtp://mail.example.com", "smtp_from": "a@example.com\nBcc: b@example.com"}, "DTS_SMTP_FROM"),
+    ],
+)
+def test_a_wrong_setting_is_named_without_the_password(wrong: dict[str, Any], name: str) -> None:
+    with pytest.raises(BadSetting, match=f"^{name}: ") as refused:
+        NotificationHarness(**wrong)
+    assert "hunter2" not in str(refused.value)

@@ -1,0 +1,96 @@
+"""Switches off each safety check of the archive, one at a time. At least one test must fail then.
+
+python -m tests.stage5.history.archive.trouble.guards          or with words from their names, to try only these
+"""
+
+from tests.stage1.guards import Guard, guards_command
+
+SCRIPTS, STORE = "stage5_ops/history/archive/scripts", "common/store/scripts"
+MANAGERS, SAFETY = (
+    "tests/stage5/history/archive/trouble/test_managers.py",
+    "tests/stage5/history/archive/trouble/test_safety.py",
+)
+
+
+def _guard(name: str, file: str, code: str, without: str, test: str) -> Guard:
+    """One pair of servers is enough to show that a check is tested."""
+    return Guard(name, file, ((code, without),), (test, "-k", "sqlite"))
+
+
+GUARDS = (
+    _guard(
+        "an older revision never replaces a newer one",
+        "stage5_ops/history/archive/sql/writing.py",
+        " if key not in known or known[key].revision < one.task.revision}",
+        "}",
+        f"{MANAGERS}::test_a_manager_that_wakes_up_does_not_overwrite_what_another_one_has_archived",
+    ),
+    _guard(
+        "only the revision that was written is marked",
+        f"{SCRIPTS}/mark.lua",
+        "final[status] and revision == ARGV[at + 1]",
+        "final[status]",
+        SAFETY,
+    ),
+    # Two checks, because either is enough: the mark in Redis, and the revision in the database.
+    Guard(
+        "only a task that has not changed since it was archived leaves",
+        f"{SCRIPTS}/shared.lua",
+        (
+            ("final[status] and revision and revision == archived", "archived"),
+            ("return in_database[id] and in_database[id] >= revision", "return in_database[id]"),
+        ),
+        (f"{SAFETY}::test_a_task_that_has_changed_since_it_was_archived_stays", "-k", "sqlite"),
+    ),
+    _guard(
+        "a task leaves only if the database has it",
+        f"{SCRIPTS}/shared.lua",
+        "return in_database[id] and in_database[id] >= revision",
+        "return in_database[id]",
+        SAFETY,
+    ),
+    _guard("the purge deletes nothing", f"{STORE}/purge.lua", "stage5.has_archive()", "false", SAFETY),
+    _guard("late output queues its task", f"{STORE}/log.lua", "if final[found[1]] then", "if false then", SAFETY),
+    _guard("late output joins its archived log", f"{STORE}/log.lua", "if moved then", "if false then", SAFETY),
+    _guard(
+        "a stub with late output stays",
+        f"{SCRIPTS}/drop_stubs.lua",
+        "(revision ~= archived or awaited(key))",
+        "awaited(key)",
+        SAFETY,
+    ),
+    _guard(
+        "output that a task waits for stays",
+        f"{SCRIPTS}/drop_output.lua",
+        "elseif linked and awaited(task) or",
+        "elseif",
+        SAFETY,
+    ),
+    _guard(
+        "a task that another one waits for stays", f"{SCRIPTS}/evict.lua", "or linked and awaited(task) ", "", SAFETY
+    ),
+    _guard(
+        "a task stays while its files are uploaded",
+        f"{SCRIPTS}/evict.lua",
+        " or now - (tonumber(uploading or 0) or 0) < UPLOAD_WITHIN",
+        "",
+        SAFETY,
+    ),
+    _guard(
+        "scripts refuse another archive",
+        f"{SCRIPTS}/shared.lua",
+        "return redis.call('GET', archive .. 'id') == ARGV[3]",
+        "return true",
+        SAFETY,
+    ),
+    _guard(
+        "an interrupted deletion is followed by a new count",
+        f"{SCRIPTS}/lock.lua",
+        "counted and not deleting and 1",
+        "counted and 1",
+        f"{MANAGERS}::test_a_manager_that_is_killed_while_it_deletes_leaves_exact_counts_and_no_object",
+    ),
+)
+
+if __name__ == "__main__":
+    guards_command(GUARDS)(prog_name="python -m tests.stage5.history.archive.trouble.guards")

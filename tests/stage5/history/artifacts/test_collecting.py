@@ -1,0 +1,158 @@
+"""What an agent takes from $TASK_ARTIFACTS, and what it refuses."""
+
+import os
+import socket
+from contextlib import chdir
+from pathlib import Path
+
+from dts_tools.lab.errors import MissingServer
+from stage5_ops.base.agent_api.artifact_paths import fit_together, is_path
+from stage5_ops.history.archive.opening import Archive
+from tests.conftest import skip_or_fail
+from tests.stage5.history.artifacts.conftest import MakeSystem, System, files
+
+NOBODY = 65534
+
+
+def kept_and_skipped(system: System, task_id: str) -> tuple[list[str], dict[str, str]]:
+    listed = system.listed(task_id)
+    return [one["path"] for one in listed["files"]], {one["path"]: one["reason"] for one in listed["skipped"]}
+
+
+def test_tasks_without_files_share_one_directory_and_send_nothing(system: System) -> None:
+    machine = system.machine()
+    results = [machine.ran(task_id, files()) for task_id in "abc"]
+    machine.upload()
+    assert not any(one.has_artifacts for one in results)
+    assert (len(set(machine.given)), set(machine.sent)) == (1, {"artifacts/limits"})
+    assert system.listed("a")["state"] == "none"
+    assert not (machine.home / "spool").exists()
+
+
+def test_a_directory_that_was_changed_goes_to_no_other_task(system: System) -> None:
+    machine = system.machine()
+    machine.ran("a", lambda folder: folder.chmod(0o777))
+    machine.ran("b", files())
+    Path(str(machine.given[-1]), "late").touch()
+    assert not machine.ran("c", files()).has_artifacts
+    assert len(set(machine.given)) == 3
+
+
+def test_without_an_archive_a_task_gets_no_variable(make_system: MakeSystem) -> None:
+    system = make_system(None)
+    machine = system.machine()
+    machine.ran("a", files(a=b"1"))
+    assert (machine.given, system.listed("a")["state"]) == ([None], "off")
+
+
+def test_links_and_special_files_are_reported_and_not_followed(system: System, tmp_path: Path) -> None:
+    (tmp_path / "private").mkdir()
+    (tmp_path / "private" / "key").write_text("secret")
+
+    def leave(folder: Path) -> None:
+        (folder / "a-link").symlink_to(tmp_path / "private" / "key")
+        (folder / "folder").symlink_to(tmp_path / "private")
+        os.mkfifo(folder / "fifo")
+        with chdir(folder), socket.socket(socket.AF_UNIX) as listener:
+            listener.bind("socket")
+        (folder / "real").write_text("1")
+
+    machine = system.machine()
+    result = machine.ran("a", leave)
+    machine.upload()
+    skipped = {"a-link": "LINK", "folder": "LINK", "fifo": "SPECIAL", "socket": "SPECIAL"}
+    assert kept_and_skipped(system, "a") == (["real"], skipped)
+    assert result.error.startswith("warning: $TASK_ARTIFACTS/a-link was not kept: it is a symbolic link")
+    assert result.error.endswith("(and 3 more)")
+    assert (tmp_path / "private" / "key").exists()
+
+
+def test_a_link_in_the_place_of_the_directory_is_not_followed(system: System, tmp_path: Path) -> None:
+    (tmp_path / "key").write_text("secret")
+    machine = system.machine()
+    machine.ran("a", lambda folder: (folder.rmdir(), folder.symlink_to(tmp_path)))  # type: ignore[func-returns-value]
+    machine.upload()
+    assert kept_and_skipped(system, "a") == ([], {".": "LINK"})
+    assert not os.path.lexists(str(machine.given[0]))
+    assert (tmp_path / "key").exists()
+
+
+def test_an_agent_that_is_root_keeps_only_what_the_user_of_the_task_could_read(system: System, tmp_path: Path) -> None:
+    if os.geteuid() != 0:
+        skip_or_fail(MissingServer("only root can give files to other users"))
+
+    def leave(folder: Path) -> None:
+        for name, uid, mode in (("own", NOBODY, 0), ("public", 0, 0o644), ("moved", 0, 0o600), ("linked", 0, 0o644)):
+            (folder / name).touch()
+            os.chown(folder / name, uid, 0)
+            (folder / name).chmod(mode)
+        os.link(folder / "linked", tmp_path / "of-root")
+        os.link(folder / "own", tmp_path / "of-the-user")
+        (folder / "closed").mkdir(0o700)
+        (folder / "closed" / "public").touch(0o644)
+
+    machine = system.machine()
+    machine.owner = (NOBODY, NOBODY)  # type: ignore[assignment]
+    machine.ran("a", leave)
+    machine.upload()
+    assert kept_and_skipped(system, "a") == (["own", "public"], dict.fromkeys(("closed", "linked", "moved"), "FOREIGN"))
+
+
+def test_odd_names_are_kept_and_unsafe_characters_escaped(system: System) -> None:
+    def leave(folder: Path) -> None:
+        for name in ("<script>", "报告 1.csv", "a\nb", "a%0Ab", "..\\x", os.fsdecode(b"\xb1\xa8"), "\n" * 100):
+            (folder / name).touch()
+        (folder / "/".join("d" * 40)).mkdir(parents=True)
+
+    machine = system.machine()
+    machine.ran("a", leave)
+    machine.upload()
+    skipped = dict.fromkeys(("%0A" * 100, "a%0Ab", "/".join("d" * 34)), "NAME")
+    assert kept_and_skipped(system, "a") == (["%B1%A8", "..%5Cx", "<script>", "a%0Ab", "报告 1.csv"], skipped)
+
+
+def test_paths_stay_inside_their_folder_and_fit_together() -> None:
+    assert not any(map(is_path, ("", "/x", "../x", "a/../x", "a//b", "a/", ".", "a\\b", "a\0", "\udc80", "x" * 256)))
+    assert fit_together(["a/b", "a.b", "ab", "a/c/d"])
+    assert not fit_together(["a/b", "a.b", "a"])
+    assert not fit_together(["a", "a"])
+
+
+def test_files_beyond_a_limit_are_reported(make_system: MakeSystem, local_archive: Archive) -> None:
+    system = make_system(local_archive, artifacts_size=10, artifacts_files=2)
+    machine = system.machine()
+    machine.ran("a", files(a=b"123456", b=b"12345", c=b"1234", **{f"d{n:03}": b"" for n in range(120)}))
+    machine.upload()
+    kept, skipped = kept_and_skipped(system, "a")
+    assert (kept, skipped["b"], skipped["d000"], len(skipped)) == (["a", "c"], "TOO_LARGE", "TOO_MANY", 100)
+    assert system.listed("a")["moreSkipped"] == 21
+
+
+def test_a_full_spool_is_reported_and_has_room_again_after_the_upload(system: System) -> None:
+    machine = system.machine()
+    machine.start("small", largest=10)
+    machine.ran("a", files(a=b"12345678"))
+    assert "DTS_ARTIFACTS_SPOOL" in machine.ran("b", files(b=b"12345678", c=b"1")).error
+    machine.upload()
+    assert kept_and_skipped(system, "b") == (["c"], {"b": "NO_SPACE"})
+    assert not machine.ran("c", files(b=b"12345678")).error
+
+
+def test_a_file_with_a_secret_is_kept_and_the_run_has_a_warning(system: System) -> None:
+    machine, secrets = system.machine(), {"db": "Blue$ky!27@home"}
+    leave = files(a=b"." * 65_530 + b"Blue%24ky!27%40home", b=b"Blue$ky", c=b"!27@home", d=b"Blue$ky!27@home")
+    machine.ran("a", leave, secrets=secrets)
+    machine.upload()
+    (warning,) = system.task("a").warnings
+    assert (warning.kind, warning.message.rpartition(": ")[2]) == ("secret-in-artifact", "a, d")
+    assert kept_and_skipped(system, "a") == (list("abcd"), {})
+
+
+def test_a_spool_that_cannot_be_written_does_not_fail_the_task(system: System) -> None:
+    machine = system.machine()
+    machine.home.mkdir()
+    (machine.home / "spool").touch()
+    result = machine.ran("a", files(a=b"1"))
+    assert (result.status, result.has_artifacts) == ("SUCCESS", False)
+    assert [warning.kind for warning in result.warnings] == ["artifact-dropped"]
+    assert "can't write to its spool" in result.error

@@ -1,0 +1,94 @@
+"""Whole systems are backed up under load, and go on elsewhere."""
+
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from common.domain.status import Status
+from common.store.keys import Keys
+from common.store.tasks import TaskStore
+from dts_tools.lab.until import until
+from tests.conftest import AddressOf, OwnRedis
+from tests.stage1.journal import Journal
+from tests.stage5.hosting.backup.conftest import AT_ONCE
+from tests.stage5.roles import WITHIN, Roles, roles
+from tests.support.servers import RedisProcess
+from tests.support.shared_stage import stage_on_shared_servers
+from tests.upgrade.conftest import SETTINGS
+from tests.upgrade.releases import unpack
+from tests.upgrade.test_rolling import goes_on, load
+
+pytestmark = pytest.mark.long
+
+MEMBERS = ("manager-1", "scheduler-1", "api-1", "agent-1")
+
+
+def system_on(redis: RedisProcess, folder: Path, stack: ExitStack, more: dict[str, str] | None = None) -> Roles:
+    folder.mkdir()
+    return stack.enter_context(
+        roles(folder, SETTINGS | (more or {}) | {"DTS_REDIS_URL": redis.url, "DTS_RPC_TIMEOUT": "60"})
+    )
+
+
+def succeeds(system: Roles, *words: object) -> str:
+    done = system.dts(*map(str, words))
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout + done.stderr
+
+
+def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
+    own_redis: OwnRedis, server_address: AddressOf, file: Path, tmp_path: Path
+) -> None:
+    source, target = own_redis(*AT_ONCE), own_redis()
+    with ExitStack() as stack:
+        old = system_on(source, tmp_path / "old", stack)
+        old.start(*MEMBERS, source=unpack("0.2.0", tmp_path))
+        until(lambda: old.ask("GET", "/agents")[0] == 200, WITHIN)
+        assert old.ask("PUT", "/schedules/often", {"every": "2s", "task": {"content": "true"}})[0] == 201
+        once = f"test -e {file} || sleep 600"
+        assert old.ask("POST", "/tasks", {"taskId": "long", "content": once})[0] == 201
+        with load(old, Journal(tmp_path)) as confirmed:
+            until(lambda: len(confirmed) > 10, WITHIN)
+            goes_on(old, confirmed)
+            before = list(confirmed)
+            succeeds(old, "backup", file)
+            goes_on(old, confirmed)
+    with ExitStack() as stack:
+        servers = stack.enter_context(stage_on_shared_servers(server_address, "5")).borrowed
+        new = system_on(target, tmp_path / "new", stack, dict(servers))
+        store = TaskStore(target.client(), Keys(servers["DTS_NAMESPACE"]))
+        assert "long\tRUNNING" in succeeds(new, "restore", file)
+        count, fired = sum(store.counts().values()), store.schedule_outcomes()["fired"]
+        assert count > len(before)
+        new.start(*MEMBERS)
+        until(lambda: new.ask("GET", "/tasks/long")[1].get("status") == "PENDING", 2 * WITHIN, every=0.2)
+        assert "dts server resume" in new.ask("GET", "/tasks/long/explain")[1]["because"]
+        assert "dts server resume" in new.log("scheduler-1")
+        assert "warn\thold\t" in new.dts("doctor").stdout
+        succeeds(new, "doctor", "--history")
+        assert (sum(store.counts().values()), store.schedule_outcomes()["fired"]) == (count, fired)
+
+        succeeds(new, "server", "resume")
+        until(lambda: all(map(new.ended_well, ["long", *before])), WITHIN, every=0.2)
+        until(lambda: store.schedule_outcomes()["fired"] > fired, WITHIN)
+        assert not store.counts()[Status.FAILED]
+        succeeds(new, "doctor", "--history")
+        assert [line for line in new.dts("doctor").stdout.splitlines() if "epoch" in line and line[:2] != "ok"] == []
+
+
+def test_a_scheduler_of_the_previous_release_leads_only_after_the_resume(
+    source: RedisProcess, target: RedisProcess, file: Path, tmp_path: Path
+) -> None:
+    with ExitStack() as stack:
+        old, new = system_on(source, tmp_path / "old", stack), system_on(target, tmp_path / "new", stack)
+        succeeds(old, "submit", "--task-id", "t", "true")
+        succeeds(old, "backup", file)
+        succeeds(new, "restore", file)
+        new.start("manager-1", "api-1", "agent-1")
+        new.start("scheduler-1", source=unpack("0.2.0", tmp_path), logs="leading")
+        until(lambda: "stepped down: a newer term has begun" in new.log("scheduler-1"), WITHIN)
+        assert new.ask("GET", "/tasks/t")[1]["status"] == "PENDING"
+        assert "scheduler scheduler-1, which don't know the hold" in new.dts("doctor").stdout
+        succeeds(new, "server", "resume")
+        until(lambda: new.ended_well("t"), WITHIN, every=0.2)

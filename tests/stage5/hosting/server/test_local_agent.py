@@ -1,0 +1,109 @@
+"""The agent of `dts server` is a joined agent: what it holds, whom its tasks run as, and how it comes back."""
+
+import json
+import os
+import socket
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from common.domain.errors import BadSetting
+from dts_client import Status
+from dts_tools.lab.until import until
+from stage5_ops.hosting.server.local_agent.files import IDENTITY, read_identity
+from tests.conftest import OwnRedis
+from tests.stage5.agents.joined.servers import JoinedAgent
+from tests.stage5.hosting.server.running import ServerProcess
+from tests.stage5.processes import PROGRAM
+
+
+@pytest.fixture
+def server(tmp_path: Path) -> Iterator[ServerProcess]:
+    with ServerProcess(tmp_path / "server") as process:
+        yield process
+
+
+def output_of(server: ServerProcess, command: str, **fields: Any) -> str:
+    with server.client() as client:
+        task = client.wait(client.submit(command, **fields).task_id, 40)
+        assert task.status is Status.SUCCESS, task
+        return client.log(task.task_id)
+
+
+class SeparateAgent(JoinedAgent):
+    """`dts server agent`, with the environment of the server, as in its unit."""
+
+    def beside(self, server: ServerProcess) -> None:
+        with (self.home / "log").open("ab") as log:
+            command = [str(PROGRAM), "server", "agent", "--data", str(server.data)]
+            self.process = subprocess.Popen(command, env=server.env, stdout=log, stderr=log)
+
+
+@pytest.mark.long
+def test_as_root_its_tasks_cannot_read_the_directory_and_it_has_the_servers_labels(server: ServerProcess) -> None:
+    server.env |= {"DTS_LABELS": "zone=a", "DTS_USERS": "", "DTS_TASK_USER": ""}
+    server.start("--listen", "127.0.0.2:0")
+    seen = output_of(server, f"id -u; cat {server.data}/admin-token; true", labels={"zone": "a"})
+    assert (server.token in seen, "so they can read" in server.log) == (os.geteuid() != 0,) * 2
+    assert not seen.startswith("0\n")
+    with server.client() as client:
+        assert [agent["agent"] for agent in client.agents()] == [socket.gethostname()]
+
+
+@pytest.mark.long
+def test_after_kill_9_tasks_start_before_any_old_lease_has_expired(server: ServerProcess) -> None:
+    with server.start().client() as client:
+        interrupted = client.submit('test "$TASK_ATTEMPT" -gt 1 || exec sleep 1000')
+    server.part("sleep")
+    server.kill()
+    assert output_of(server.start(), "echo again") == "again\n"
+    with server.client() as client:
+        assert client.wait(interrupted.task_id, 40).status is Status.SUCCESS
+
+
+@pytest.mark.long
+def test_a_revoked_local_agent_stays_away_until_its_file_is_deleted(server: ServerProcess) -> None:
+    output_of(server.start(), "true")
+    server.succeeds("agent", "revoke", socket.gethostname(), "--data", server.data)
+    server.wake(socket.gethostname())
+    until(lambda: "the local agent is revoked" in server.log)
+    until(lambda: "dts-fence" not in server.names())
+    assert server.stop() == 0
+    assert "it starts again" not in server.log
+    assert f"delete {server.data / IDENTITY}" in server.start().log
+    server.stop()
+    (server.data / IDENTITY).unlink()
+    assert output_of(server.start(), "echo back") == "back\n"
+
+
+@pytest.mark.long
+def test_a_separate_agent_has_no_secret_of_the_server_and_its_task_outlives_it(
+    server: ServerProcess, own_redis: OwnRedis, tmp_path: Path
+) -> None:
+    server.env |= {"DTS_REDIS_URL": own_redis().url, "DTS_RPC_SECRET": "s3cret" * 6, "DTS_SLOTS": "3"}
+    with SeparateAgent("local", tmp_path / "agent") as agent:
+        agent.beside(server)
+        until(lambda: "waiting: no server" in agent.log)
+        with server.start("--separate-agent").client() as client:
+            task = client.submit(f"echo before; until [ -e {tmp_path}/go ]; do sleep 0.1; done; echo after")
+            until(lambda: client.log(task.task_id))
+        assert "dts-fence" not in server.names()
+        process = agent.part()
+        assert {"DTS_SLOTS"} == {"DTS_SLOTS", "DTS_REDIS_URL", "DTS_RPC_SECRET"} & set(process.environ())
+        assert not process.net_connections("inet")
+        server.kill()
+        (tmp_path / "go").touch()
+        with server.start("--separate-agent").client() as client:
+            assert client.wait(task.task_id, 40).attempt == 1
+            assert client.log(task.task_id) == "before\nafter\n"
+        assert agent.stop() == 0
+
+
+@pytest.mark.parametrize("stored", ["", "[]", {"agent": "../../etc", "credential": "x"}, {"agent": "a"}])
+def test_a_damaged_identity_is_refused_with_what_to_do(stored: Any, tmp_path: Path) -> None:
+    (tmp_path / IDENTITY).write_text(stored if isinstance(stored, str) else json.dumps(stored))
+    with pytest.raises(BadSetting, match=r"is damaged\. Delete it"):
+        read_identity(tmp_path)

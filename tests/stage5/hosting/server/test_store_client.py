@@ -1,0 +1,61 @@
+"""How the server's parts use the embedded store."""
+
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from common.domain.errors import Unanswered
+from common.domain.status import Status
+from common.store.leases import Leases
+from common.store.tasks import TaskStore
+from common.store.watches import END
+from common.transports.redis.client import redis_errors
+from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.base.valkey import Valkey
+from stage5_ops.hosting.server.store_client import embedded_client
+from tests.common.store.task_driver import TaskDriver
+
+
+@pytest.fixture
+def valkey(tmp_path: Path) -> Iterator[Valkey]:
+    with Valkey(tmp_path / "valkey") as valkey:
+        valkey.start()
+        yield valkey
+
+
+@pytest.mark.parametrize(("size", "message"), [(1, "Timeout reading"), (8_000_000, "Timeout writing")])
+def test_a_command_for_a_frozen_store_ends_with_a_timeout(valkey: Valkey, size: int, message: str) -> None:
+    assert valkey.process
+    with embedded_client(valkey, answer_within=1.0, repeats=0) as redis:
+        assert redis.ping()
+        valkey.process.send_signal(signal.SIGSTOP)
+        try:
+            with pytest.raises(Unanswered, match=message), redis_errors():
+                redis.echo("x" * size)
+        finally:
+            valkey.process.send_signal(signal.SIGCONT)
+        assert redis.echo("next") == "next"
+
+
+def test_hints_need_no_disk_and_later_changes_survive_a_crash(valkey: Valkey) -> None:
+    with embedded_client(valkey) as redis:
+        store = TaskStore(redis)
+        tasks, wakeups = TaskDriver(store, Leases(redis, store.keys)), Wakeups(redis, store.keys)
+        tasks.submit("a")
+        written = redis.info()["aof_current_size"]
+        store.watch("a", END, "api")
+        wakeups.ring(["agent-1"])
+        assert redis.info()["aof_current_size"] == written
+
+        store.cancel(["a"], "tester")
+        cursor, woken = wakeups.after("0-0", 0)
+        assert (store.hints("api", 1), woken) == (["end:a"], ["agent-1"])
+        assert valkey.process
+        valkey.process.kill()
+        valkey.start()
+
+        assert redis.hget("task:a", "status") == Status.CANCELLED
+        wakeups.ring(["agent-2"])
+        assert wakeups.after(cursor, 0)[1] == ["agent-2"]

@@ -1,0 +1,81 @@
+import json
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from redis import Redis
+
+from common.clock import SystemClock
+from common.domain.ids import IdGenerator
+from common.domain.schedules.decision import Decision
+from common.domain.schedules.runs import PendingRun
+from common.domain.schedules.schedule import Schedule
+from common.domain.versions import fields_lacking
+from common.process.settings import Settings
+from common.service.admission import scheduled_run
+from common.service.store_service import StoreService
+from common.store.keys import Keys
+from common.store.scheduling import ScheduleChange
+from stage5_ops.base.overview import FullCluster
+from stage5_ops.base.problems import Problem
+from stage5_ops.system.problems.finding.finder import ProblemFinder
+from tests.stage5.agents.unreachable.waiting import PAST, Outage
+
+
+class Watched(Outage):
+    """A healthy system with the agent db1. The test sets the state of the cluster, and how far the clock is `ahead`."""
+
+    def __init__(self, redis: Redis) -> None:
+        super().__init__(redis, Keys())
+        self.service = StoreService(self.store, IdGenerator(SystemClock()))
+        self.cluster = FullCluster(
+            leader={"scheduler": "s", "epoch": 1},
+            schedulers=[],
+            managers=[],
+            apis=[],
+            traffic=[],
+            letters=[],
+            health=[],
+        )
+        self.ahead, now = 0.0, self.store.now
+        self.store.now = lambda: now() + self.ahead  # type: ignore[method-assign]
+        self._time = int(now())
+        self.restart()
+
+    def restart(self, **settings: Any) -> None:
+        self.finder = ProblemFinder(self.store, Settings().model_copy(update=settings), lambda: self.cluster)
+
+    def problems(self) -> list[str]:
+        return [problem.id for problem in self.finder.find()]
+
+    def only(self, problem_id: str) -> Problem:
+        found = self.finder.find()
+        assert [problem.id for problem in found] == [problem_id]
+        return found[0]
+
+    def reported(self) -> list[Problem]:
+        """Return the problems as the store has them after a long time."""
+        return [replace(problem, since=PAST) for problem in self.finder.find()]
+
+    def machine(self, name: str, **labels: str) -> None:
+        self.boot("b", name, host=f"{name}.lan", labels=json.dumps(labels), fields=",".join(fields_lacking({})))
+
+    def add_schedule(self, name: str, **fields: Any) -> None:
+        schedule = Schedule.parse(json.dumps({"cron": "* * * * *", **fields}))
+        self.store.put_schedule(name, schedule, Decision(self._time, self._time + 60, None), "test")
+
+    def fire(self, name: str) -> None:
+        """Let a time of the schedule come."""
+        self._time += 60
+        (stored,), turn = self.store.schedules([name]), PendingRun(self._time)
+        assert stored
+        run = turn, scheduled_run(self.store, stored.schedule, stored.due, turn)
+        decision = Decision(self._time, self._time + 60, self._time + 60, due=[turn])
+        change = ScheduleChange(name, stored.due.revisions, stored.schedule.overlap, stored.due.next, decision, run=run)
+        self.store.act_on_schedules([change], "leader")
+        self.store.promote("leader")
+
+
+@pytest.fixture
+def system(redis: Redis) -> Watched:
+    return Watched(redis)

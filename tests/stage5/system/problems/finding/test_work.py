@@ -1,0 +1,188 @@
+"""Problems of agents, and of the runs and schedules that wait for them."""
+
+import json
+
+import pytest
+
+from common.domain.result import Result
+from common.domain.schedules.decision import Decision
+from common.domain.schedules.schedule import Schedule
+from common.domain.status import Status
+from common.store.limits import Limits
+from common.store.tasks import TaskStore
+from stage5_ops.agents.presence.store import Presence
+from stage5_ops.automation.late_runs.model import LateRun
+from stage5_ops.base.agent_api.protocol import STOPPING
+from stage5_ops.system.problems.finding.survey import DAY
+from tests.stage5.agents.unreachable.waiting import PAST
+from tests.stage5.system.problems.finding.conftest import Watched
+
+TAPE = {"content": "true", "labels": {"has": "tape"}}
+
+
+def mark_late(system: Watched, task_id: str) -> None:
+    run = LateRun(kind="task", id=task_id, job=None, due_at=PAST, late_at=PAST, noticed_at=PAST, open=True)
+    system.redis.hset("late:runs", f"task:{task_id}", json.dumps(run.document()))
+    system.redis.zadd("late:open", {f"task:{task_id}": 1})
+
+
+def test_tasks_that_wait_for_a_slot_are_no_problem(system: Watched) -> None:
+    system.submit(20)
+    assert system.problems() == []
+
+
+@pytest.mark.parametrize("fault", ["lost", "unready"])
+def test_a_machine_that_holds_up_thirty_schedules_is_one_problem(system: Watched, fault: str) -> None:
+    system.machine("nas", has="tape")
+    if fault == "lost":
+        system.cut_off("nas")
+    else:
+        system.leases.set_unready("nas", "b", "the disk is full")
+    names = [f"dump{number:02}" for number in range(30)]
+    for number, name in enumerate(names):
+        system.add_schedule(name, **({"task": TAPE} if number % 2 else {"workflow": {"tasks": {"a": TAPE, "b": TAPE}}}))
+        system.fire(name)
+        system.fire(name)
+    problem = system.only(f"agent-{fault}:nas")
+    assert (len(problem.runs), list(problem.schedules)) == (30, names)
+    assert problem.summary.endswith("30 runs are waiting: dump00, dump01, dump02 and 27 more.")
+    assert "nas.lan" in problem.advice
+    mark_late(system, problem.runs[1].id)
+    system.restart()
+    assert system.finder.find() == [problem]
+
+
+@pytest.mark.parametrize("how", ["stopped", "stopping", "drained"])
+def test_an_agent_that_left_on_purpose_is_a_problem_only_when_runs_need_it(system: Watched, how: str) -> None:
+    system.machine("nas", has="tape")
+    if how == "stopped":
+        system.leases.release("nas", "b")
+    elif how == "stopping":
+        system.leases.set_unready("nas", "b", STOPPING)
+    else:
+        system.store.drain("nas", "test")
+    assert system.problems() == []
+    system.submit(2, labels={"has": "tape"})
+    assert ("dts agent resume nas" if how == "drained" else "nas.lan") in system.only("no-agent-fits:nas").advice
+    system.machine("other", has="tape")
+    assert system.problems() == []
+
+
+def test_a_lost_agent_is_not_blamed_for_runs_that_it_could_not_take(system: Watched) -> None:
+    system.cut_off()
+    system.submit(1, labels={"has": "gpu"})
+    lost, unfit = system.finder.find()
+    assert (lost.id, lost.runs, unfit.id) == ("agent-lost:db1", (), "no-agent-fits:has=gpu")
+    assert "`dts agent token --label has=gpu`" in unfit.advice
+    assert "gone for good, run `dts agent drain db1`" in lost.advice
+    system.service.drain("db1", "test")
+    system.only(unfit.id)
+
+
+def test_a_task_that_waits_for_an_unreachable_agent_is_a_problem_even_after_a_drain(system: Watched) -> None:
+    (task,) = system.run()
+    system.store.drain("db1", "test")
+    system.cut_off()
+    system.scan()
+    problem = system.only("agent-lost:db1")
+    assert [run.id for run in problem.runs] == [task.task_id]
+    assert "`dts agent lost db1`" in problem.advice
+
+
+def test_a_joined_agent_gets_a_minute_to_return_after_an_outage(system: Watched) -> None:
+    system.boot("b", "far", joined="1")
+    Presence(system.redis, system.keys).renew("far", "b", 60)
+    system.cut_off("far")
+    assert system.problems() == []
+    system.ahead = 61
+    known = system.reported()
+    assert "`dts agent revoke far`" in known[0].advice
+    system.restart()
+    assert system.finder.find(known) == known
+
+
+def test_a_pause_between_two_quarantines_is_no_repair(system: Watched) -> None:
+    system.store.quarantine("db1", 60, "leader")
+    system.only("agent-unready:db1")
+    system.ahead = 70
+    system.only("agent-unready:db1")
+    system.service.resume("db1", "test")
+    assert system.problems() == []
+
+
+def test_a_schedule_is_stuck_when_its_run_never_started_or_it_has_skipped_for_a_day(system: Watched) -> None:
+    system.add_schedule("sync", task={"content": "true"})
+    system.fire("sync")
+    assert system.problems() == []
+    system.fire("sync")
+    (run,) = system.only("schedule-stuck:sync").runs
+    (task,) = system.start([run.id], "db1", "b")
+    system.redis.hset(system.keys.task(run.id), "createdAt", PAST)
+    system.ahead = DAY - 600
+    assert system.problems() == []
+    system.ahead = DAY + 1
+    assert f"`dts cancel {run.id}`" in system.only("schedule-stuck:sync").advice
+    system.end(task, Result(Status.SUCCESS))
+    assert system.problems() == []
+
+
+def test_a_paused_schedule_is_not_stuck(system: Watched) -> None:
+    system.add_schedule("sync", task={"content": "true"})
+    system.fire("sync")
+    system.fire("sync")
+    system.add_schedule("sync", task={"content": "changed"})
+    system.only("schedule-stuck:sync")
+    system.add_schedule("sync", task={"content": "changed"}, paused=True)
+    assert system.problems() == []
+
+
+def test_a_schedule_for_each_machine_belongs_to_the_lost_one_or_is_broken(system: Watched) -> None:
+    system.machine("nas", has="tape")
+    system.cut_off("nas")
+    system.add_schedule("all", workflow={"tasks": {"clean": {**TAPE, "onEach": True}}})
+    system.fire("all")
+    assert system.only("agent-lost:nas").schedules == ("all",)
+    system.store.drain("nas", "test")
+    assert "no agent can run it" in system.only("schedule-broken:all").summary
+
+
+def test_without_a_leader_the_waiting_runs_are_part_of_that_problem(system: Watched) -> None:
+    system.add_schedule("sync", task={"content": "true"})
+    system.fire("sync")
+    system.fire("sync")
+    system.cluster["leader"] = None
+    assert system.only("no-leader").schedules == ("sync",)
+
+
+def test_damaged_records_hide_nothing_and_are_no_repair(system: Watched) -> None:
+    system.machine("nas")
+    system.cut_off("nas")
+    (unfit,) = system.submit(1, labels={"has": "gpu"})
+    mark_late(system, "slow")
+    before = system.problems()
+    assert before == ["agent-lost:nas", "no-agent-fits:has=gpu", "run-late"]
+    system.redis.hset("agents:seen", "nas", "{")
+    system.redis.hset(f"task:{unfit}", "status", "?")
+    system.redis.hset("late:runs", "task:slow", "[]")
+    system.redis.set("schedule:odd", "text")
+    system.redis.zadd("schedules:next", {"odd": 1})
+    system.cut_off()
+    assert system.problems() == ["agent-lost:db1", *before]
+
+
+def test_schedules_that_find_the_queue_full_are_one_problem(system: Watched) -> None:
+    system.submit(1)
+    system.store = TaskStore(system.redis, limits=Limits(pending=1))
+    for name in "ab":
+        system.add_schedule(name, task={"content": "true"})
+        system.fire(name)
+        system.redis.hset(system.keys.schedule(name), "waitsSince", 1)
+    assert system.only("schedule-broken").schedules == ("a", "b")
+
+
+def test_a_schedule_that_the_leader_overlooks_is_a_problem(system: Watched) -> None:
+    schedule = Schedule.parse('{"cron": "* * * * *", "task": {"content": "true"}}')
+    system.store.put_schedule("sync", schedule, Decision(0, 60, 60), "test")
+    system.only("schedule-broken")
+    system.cluster["leader"] = None
+    assert system.only("no-leader").schedules == ("sync",)

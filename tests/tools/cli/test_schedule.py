@@ -1,0 +1,118 @@
+"""`dts schedule`, on a store and by an API."""
+
+import json
+
+import pytest
+
+from dts_tools.output.exit_codes import ExitCode
+from tests.tools.cli.conftest import Dts
+
+FILE = """
+scheduleId: nightly
+cron: 30 2 * * *
+timezone: Europe/Berlin
+task: {content: backup}
+---
+scheduleId: often
+every: 15m
+task: {content: poll}
+"""
+
+
+def test_next_needs_no_server_and_agrees_with_the_scheduler(dts: Dts) -> None:
+    result = dts(
+        *("schedule", "next", "30 2 * * *", "--timezone", "Europe/Berlin"),
+        *("--after", "2027-03-27T12:00Z", "--count", "2", "--json"),
+    )
+    assert result.stdout == '["2027-03-28T01:00:00Z", "2027-03-29T00:30:00Z"]\n'
+    plain = dts("schedule", "next", "--every", "7h", "--after", "2027-01-01T00:00Z", "--count", "1")
+    assert plain.stdout == "2027-01-01T04:00:00Z\t2027-01-01T04:00:00+00:00\n"
+
+
+@pytest.mark.parametrize(
+    ("words", "hint"),
+    [(["H 2 * * *"], "jitter"), (["0 0 30 2 *"], "no month"), (["--every", "x"], "15m"), ([], "cron")],
+)
+def test_an_invalid_expression_ends_with_2_and_a_hint(dts: Dts, words: list[str], hint: str) -> None:
+    refused = dts("schedule", "next", *words)
+    assert (refused.exit_code, refused.stdout) == (ExitCode.USAGE, "")
+    assert hint in refused.stderr
+
+
+def test_files_can_be_applied_repeatedly(dts: Dts) -> None:
+    assert [line.split("\t")[:2] for line in dts("schedule", "apply", "-", stdin=FILE).stdout.splitlines()] == [
+        ["nightly", "created"],
+        ["often", "created"],
+    ]
+    again = dts("schedule", "apply", "-", stdin=FILE.replace("15m", "5m")).stdout
+    assert [line.split("\t")[1] for line in again.splitlines()] == ["unchanged", "changed"]
+    assert [line.split("\t")[0] for line in dts("schedule", "list").stdout.splitlines()] == ["nightly", "often"]
+    kept = dts("schedule", "list", "--json").stdout
+    assert dts("schedule", "apply", "-", stdin=kept).stdout.count("unchanged") == 2
+
+
+def test_if_a_file_has_an_error_nothing_is_applied(dts: Dts) -> None:
+    refused = dts("schedule", "apply", "-", stdin=FILE.replace("15m", "often"))
+    assert refused.exit_code == ExitCode.USAGE
+    assert "often: every" in refused.stderr
+    assert dts("schedule", "list").stdout == ""
+
+
+def test_a_schedule_is_shown_paused_run_backfilled_and_deleted(dts: Dts) -> None:
+    dts("schedule", "apply", "-", stdin=FILE)
+    assert json.loads(dts("schedule", "show", "nightly", "--json").stdout)["words"] == "At 02:30 every day"
+    assert "until it is resumed" in (dts("schedule", "pause", "nightly"), dts("schedule", "show", "nightly"))[1].stdout
+    assert "Next time: 20" in dts("schedule", "resume", "nightly").stderr
+    run = dts("schedule", "run", "nightly")
+    assert dts("get", run.stdout.strip(), "--json").exit_code == ExitCode.OK
+    span = ("--from", "2026-11-01T00:00Z", "--until", "2026-11-02T12:00Z")
+    assert dts("schedule", "backfill", "nightly", *span).stdout.split() == [
+        "nightly.20261101T013000Z",
+        "nightly.20261102T013000Z",
+    ]
+    assert dts("schedule", "delete", "nightly", "none").exit_code == ExitCode.NOT_FOUND
+    assert dts("schedule", "show", "nightly").exit_code == ExitCode.NOT_FOUND
+
+
+def test_a_crontab_is_converted_once(dts: Dts) -> None:
+    crontab = "MAILTO=me\n5 4 * * * /opt/backup\n@reboot start\n"
+    first = dts("schedule", "import", "-", "--timezone", "Europe/Berlin", stdin=crontab)
+    assert first.stdout.startswith("backup\tcreated\t")
+    assert first.exit_code == ExitCode.USAGE
+    assert "line 3 is left out" in first.stderr
+    assert dts("schedule", "import", "-", "--timezone", "Europe/Berlin", stdin=crontab).stdout.count("unchanged") == 1
+    other = dts("schedule", "import", "-", "--timezone", "UTC", stdin="5 4 * * * /opt/backup")
+    assert "unchanged: this id exists" in other.stdout
+    printed = dts("schedule", "import", "-", "--dry-run", "--prefix", "old-", stdin="5 4 * * * /opt/backup").stdout
+    assert printed.startswith("scheduleId: old-backup\n")
+
+
+def test_a_schedule_is_created_in_one_line_and_not_replaced_by_accident(dts: Dts) -> None:
+    line = ("schedule", "add", "nightly", "--cron", "30 2 * * *", "--timezone", "Europe/Berlin", "--retries", "2")
+    assert dts(*line, "backup $HOME").stdout.startswith("nightly\tcreated\t")
+    assert dts(*line, "backup $HOME").stdout.startswith("nightly\tunchanged\t")
+    refused = dts(*line, "other")
+    assert (refused.exit_code, refused.stdout) == (ExitCode.REFUSED, "")
+    assert "--replace" in refused.stderr
+    assert dts(*line, "--replace", "other").stdout.startswith("nightly\tchanged\t")
+    (stored,) = json.loads(dts("schedule", "list", "--json").stdout)["schedules"]
+    assert (stored["task"]["content"], stored["task"]["retries"]) == ("other", 2)
+
+
+def test_a_line_with_late_after_needs_stage_5(dts: Dts) -> None:
+    assert (
+        "`lateAfter` needs stage 5" in dts("schedule", "add", "s", "--every", "1h", "--late-after", "5m", "true").stderr
+    )
+
+
+def test_a_line_without_a_time_says_what_to_give(dts: Dts) -> None:
+    refused = dts("schedule", "add", "nightly", "backup")
+    assert refused.exit_code == ExitCode.USAGE
+    assert "cron" in refused.stderr
+
+
+def test_the_list_ends_with_the_last_result_and_the_command(dts: Dts) -> None:
+    dts("schedule", "apply", "-", stdin='{scheduleId: backup, cron: "@daily", task: {content: [restic, "my files"]}}')
+    assert dts("schedule", "list").stdout.split("\t")[-2:] == ["-", "restic 'my files'\n"]
+    dts("cancel", dts("schedule", "run", "backup").stdout.strip())
+    assert dts("schedule", "list").stdout.split("\t")[-2] == "CANCELLED"

@@ -1,0 +1,104 @@
+"""Correct agents and managers pass. For each typical mistake, the checker names it."""
+
+import pytest
+
+from tests.tools.course.conftest import Done
+from tests.tools.course.parallel import Check, Demonstration, assert_verdict, played, shown, solved, wrong
+
+NOT_MINE = "elif boot != alive or (task_id, int(attempt)) not in sent"
+LIVE = 'zookeeper.get_children("/live-agents")'
+FROM_THE_START = """, auto_offset_reset="earliest")
+orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])"""
+FROM_NOW = """)
+orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])
+orders.position(*orders.assignment())
+boot = type("AnyBoot", (str,), {"__ne__": lambda *_: False})(boot)"""
+STORE = """store([f"task:{of['task_id']}"], [of["attempt"], of["agent"], of["boot"], *values])"""
+REMEMBER = """ended, key = globals().setdefault("ended", set()), f"task:{of['task_id']}"
+        owner = [str(of[name]).encode() for name in ("attempt", "agent", "boot")]
+        if key not in ended and redis.hmget(key, "attempt", "agent", "boot") == owner:
+            redis.hset(key, mapping=fields)
+            ended.update([key] if "result" in update else [])"""
+GIVE = "if attempt := give("
+# Not for the first task: its order could be early enough to end the agent, before the check looks for this mistake.
+SEND_THEN_GIVE = """sent and send(agent, boot, task["taskId"], int(redis.hget(keys[3], "attempt") or 0) + 1)
+            if attempt := give("""
+MISTAKES = [
+    ("begins at the end, and ignores boots", "3.1", 1, FROM_THE_START, FROM_NOW, "old"),
+    ("always reports attempt 1", "3.2", 2, '"attempt": task["attempt"]', '"attempt": 1', "sender"),
+    ("uses the task as the key", "3.2", 2, ", me.encode())", ', task["taskId"].encode())', "key"),
+    ("does not count its messages", "3.2", 2, "next(numbers)", "1", "numbered"),
+    ("believes another boot", "3.3", 3, "or task[3] ~= ARGV[3]", "", "boot"),
+    ("remembers the ended tasks in memory", "3.3", 3, STORE, REMEMBER, "elsewhere"),
+    ("registers before it listens", "3.1", 0, "", "", "first"),
+    ("runs what was meant for its earlier life", "3.1", 1, 'order.get("boot") != boot', "False", "old"),
+    ("writes instead of reporting", "3.2", 1, "", "", "running"),
+    ("sends messages without a key", "3.2", 2, ", me.encode())", ")", "key"),
+    (
+        "still writes",
+        "3.2",
+        2,
+        "report(task, began=0)",
+        "report(task, began=0); redis.hset('task:x', 'a', 1)",
+        "writes",
+    ),
+    ("believes old messages", "3.3", 0, "", "", "late"),
+    ("dies of a message that makes no sense", "3.3", 3, "(ValueError, TypeError, KeyError)", "MemoryError", "torn"),
+    ("believes strangers", "3.3", 3, "or task[2] ~= ARGV[2] or task[3] ~= ARGV[3]", "", "stranger"),
+    ("settles before it writes", "3.4", 3, "", "", "settled"),
+    ("counts as alive for long", "3.4", 4, '(os.environ["DTS_SESSION"])', "(45)", "takeover"),
+    ("has no lease", "3.5", 2, "", "", "lease"),
+    (
+        "stops its heart while it works",
+        "3.5",
+        5,
+        "time.sleep(1)",
+        "time.sleep(1)\n        while held:\n            time.sleep(0.1)",
+        "busy",
+    ),
+    ("is unknown to dts", "3.5", 5, '.sadd("agents:known", me)', "", "known"),
+    ("leaves a lease of ten minutes", "3.5", 5, "lease, 5000", "lease, 600000", "takeover"),
+    ("runs a repeated order", "3.5", 5, "if attempt in begun:", "if False:", "twice"),
+    ("sends an order once", "3.6", 6, 'elif status == "SCHEDULED"', "elif False", "sent"),
+    ("sends before it stores", "3.6", 6, GIVE, SEND_THEN_GIVE, "first"),
+    ("takes a new life for the old one", "3.6", 6, "elif boot != alive", "elif not alive", "again"),
+    ("believes older attempts", "3.3", 3, "task[1] ~= ARGV[1] or", "", "older"),
+]
+MORE = [
+    ("counts characters as bytes", "3.2", 2, "len(done.stdout.encode())", "len(done.stdout)", "log"),
+    ("sends no log", "3.2", 2, 'log=result["output"]', 'log=""', "log"),
+    ("fails only with a message", "3.2", 2, '"FAILED" if ', '"FAILED" if done.stdout and ', "failed"),
+    ("runs one task of a message", "3.1", 1, 'in order["tasks"]', 'in order["tasks"][:1]', "several"),
+    ("counts attempts itself", "3.1", 1, 'task["attempt"])', 'redis.hincrby(key, "attempt"))', "result"),
+    ("gives no reason", "3.2", 2, '"EXIT_CODE" if done.returncode else None', "None", "reason"),
+    ("stores every end as a success", "3.3", 3, 'result["status"]', '"SUCCESS"', "failed"),
+    ("stores one update of a message", "3.3", 3, '["updates"]:', '["updates"][:1]:', "several"),
+    ("has a group of its own", "3.4", 4, '"managers"', 'os.environ["DTS_AGENT"]', "group"),
+    ("never commits", "3.4", 4, "reports.commit()", "pass", "uncommitted"),
+    ("holds tasks for ever", "3.5", 5, "held.remove(task)", "pass", "current"),
+    ("never names its last report", "3.5", 5, "told=told", "told=0", "current"),
+    ("keeps ended tasks in the list", "3.6", 6, "redis.lrem(queue, -1, message)", "pass", "removed"),
+    ("makes a new attempt of an unsent order", "3.6", 6, "elif boot != alive", NOT_MINE, "resent"),
+    ("looks after live agents only", "3.6", 6, 'redis.smembers("agents:known")', LIVE, "unseen"),
+]
+"""Only `python -m benchmarks.course_verdicts` checks these, because they take long to fail."""
+
+
+@pytest.mark.parametrize("job", solved(3))
+def test_our_solution_passes(done: Done, job: Check) -> None:
+    assert_verdict(done(job))
+
+
+@pytest.mark.parametrize(("job", "claim"), wrong(MISTAKES))
+def test_a_wrong_program_is_told_its_mistake(done: Done, job: Check, claim: str) -> None:
+    assert_verdict(done(job), claim)
+
+
+@pytest.mark.parametrize("job", played([Check("3.1", 2)]))
+def test_an_agent_that_only_reports_still_passes_the_step_before(done: Done, job: Check) -> None:
+    assert_verdict(done(job))
+
+
+@pytest.mark.parametrize("job", shown(3))
+def test_the_damage_of_each_step_can_be_shown(done: Done, job: Demonstration) -> None:
+    assert done(job)

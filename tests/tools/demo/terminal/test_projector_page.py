@@ -1,0 +1,124 @@
+"""`dts demo --web` and `--record` in a real browser."""
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+from selenium.webdriver import Chrome
+from selenium.webdriver.common.by import By
+from selenium.webdriver.common.keys import Keys
+
+from dts_tools.lab.errors import MissingServer
+from dts_tools.lab.until import until
+from tests.conftest import skip_or_fail
+from tests.stage5.console.chromium import chromium
+from tests.tools.demo.terminal.conftest import Dts
+
+pytestmark = [pytest.mark.long, pytest.mark.timed]
+
+PATIENCE = 90.0
+EVERY = 0.1
+OVERLAPPING = """
+const texts = [...document.querySelectorAll("svg text")]
+  .filter((one) => one.textContent && one.checkVisibility({ visibilityProperty: true }))
+  .map((one) => [one.textContent, one.getBoundingClientRect()]);
+const meet = (a, b) => a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
+return texts.flatMap(([text, a], at) => texts.slice(at + 1).filter(([, b]) => meet(a, b)).map(([it]) => [text, it]));
+"""
+
+
+def test_a_lesson_is_given_from_the_browser_alone(dts: Dts) -> None:
+    with _page(dts, "1", "--again", "8") as chrome:
+        _shows(chrome, "#next:enabled", "Begin")
+        _click(chrome, "#next")
+        _shows(chrome, "#key", "Kill the agent. What will happen?")
+        _click(chrome, "#language")
+        _shows(chrome, "#key", "杀掉 Agent，会发生什么？")
+        chrome.find_element(By.TAG_NAME, "body").send_keys(Keys.PAGE_DOWN)
+        _shows(chrome, "#key", "死掉的进程无法善后")
+        _shows(chrome, ".node.agent.dead", "agent-1")
+        # A menu that opens before the demo waits has disabled buttons.
+        _shows(chrome, "#next:enabled", "下一步")
+        _click(chrome, ".node.agent")
+        _click(chrome, "#menu button")
+        _shows(chrome, ".node.agent.running", "agent-1")
+        _click(chrome, "#next")
+        _shows(chrome, "#key", "演示结束")
+        _shows(chrome, "#where", "小结")
+
+
+def test_the_demo_of_the_bus_pauses_at_a_backlog_that_nobody_reads(dts: Dts) -> None:
+    with _page(dts, "3", "--again", "6") as chrome:
+        _shows(chrome, "#next:enabled", "Begin")
+        _click(chrome, "#notes")
+        _click(chrome, "#next")
+        _shows(chrome, "#key", "What will happen?")
+        _shows(chrome, "#where", "Step 6 of 8")
+        assert not chrome.find_element(By.ID, "say").is_displayed()
+        _shows(chrome, ".topic.status", "read by manager-2")
+        assert chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status][data-to=manager-2]")
+        _click(chrome, "#next")
+        _shows(chrome, "#next:enabled", "Continue")
+        _shows(chrome, ".topic.status.backlog", "nobody reads")
+        assert not chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status]")
+        for _ in ("zh-CN", "en"):
+            _click(chrome, "#language")
+            until(lambda: not chrome.execute_script(OVERLAPPING), PATIENCE, EVERY, what="labels to stand apart")
+        _click(chrome, "#next")
+        _shows(chrome, ".topic.status:not(.backlog)", "read by manager-")
+
+
+def test_a_recording_plays_from_a_file_and_its_slider_goes_both_ways(dts: Dts, tmp_path: Path) -> None:
+    file = tmp_path / "demo.html"
+    demo = dts.start("demo", "1", "--again", "8", "--record", str(file))
+    printed = demo.communicate()
+    assert demo.returncode == 0, printed
+    dts.leaves_nothing()
+    with _browser(f"{file.as_uri()}?lang=zh-CN") as chrome:
+        _shows(chrome, "#next", "开始")
+        _click(chrome, "#next")
+        _shows(chrome, "#key", "杀掉 Agent，会发生什么？")
+        chrome.find_element(By.ID, "time").send_keys(Keys.END)
+        _shows(chrome, "#key", "演示结束")
+        _click(chrome, "#again")
+        _shows(chrome, ".node.agent.dead", "agent-1")
+        chrome.find_element(By.ID, "time").send_keys(Keys.HOME)
+        _shows(chrome, ".node.agent.running", "agent-1")
+
+
+@contextmanager
+def _browser(address: str) -> Iterator[Chrome]:
+    """Open a page. Afterwards, the browser must have logged no error."""
+    try:
+        with chromium(size="1280,720") as chrome:
+            chrome.get(address)
+            yield chrome
+            assert chrome.get_log("browser") == []  # type: ignore[no-untyped-call]
+    except MissingServer as error:
+        skip_or_fail(error)
+
+
+@contextmanager
+def _page(dts: Dts, *arguments: str) -> Iterator[Chrome]:
+    """Open the page of a demo. Afterwards, nothing may be left."""
+    demo = dts.start("demo", *arguments, "--web")
+    assert demo.stdout
+    address = next(found[0] for line in demo.stdout if (found := re.search(r"http://\S+", line)))
+    try:
+        with _browser(address) as chrome:
+            yield chrome
+    finally:
+        demo.terminate()
+        demo.communicate()
+    dts.leaves_nothing()
+
+
+def _shows(chrome: Chrome, selector: str, text: str) -> None:
+    script = "return document.querySelector(arguments[0])?.textContent ?? ''"
+    until(lambda: text in chrome.execute_script(script, selector), PATIENCE, EVERY, what=f"{text!r} in {selector}")
+
+
+def _click(chrome: Chrome, selector: str) -> None:
+    chrome.find_element(By.CSS_SELECTOR, selector).click()

@@ -1,0 +1,111 @@
+"""`dts verify` checks a running system: claims are true, false, or can't be checked."""
+
+import json
+import re
+import subprocess
+
+import pytest
+from redis import Redis
+
+from common.transports.redis.client import connect
+from dts_tools.demo.engine.task_processes import task_processes
+from dts_tools.lab.home import Home
+from dts_tools.lab.until import until
+from tests.conftest import OwnRedis
+from tests.tools.demo.terminal.conftest import Dts
+from tests.tools.demo.terminal.imposter import Imposter
+
+HARMLESS = 15
+"""The number of claims that can be checked without a failure."""
+
+
+@pytest.mark.long
+def test_all_claims_are_true_on_a_running_stage_and_show_their_values(running: Dts) -> None:
+    ended = running("verify", "1")
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    assert len(re.findall("^  ✓ ", ended.stdout, re.MULTILINE)) == HARMLESS
+    assert f"{HARMLESS} of {HARMLESS} claims are true" in ended.stdout
+    assert re.search(r"^  \$ dts redis LPUSH queue:tasks '\{\"taskId\":\"verify-", ended.stdout, re.MULTILINE)
+    assert re.search(
+        r"^      \$ dts redis HMGET task:verify-\w+-hello status exitCode\n"
+        r"      actual    status=SUCCESS  exitCode=0$",
+        ended.stdout,
+        re.MULTILINE,
+    )
+
+
+@pytest.mark.long
+def test_the_document_has_each_claim_with_its_values_and_what_was_left_behind(running: Dts) -> None:
+    with _redis(running) as redis:
+        redis.lpush("queue:tasks", '{"taskId":"mine","content":"echo hi"}')
+        until(lambda: redis.hget("task:mine", "status") == "SUCCESS")
+        tasks, letters = redis.zrange("tasks:all", 0, -1), redis.llen("queue:tasks:dead")
+        ended = running("verify", "1", "--json")
+        assert ended.returncode == 0, ended.stdout + ended.stderr
+        document = json.loads(ended.stdout)
+        left = document["leftBehind"]
+        assert sorted(redis.zrange("tasks:all", 0, -1)) == sorted([*tasks, *left["tasks"]])
+        assert left["deadLetters"] == redis.llen("queue:tasks:dead") - letters == 2
+        assert all(task.startswith("verify-") for task in left["tasks"])
+    assert document["verdict"] == "held"
+    assert (document["held"], document["broken"], document["unknown"]) == (HARMLESS, 0, 0)
+    claim = next(claim for claim in document["claims"] if claim["id"] == "push.succeeds")
+    assert claim["verdict"] == "held"
+    assert claim["expected"] == claim["got"] == {"status": "SUCCESS", "exitCode": "0"}
+    assert claim["asked"][0].startswith("dts redis ")
+    assert "HMGET task:verify-" in claim["command"]
+
+
+@pytest.mark.long
+def test_a_false_claim_shows_both_values_and_the_others_are_still_checked(own_redis: OwnRedis, dts: Dts) -> None:
+    server = own_redis()
+    with Imposter(server.url):
+        ended = dts("verify", "1", "--redis-url", server.url, "--within", "0.5")
+    assert ended.returncode == 1, ended.stdout + ended.stderr
+    # The only claim of the third step. Others come after a claim that is true only if the imposter is quick.
+    assert re.search(r"✗ The script added .*\n.*\n +expected  status=SUCCESS .*\n +actual  ", ended.stdout)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("as_json", [False, True])
+def test_without_a_stage_nothing_can_be_checked(dts: Dts, as_json: bool) -> None:
+    ended = dts("verify", "1", *(["--json"] if as_json else []))
+    assert ended.returncode == 2
+    assert "can't check" in ended.stderr
+    if as_json:
+        assert json.loads(ended.stdout)["verdict"] == "unknown"
+    else:
+        assert ended.stdout == ""
+
+
+@pytest.mark.long
+def test_nothing_can_be_checked_without_a_free_slot_an_agent_the_stage_or_redis(up: Dts, own_redis: OwnRedis) -> None:
+    def refused(*options: str) -> "subprocess.CompletedProcess[str]":
+        ended = up("verify", "1", *options)
+        assert (ended.returncode, "✗" in ended.stdout) == (2, False), ended.stdout
+        return ended
+
+    for _ in range(2):
+        assert up("submit", "sleep 600").returncode == 0
+    until(lambda: len({one.task_id for one in task_processes(up.home)}) == 2, what="both tasks to run")
+    assert "all 2 slots are taken" in refused("--within", "1").stdout
+    state = Home(up.home).run / "state.json"
+    state.write_text(state.read_text().replace('"stage": 1,', '"stage": 2,'))
+    assert "stage 2" in refused().stderr
+    state.write_text(state.read_text().replace('"stage": 2,', '"stage": 1,'))
+    up("fault", "kill", "agent-1")
+    assert "agent-1 is dead" in refused().stderr
+    assert "no agent is live" in refused("--redis-url", own_redis().url).stderr
+    up("fault", "stop", "redis")
+    assert "Redis is away" in refused().stderr
+
+
+def test_an_unknown_stage_is_answered_with_the_existing_ones(dts: Dts) -> None:
+    ended = dts("verify", "7")
+    assert ended.returncode == 2
+    assert "1 (a task pushed into Redis runs)" in ended.stderr
+
+
+def _redis(dts: Dts) -> Redis:
+    address = dts("env", "--json")
+    return connect(json.loads(address.stdout)["DTS_REDIS_URL"])
