@@ -17,7 +17,7 @@ from dts_tools.lab.until import WaitTimeout, until
 from stage5_ops.history.archive.backlog import read_backlog
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import PRINT, Load, answered
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 HOLDS = "each task has its output and files, and no list missed a task or showed it twice"
 RETENTION = 3

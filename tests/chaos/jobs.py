@@ -15,7 +15,7 @@ from dts_tools.doctor.history.schedule_times import check_schedule_times, read_s
 from stage5_ops.access.secrets.key_file import add_keys, new_key
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import WAIT_TIMEOUT, answered
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 JOB, CHAIN, SECRET = "report", "chain", "reports-db"
 RUN_EVERY, EDIT_EVERY = 0.4, 1.5

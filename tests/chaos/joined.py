@@ -26,9 +26,9 @@ from tests.chaos.messages.on_call import OnCall
 from tests.chaos.messages.rule import Absence
 from tests.chaos.proxy import ReverseProxy
 from tests.chaos.witnesses import Witness
-from tests.stage1.journal import Journal
 from tests.stage5.agents.joined.servers import JoinedAgent
 from tests.stage5.processes import run_dts
+from tests.support.journal import Journal
 
 JOINED = "joined"
 REFUSING_SEAT = "1"

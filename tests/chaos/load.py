@@ -18,7 +18,7 @@ from dts_client.status import Submitted
 from dts_tools.doctor.history.client_log import ClientLog, record
 from dts_tools.doctor.history.records import ClientCall
 from dts_tools.lab.cluster.cluster import Cluster
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 T = TypeVar("T")
 THREADS = 10

@@ -37,9 +37,9 @@ from tests.chaos.teams.loads import SETTINGS as TEAM_SETTINGS
 from tests.chaos.teams.loads import TeamLoad
 from tests.chaos.verdict import Verdict, check_run
 from tests.chaos.witnesses import check_witnesses
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 
 MAX_LOST, GRACE = 1000, 0.3
 UNGATED = "3"

@@ -20,7 +20,7 @@ from tests.chaos.faults import FaultKind, FaultLoop, InjectedFault
 from tests.chaos.leaks import file_contents, find_leaks, store_contents
 from tests.chaos.load import Load
 from tests.chaos.verdict import _recoveries
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 from tests.support.shared_stage import stage_on_shared_servers
 
 HURT = ("redis frozen", "redis killed", "zookeeper frozen", "leader frozen", "agent killed")

@@ -23,8 +23,8 @@ from tests.chaos.faults import InjectedFault
 from tests.chaos.jobs import HOLDS as JOBS_HOLD
 from tests.chaos.witnesses import HOLDS
 from tests.stage1.history_check import check_history
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 
 PATIENCE, AT_MOST = 120.0, 900.0
 """Time limits in seconds: without any further result, and in total. Then tasks that have not ended count as lost.

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from common.domain.status import Status
 from common.store.tasks import TaskStore
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 HOLDS = "a `wait` task whose agent was only cut off ran once, and has all its output"
 

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.ports import free_ports
-from tests.house.pages import ROOT
-from tests.house.shell import Shell, commands_in
 from tests.stage5.agents.dependencies.wheels import add_installed, settings_for
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.processes import open_shell
+from tests.support.doc_pages import ROOT
+from tests.support.doc_shell import Shell, commands_in
 
 pytestmark = pytest.mark.long
 

@@ -17,8 +17,8 @@ from common.service.client import Client as FullClient
 from dts_client import Client, Query, Rejected
 from dts_client.query import AuditQuery
 from tests.client.backend import ApiBackend
-from tests.house.pages import ROOT, between
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
+from tests.support.doc_pages import ROOT, between
 
 LATER = datetime(2099, 1, 7, 7, tzinfo=ZoneInfo("Europe/Berlin"))
 EARLIER = datetime(2026, 11, 1, tzinfo=UTC)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.house.pages import ROOT, between
+from tests.support.doc_pages import ROOT, between
 
 GLOSSARY = ROOT / "docs/glossary.zh-CN.md"
 PAGES = sorted([ROOT / "README.zh-CN.md", *ROOT.glob("docs/*.zh-CN.md"), *ROOT.glob("stage*_*/*.zh-CN.md")])

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 from tests.support.timed import AT_ONCE
 
 TESTS = """

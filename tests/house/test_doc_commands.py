@@ -11,8 +11,8 @@ import pytest
 
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT
-from tests.house.shell import DocumentedCommand, Shell, commands_on
+from tests.support.doc_pages import ROOT
+from tests.support.doc_shell import DocumentedCommand, Shell, commands_on
 from tests.support.forks import DTS, Program
 
 pytestmark = pytest.mark.long

@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
-from tests.house.pages import ROOT
 from tests.house.test_imports import PACKAGES
+from tests.support.doc_pages import ROOT
 
 
 @pytest.mark.long

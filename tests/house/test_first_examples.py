@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.pages import ROOT
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.processes import open_shell
+from tests.support.doc_pages import ROOT
 
 PRINTED = {
     "tasks": r"hello from web1",

@@ -7,7 +7,7 @@ import yaml
 
 from common.process.logs import FIELDS
 from dts_tools.demo.engine.log_lines import OWN
-from tests.house.pages import ROOT, between
+from tests.support.doc_pages import ROOT, between
 
 PAGE = ROOT / "docs" / "logging.md"
 

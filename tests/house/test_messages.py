@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.messages import Heartbeat, LogUpdate, StatusUpdate, decode_order
 from stage2_zk.scheduler.live_agents import _candidate
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 EXAMPLES = dict(
     re.findall(r"<!-- example: (\w+) -->\n```json\n(.*?)```", (ROOT / "docs/messages.md").read_text(), re.DOTALL)

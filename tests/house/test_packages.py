@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 SECRET = b"do-not-" + b"pack-this"
 PACKAGES = ("common/", "dts_client/", "dts_start/", "dts_tools/", "simulation/", "stage")

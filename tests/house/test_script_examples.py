@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.house.pages import ROOT
 from tests.stage5.agents.joined.servers import Site
+from tests.support.doc_pages import ROOT
 
 
 def tasks_in(part: Any, files: list[str]) -> Iterator[tuple[str, list[str]]]:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 
 def test_an_old_python_is_reported_with_the_required_version(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from dts_tools.manual.chinese import join_lines
 from dts_tools.manual.links import broken_links
 from dts_tools.manual.recordings import record_demos
 from dts_tools.manual.site import extend_pages
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 
 def test_the_index_lists_every_page_once() -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 from common.domain.result import Reason
 from common.domain.task import Submission
-from tests.house.pages import ROOT, between
+from tests.support.doc_pages import ROOT, between
 
 PAGE = ROOT / "docs" / "tasks.md"
 

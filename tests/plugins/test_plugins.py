@@ -17,8 +17,8 @@ from dts_tools.lab.ports import LOOPBACK
 from dts_tools.lab.until import until
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.automation.notifications.store import Outcome, notification
-from tests.house.pages import ROOT
 from tests.stage5.roles import WITHIN, roles
+from tests.support.doc_pages import ROOT
 from tests.support.servers import RedisServer
 from tests.upgrade.releases import RELEASES
 

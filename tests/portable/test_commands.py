@@ -11,9 +11,9 @@ import pytest
 from dts_tools.cli.linux_only import LINUX_ONLY
 from dts_tools.cli.root import root
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT
 from tests.portable.commands import run_all
 from tests.stage5.hosting.server.running import ServerProcess
+from tests.support.doc_pages import ROOT
 from tests.support.macos import run_on_macos
 
 FILES = {

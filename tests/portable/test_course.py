@@ -8,8 +8,8 @@ import psutil
 import pytest
 
 from dts_tools.course.course import lessons, solutions_of
-from tests.house.pages import ROOT
 from tests.portable.commands import run_all
+from tests.support.doc_pages import ROOT
 from tests.support.macos import DTS, run_on_macos
 
 

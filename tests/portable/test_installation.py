@@ -13,7 +13,7 @@ from packaging.markers import Marker
 from packaging.utils import parse_wheel_filename
 
 from common.transports.redis.binary import wheel_binary
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 from tests.support.macos import run_on_macos
 
 MACHINES = {

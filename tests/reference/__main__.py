@@ -2,9 +2,9 @@
 
 import click
 
-from tests.house.pages import ROOT
 from tests.reference.blocks import PAGES, regenerated
 from tests.reference.tables import GENERATORS
+from tests.support.doc_pages import ROOT
 
 
 def main() -> None:

@@ -7,7 +7,7 @@ committed, so `dts docs` and a repository browser show it without a build.
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 PAGES = sorted(ROOT.glob("docs/**/*.md"))
 _START, _END = "<!-- make reference", "<!-- /reference -->"

@@ -9,11 +9,11 @@ from common.store import keys as store_keys
 from dts_tools.doctor.history.invariants import INVARIANTS, RecordKind
 from dts_tools.doctor.rules import RULES
 from stage4_api.api.app import ROUTES
-from tests.house.pages import ROOT
 from tests.reference.blocks import table
 from tests.reference.commands import commands, options
 from tests.reference.settings import settings
 from tests.stage5.metric_catalogue import all_metrics
+from tests.support.doc_pages import ROOT
 
 RECORDS = {
     RecordKind.STORE: "",

@@ -11,10 +11,10 @@ import pytest
 
 from stage1_mvp.agent.backend import RedisBackend
 from tests.stage1.forked_agent import renewing_often
-from tests.stage1.journal import Journal
 from tests.stage1.processes import AgentProcess
-from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import ThreadAgent, settings_of
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 from tests.support.servers import USUAL, RedisServer, SharedDatabase
 
 StartThreadAgent = Callable[..., ThreadAgent]

@@ -14,10 +14,10 @@ from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.until import until
 from tests.stage1.conftest import StartAgent
 from tests.stage1.history_check import find_violations, run_again
-from tests.stage1.journal import Journal
 from tests.stage1.processes import gone
-from tests.stage1.queue_client import WITHIN, QueueClient
+from tests.support.journal import Journal
 from tests.support.live_files import contents_of
+from tests.support.queue_client import WITHIN, QueueClient
 from tests.support.servers import RedisProcess
 
 LEASE = 3

@@ -9,8 +9,8 @@ from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker, Inva
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.doctor.history.leftovers import Leftovers
 from dts_tools.doctor.history.reader import TaskRecordsReader
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 
 
 def check_history(

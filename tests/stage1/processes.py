@@ -13,8 +13,8 @@ from common.executors.containment.stale_groups import kill_recorded_groups
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.processes import Process, fenced_child, find
 from dts_tools.lab.until import until
-from tests.stage1.queue_client import WITHIN
 from tests.support.forks import AGENT, ROOT, Fork
+from tests.support.queue_client import WITHIN
 from tests.support.servers import kill_when_we_die
 
 

@@ -12,7 +12,7 @@ from common.service.documents import agent_documents
 from dts_tools.lab.until import until
 from stage1_mvp.agent.safety.work_directory import WorkDirectory
 from tests.stage1.conftest import StartThreadAgent
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 
 
 def reports(queue_client: QueueClient, task_id: str) -> list[dict[str, Any]]:

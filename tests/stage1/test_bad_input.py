@@ -9,7 +9,7 @@ from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task import MAX_ARGUMENTS
 from dts_tools.lab.until import until
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 
 MAX = 1_000_000
 

@@ -23,8 +23,8 @@ from stage1_mvp.agent.process import AgentProcess
 from stage1_mvp.agent.safety.fence import DEADLINE, NAME
 from stage1_mvp.agent.safety.fence_link import FenceLink
 from tests.stage1.conftest import StartThreadAgent
-from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import settings_of
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess, RedisServer
 
 ROUNDS, AT_ONCE = 2, 5

@@ -13,8 +13,8 @@ from dts_tools.lab.until import until
 from stage1_mvp.agent.control import CancelListener
 from tests.conftest import OwnRedis
 from tests.stage1.processes import gone
-from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import ThreadAgent, settings_of
+from tests.support.queue_client import QueueClient
 
 NEVER = 300
 """A wait in seconds that no test outlasts."""

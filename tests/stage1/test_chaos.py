@@ -9,8 +9,8 @@ from tests.stage1.chaos.__main__ import chaos
 from tests.stage1.chaos.faults import FaultResult
 from tests.stage1.chaos.verdict import check_run, late
 from tests.stage1.conftest import StartAgent
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 

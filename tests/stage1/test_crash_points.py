@@ -6,7 +6,7 @@ import pytest
 
 from tests.stage1.conftest import StartAgent
 from tests.stage1.crashing import POINTS, survives
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 LONG, TIMED = pytest.mark.long, pytest.mark.timed

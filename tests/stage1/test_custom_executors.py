@@ -15,8 +15,8 @@ from dts_tools.lab.until import until
 from stage1_mvp.agent.runner import execute
 from stage1_mvp.agent.running_tasks import CancelToken
 from tests.stage1.custom_executors import NONSENSE, Echo
-from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import ThreadAgent, settings_of
+from tests.support.queue_client import QueueClient
 from tests.support.servers import FakeRedisServer
 
 STRANGERS = {

@@ -9,7 +9,7 @@ from common.domain.status import Status
 from common.store.keys import Keys
 from dts_tools.lab.until import until
 from tests.stage1.conftest import StartAgent, StartThreadAgent
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 LEASE = 1.2

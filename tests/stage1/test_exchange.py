@@ -12,12 +12,12 @@ from common.store.leases import Leases
 from common.store.scripts import source
 from dts_tools.lab.until import until
 from stage1_mvp.agent.outbox import COMMAND_CHARACTERS
-from tests.common.store.task_driver import AGENT, BOOT, TaskDriver
 from tests.stage1.conftest import StartThreadAgent
-from tests.stage1.journal import Journal
 from tests.stage1.lossy_clients import LossyClients, calls
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisServer
+from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 
 def ended(task: Task) -> FinishedAttempt:

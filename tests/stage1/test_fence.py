@@ -12,10 +12,10 @@ from common.domain.status import Status
 from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.stage1.conftest import StartAgent
-from tests.stage1.journal import Journal
 from tests.stage1.processes import gone
-from tests.stage1.queue_client import QueueClient
 from tests.support.background import passed
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 LEASE = 3

@@ -15,11 +15,11 @@ from dts_tools.lab.until import until
 from stage1_mvp.agent.safety.spool import Spool
 from tests.conftest import OwnRedis
 from tests.stage1.conftest import StartAgent
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
-from tests.stage1.small_disk import SmallDisk, small_disk
 from tests.stage1.test_spool import ENDS, replayed
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
+from tests.support.small_disk import SmallDisk, small_disk
 
 pytestmark = pytest.mark.long
 

@@ -1,7 +1,7 @@
 """CALL tasks on an agent, from the submission to the stored result."""
 
 from common.domain.status import Status
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 
 
 def test_a_function_whose_value_cannot_be_stored_runs_once(shared_agent: QueueClient) -> None:

@@ -10,8 +10,8 @@ from common.domain.status import Status
 from common.store.keys import Keys
 from dts_tools.lab.until import until
 from tests.stage1.conftest import StartThreadAgent
-from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import ThreadAgent, settings_of
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisServer
 
 

@@ -10,9 +10,9 @@ from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from dts_tools.lab.until import until
 from tests.stage1.conftest import StartAgent
-from tests.stage1.journal import ENDLESS_AT_FIRST, Journal
 from tests.stage1.processes import gone
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import ENDLESS_AT_FIRST, Journal
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 

@@ -11,7 +11,7 @@ from common.process import logs
 from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.stage1.conftest import StartAgent
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 EVENT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z (DEBUG|INFO|WARNING|ERROR) dts[.\w]* .+")

@@ -12,9 +12,9 @@ from common.domain.status import Status
 from common.store.scripts import source
 from dts_tools.lab.until import until
 from tests.stage1.conftest import StartThreadAgent
-from tests.stage1.journal import Journal
 from tests.stage1.lossy_clients import Command, LossyClients, calls
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisServer
 
 COMMANDS = ["BRPOPLPUSH", "take", "submit", "HDEL", "BRPOP", "claim", "log", "report", "lease", "promote", "enqueue"]

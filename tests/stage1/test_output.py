@@ -5,7 +5,7 @@ import pytest
 from common.domain.status import Answer, Status
 from dts_tools.lab.until import until
 from tests.stage1.conftest import StartAgent
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 MIB = 1 << 20

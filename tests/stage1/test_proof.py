@@ -15,7 +15,7 @@ from common.executors.containment.stale_groups import OWN
 from dts_tools.lab.until import until
 from tests.stage1.conftest import StartAgent
 from tests.stage1.processes import AgentProcess, gone
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 NOTE = "echo $$ >> {pids}"

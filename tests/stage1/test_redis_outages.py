@@ -17,11 +17,11 @@ from dts_tools.lab.until import until
 from stage1_mvp.__main__ import main
 from tests.conftest import OwnRedis
 from tests.stage1.conftest import StartAgent
-from tests.stage1.journal import ENDLESS_AT_FIRST, Journal
 from tests.stage1.processes import gone
-from tests.stage1.queue_client import WITHIN, QueueClient
 from tests.support.background import passed
+from tests.support.journal import ENDLESS_AT_FIRST, Journal
 from tests.support.lossy_proxy import lossy_proxy
+from tests.support.queue_client import WITHIN, QueueClient
 from tests.support.servers import RedisProcess
 
 KEPT = ("--appendonly", "yes", "--appendfsync", "always")

@@ -11,7 +11,7 @@ from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.until import until
 from tests.stage1.conftest import StartAgent
 from tests.stage1.processes import gone
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 pytestmark = pytest.mark.long

@@ -9,7 +9,7 @@ from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from dts_tools.lab.until import until
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 
 DELAY = 0.1
 

@@ -4,7 +4,7 @@ import sys
 from pathlib import Path
 
 from tests.stage1.conftest import StartThreadAgent
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 
 SOCKET = """
 import multiprocessing, os

@@ -12,9 +12,9 @@ from common.store.writing import BATCH
 from dts_tools.lab.until import until
 from stage1_mvp.agent.inbox import TaskInbox
 from tests.stage1.conftest import StartThreadAgent
-from tests.stage1.journal import Journal
 from tests.stage1.lossy_clients import DelayingClients
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisServer
 
 

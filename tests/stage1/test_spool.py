@@ -13,8 +13,8 @@ from dts_tools.lab.until import until
 from stage1_mvp.agent.safety.spool import Spool
 from tests.conftest import OwnRedis
 from tests.stage1.conftest import StartAgent
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 

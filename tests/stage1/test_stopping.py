@@ -12,8 +12,8 @@ from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.stage1.conftest import StartAgent, StartThreadAgent
 from tests.stage1.processes import gone
-from tests.stage1.queue_client import QueueClient
 from tests.support.background import passed
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 NEVER = 300

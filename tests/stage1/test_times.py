@@ -7,7 +7,7 @@ import pytest
 from common.domain.result import Reason
 from common.domain.status import Status
 from dts_tools.lab.until import until
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 
 
 @pytest.fixture

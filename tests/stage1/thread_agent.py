@@ -14,7 +14,7 @@ from dts_tools.lab.until import until
 from stage1_mvp.__main__ import compose
 from stage1_mvp.agent.command import run_agent
 from stage1_mvp.agent.safety.fence_link import FenceLink
-from tests.stage1.queue_client import WITHIN, QueueClient
+from tests.support.queue_client import WITHIN, QueueClient
 
 
 def settings_of(home: Path, **settings: Any) -> Settings:

@@ -19,7 +19,7 @@ from common.strategies.built_in import LeastLoad
 from stage2_zk.scheduler.assigner import Assigner
 from stage2_zk.scheduler.live_agents import POLL_INTERVAL, LiveAgents
 from stage2_zk.scheduler.placement import Placement
-from tests.stage2.fake_registry import FakeRegistry
+from tests.support.fake_registry import FakeRegistry
 
 EPOCH = 5
 

@@ -17,8 +17,8 @@ from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.until import until
 from tests.conftest import ReusableStages
 from tests.stage1.history_check import find_violations
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 from tests.support.shared_stage import keys_of
 
 MAX_LOST = Settings().max_lost

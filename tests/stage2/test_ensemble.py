@@ -11,8 +11,8 @@ from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.scans.crash_loops import BOOTS
 from tests.common.registries.test_ensemble import leading_node
-from tests.stage1.journal import Journal
 from tests.stage2.client import SETTINGS, WITHIN, Client
+from tests.support.journal import Journal
 from tests.support.shared_stage import on_shared_servers
 
 pytestmark = pytest.mark.long

@@ -13,8 +13,8 @@ from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
 from stage2_zk.scheduler.scans.rebalance import RebalanceScan
 from stage2_zk.scheduler.scans.stuck import StuckTaskScan
-from tests.common.store.invariants import assert_consistent
 from tests.stage2.conftest import EPOCH, LeaderHarness
+from tests.support.store_invariants import assert_consistent
 
 
 @pytest.fixture

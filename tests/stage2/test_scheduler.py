@@ -9,7 +9,7 @@ from common.domain.term import Term
 from common.process.service import Service
 from dts_tools.lab.until import until
 from stage2_zk.scheduler.scheduler import Scheduler
-from tests.stage2.fake_registry import FakeRegistry
+from tests.support.fake_registry import FakeRegistry
 
 
 class FakeDuty(Service):

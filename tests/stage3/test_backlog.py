@@ -17,11 +17,11 @@ from common.store.leases import Leases
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
-from tests.stage1.journal import Journal
 from tests.stage2.client import Client
 from tests.stage3.backlog import AGENTS, BOOT, TYPE, Backlog, make_backlog
 from tests.stage3.conftest import QUIET
 from tests.stage3.test_faults import SETTINGS, WITHIN
+from tests.support.journal import Journal
 from tests.support.shared_stage import on_shared_servers
 
 pytestmark = pytest.mark.long

@@ -10,9 +10,9 @@ import pytest
 
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
-from tests.stage1.journal import Journal
 from tests.stage2.client import Client
 from tests.stage3.test_faults import SETTINGS, assert_consistent, load
+from tests.support.journal import Journal
 from tests.support.shared_stage import on_shared_servers
 
 JUMPS = """

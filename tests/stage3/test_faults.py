@@ -18,10 +18,10 @@ from common.domain.task import Submission, Task
 from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
-from tests.stage1.journal import Journal
 from tests.stage2.client import Client
 from tests.support.background import passed
 from tests.support.forks import DTS
+from tests.support.journal import Journal
 from tests.support.shared_stage import on_shared_servers
 
 pytestmark = pytest.mark.long

@@ -18,9 +18,9 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from stage3_kafka.manager.log_writer import LogWriter
 from stage3_kafka.manager.manager import Manager
-from tests.common.store.invariants import assert_consistent
 from tests.stage2.conftest import EPOCH
 from tests.stage3.conftest import BusLeaderHarness
+from tests.support.store_invariants import assert_consistent
 
 
 class ManagerHarness:

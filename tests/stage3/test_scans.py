@@ -15,8 +15,8 @@ from stage3_kafka.scheduler.scans.reconciliation import SETTLE, ReconciliationSc
 from stage3_kafka.scheduler.scans.silent_agents import EVICT_AFTER, SilentAgentScan
 from stage3_kafka.scheduler.scans.work_stealing import MAX_WAIT as WAITS_FOR
 from stage3_kafka.scheduler.scans.work_stealing import WorkStealing
-from tests.common.store.invariants import assert_consistent
 from tests.stage3.conftest import BusLeaderHarness
+from tests.support.store_invariants import assert_consistent
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 from tests.support.shared_stage import keys_of
 from tests.support.succeeded import all_succeeded
 

@@ -20,11 +20,11 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import StartFailed
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import until
-from tests.stage1.journal import Journal
-from tests.stage1.small_disk import PAGE, SmallDisk, small_disk
 from tests.stage4.clients import WITHIN, ClusterApis, assert_consistent, load
 from tests.stage4.test_outages import SETTINGS
 from tests.support.background import passed
+from tests.support.journal import Journal
+from tests.support.small_disk import PAGE, SmallDisk, small_disk
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(300)]
 

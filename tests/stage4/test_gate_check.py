@@ -16,7 +16,7 @@ from common.rpc.providers import SCHEME
 from common.startup.resources import Resources
 from stage4_api.gate_check import GateCheck
 from stage4_api.manager.service import ManagerClient
-from tests.stage2.fake_registry import FakeRegistry
+from tests.support.fake_registry import FakeRegistry
 
 
 @pytest.fixture

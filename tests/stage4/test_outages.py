@@ -12,9 +12,9 @@ import pytest
 from common.domain.status import Status
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
-from tests.stage1.journal import Journal
 from tests.stage4.clients import ClusterApis, assert_consistent, load
 from tests.support.background import passed
+from tests.support.journal import Journal
 from tests.support.shared_stage import on_shared_servers
 
 pytestmark = pytest.mark.long

@@ -9,7 +9,7 @@ import yaml
 
 from common.process.settings import PREFIX, Settings
 from stage5_ops.__main__ import main
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 DEPLOY = ROOT / "stage5_ops" / "deploy"
 ROLES = set(main.commands) - {"ask"}

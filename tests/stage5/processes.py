@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 
 from stage5_ops.base.children import die_with
-from tests.house.shell import Shell
+from tests.support.doc_shell import Shell
 from tests.support.forks import Fork, Program
 
 PROGRAM = Path(sys.executable).with_name("dts")

@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from stage5_ops.monitoring.dashboards.definitions import BOARDS, text
-from tests.house.pages import ROOT
 from tests.stage5.metric_catalogue import all_metrics
+from tests.support.doc_pages import ROOT
 
 FOLDER = ROOT / "stage5_ops" / "monitoring" / "dashboards"
 RECORDED = {

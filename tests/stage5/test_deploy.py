@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from common.process.settings import Settings
-from tests.house.pages import ROOT
 from tests.stage5.deployment_files import DEPLOY, ROLES, SETTINGS, documents, filled, loaded, unit, unknown, variables
+from tests.support.doc_pages import ROOT
 
 COMPOSE = documents(DEPLOY / "compose.yaml")[0]
 OURS = {name: one for name, one in COMPOSE["services"].items() if str(one.get("image", "")).startswith("dts:")}

@@ -13,9 +13,9 @@ import yaml
 from dts_tools.cli.root import root
 from dts_tools.manual import sections
 from stage5_ops.base.problems import ProblemKind
-from tests.house.pages import ROOT
 from tests.stage5.conftest import ProgramOf
 from tests.stage5.metric_catalogue import all_metrics
+from tests.support.doc_pages import ROOT
 
 FILES = ROOT / "stage5_ops" / "monitoring"
 RUNBOOKS = ROOT / "docs" / "runbooks.md"

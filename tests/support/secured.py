@@ -13,8 +13,8 @@ from dts_tools.lab.servers.java.jars import default_folder
 from dts_tools.lab.servers.jvm import java, properties
 from dts_tools.lab.servers.kafka import HEAP, LOGGED, SETTINGS
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT
 from tests.support.certificates import CertificateFiles, keystore
+from tests.support.doc_pages import ROOT
 from tests.support.servers import RedisProcess, kill_when_we_die
 
 PASSWORD = "no/default@all:here"

@@ -4,7 +4,7 @@ import subprocess
 import tomllib
 from pathlib import Path
 
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 RELEASES = {
     "0.1.0": "b60d140",

@@ -6,8 +6,8 @@ import shlex
 import pytest
 
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT, between
 from tests.stage5.roles import WITHIN, Roles
+from tests.support.doc_pages import ROOT, between
 from tests.upgrade.conftest import SourceOf
 
 pytestmark = pytest.mark.long

@@ -12,9 +12,9 @@ import pytest
 from common.process.release import release
 from dts_tools.lab.until import until
 from tests.conftest import AddressOf, OwnRedis
-from tests.house.pages import ROOT, between
-from tests.stage1.journal import Journal
 from tests.stage5.roles import WITHIN, Roles, roles
+from tests.support.doc_pages import ROOT, between
+from tests.support.journal import Journal
 from tests.support.shared_stage import stage_on_shared_servers
 from tests.upgrade.conftest import SETTINGS, SourceOf
 

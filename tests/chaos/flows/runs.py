@@ -17,7 +17,7 @@ from dts_client.jobs import Run
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 ROLLOUT, FAN_OUT, CHILD, FOLLOWER = JOBS = "rollout", "fan-out", "double", "follower"
 EVERY, ENDS_WITHIN = 4.0, 300.0

@@ -20,8 +20,8 @@ from tests.chaos.load import answered
 from tests.chaos.messages import rule
 from tests.chaos.messages.outcomes import read_outcomes
 from tests.chaos.verdict import FeatureVerdict
-from tests.stage1.journal import Journal
 from tests.stage5.automation.notifications.receiver import WebhookReceiver
+from tests.support.journal import Journal
 
 SILENCED = ("no-agent-fits:machine=none", "no-agent-fits:seat=1")
 """The loads `late` and `trust` cause these problems on purpose."""

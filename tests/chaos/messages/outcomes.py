@@ -16,7 +16,7 @@ from common.domain.timestamps import to_seconds_or_zero
 from common.store.tasks import TaskStore
 from dts_tools.doctor.history.schedule_times import read_schedules
 from tests.chaos.messages.rule import CLEAN, FAILED, MISSED, WARNING, Outcome
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 AS_ASKED = (Reason.CANCELLED, Reason.SKIPPED)
 

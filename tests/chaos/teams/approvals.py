@@ -8,7 +8,7 @@ from dts_client import Client, Refused, Status, Unavailable
 from dts_client.errors import NotAllowed
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import AGAIN, answered
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 PATIENT, URGENT, EXPIRY = "release", "hotfix", 2
 """The requests of the first job outlast all faults. Those of the second expire after so many seconds."""

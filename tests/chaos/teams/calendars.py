@@ -10,7 +10,7 @@ from dts_client import Client, Query
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 CALENDAR, SCHEDULE, EVERY = "office", "on-working-days", 4.0
 RESUMES_WITHIN = 120.0

@@ -8,7 +8,7 @@ from dts_client import Client
 from dts_client.errors import NotAllowed
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 JOB, SECRET, MAIN = "build", "push-key", "refs/heads/main"
 EVERY, COPIES, AGAIN_AFTER = 0.7, 3, 12

@@ -12,8 +12,8 @@ from dts_client import Client, Query
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import Load, answered
-from tests.stage1.journal import Journal
 from tests.stage5.automation.notifications.receiver import WebhookReceiver
+from tests.support.journal import Journal
 
 EVERY, SCHEDULE = 0.5, "punctual"
 SOON, MUCH_LATER = 1.5, 12.0

@@ -16,8 +16,8 @@ from tests.chaos.teams.hooks import HookLoad
 from tests.chaos.teams.late_runs import LateLoad
 from tests.chaos.teams.trust import TrustLoad
 from tests.chaos.verdict import FeatureVerdict
-from tests.stage1.journal import Journal
 from tests.stage5.automation.notifications.receiver import receiving
+from tests.support.journal import Journal
 
 SETTINGS = {"DTS_NOTIFY_NETWORKS": "127.0.0.1"}
 """The receiver of notifications is on this machine."""

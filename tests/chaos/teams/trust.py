@@ -12,7 +12,7 @@ from dts_tools.doctor.history.trust import TrustCheck, check_refusals
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.joined import REFUSING_SEAT
 from tests.chaos.load import answered
-from tests.stage1.journal import Journal
+from tests.support.journal import Journal
 
 SECRET, SHIP, ANNS_BUILD, BUILT = "ship-key", "ship", "anns-build", "the-result-of-build"
 EVERY, WITHIN = 1.5, 300

@@ -10,8 +10,8 @@ import pytest
 
 from dts_client import Query
 from dts_client.login import Login, save_login
-from tests.house.pages import ROOT
 from tests.stage5.agents.joined.servers import Site
+from tests.support.doc_pages import ROOT
 
 pytestmark = pytest.mark.long
 

@@ -15,8 +15,8 @@ from common.executors.call import CallExecutor
 from common.executors.context import ExecutorContext
 from dts_tools.lab.until import until
 from tests.common.executors.conftest import Attempt, task_of
-from tests.house.pages import ROOT
-from tests.house.shell import commands_on
+from tests.support.doc_pages import ROOT
+from tests.support.doc_shell import commands_on
 
 Calls = Callable[..., list[Any]]
 

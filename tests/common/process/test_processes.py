@@ -12,7 +12,7 @@ import pytest
 from dts_tools.lab.until import until
 from tests.common.process.process import LIBRARIES
 from tests.stage1.conftest import StartAgent
-from tests.stage1.queue_client import QueueClient
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisProcess
 
 

@@ -5,9 +5,9 @@ from typing import Any
 
 from common.domain.status import Status
 from common.store.keys import Keys
-from tests.common.store.invariants import Snapshot, history_in, members_in, tasks_in
 from tests.common.store.model import Model, ModelTask
-from tests.common.store.task_driver import millis
+from tests.support.store_invariants import Snapshot, history_in, members_in, tasks_in
+from tests.support.task_driver import millis
 
 TEXTS = ("boot", "agent", "reason", "exitCode", "error", "result", "waiting")
 

@@ -8,8 +8,8 @@ from redis import Redis
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from tests.common.store.invariants import assert_consistent
-from tests.common.store.task_driver import TaskDriver
+from tests.support.store_invariants import assert_consistent
+from tests.support.task_driver import TaskDriver
 
 
 @pytest.fixture

@@ -7,8 +7,8 @@ from redis import Redis
 from common.domain.status import Answer, Status
 from common.store.attempts import Assignment, Deferral
 from common.store.tasks import TaskStore
-from tests.common.store.invariants import assert_consistent
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH, TaskDriver
+from tests.support.store_invariants import assert_consistent
+from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver
 
 
 def give(driver: TaskDriver, *task_ids: str, limit: int = 10) -> list[Answer]:

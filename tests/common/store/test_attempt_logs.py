@@ -8,7 +8,7 @@ from common.domain.output import TaskOutput, as_text
 from common.domain.result import Reason, failure, success
 from common.domain.task import Task
 from common.store.attempt_logs import full_output
-from tests.common.store.task_driver import AGENT, TaskDriver
+from tests.support.task_driver import AGENT, TaskDriver
 
 
 def printed(driver: TaskDriver, task: Task, data: bytes, *, limit: int = 8_388_608) -> None:

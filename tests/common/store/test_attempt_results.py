@@ -15,8 +15,8 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
 from dts_tools.lab.until import until
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis
 from tests.conftest import OwnRedis
+from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis
 
 FAILED = failure(Reason.EXIT_CODE, "exit code 3", exit_code=3)
 STOPPED = failure(Reason.AGENT_STOPPED, "the agent was stopped")

@@ -14,7 +14,7 @@ from common.domain.task import Submission
 from common.store.attempts import Assignment
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH, TaskDriver
+from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver
 
 Spoil = Callable[[Redis], object]
 

@@ -8,7 +8,7 @@ from common.domain.result import Reason, Result, failure
 from common.domain.status import Answer, Status
 from common.store.attempts import Assignment
 from common.store.tasks import TaskStore
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis
+from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis
 
 LATER = "2100-02-28T23:59:59.999Z"
 OVER = "1970-01-01T00:00:00.001Z"

@@ -10,8 +10,8 @@ from common.domain.status import Status
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from tests.common.store.invariants import contradictions
-from tests.common.store.task_driver import TaskDriver
+from tests.support.store_invariants import contradictions
+from tests.support.task_driver import TaskDriver
 
 Spoil = Callable[[Redis, Keys], object]
 

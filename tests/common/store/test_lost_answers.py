@@ -15,10 +15,10 @@ from common.store.attempts import Assignment
 from common.store.leases import Leases
 from common.store.scripts import source
 from common.store.tasks import TaskStore
-from tests.common.store.invariants import assert_consistent
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH, TaskDriver
 from tests.support.lossy_proxy import LossyProxy, lossy_proxy
 from tests.support.servers import RedisProcess
+from tests.support.store_invariants import assert_consistent
+from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver
 
 Ask = Callable[[TaskStore, TaskDriver], Any]
 

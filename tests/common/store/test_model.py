@@ -29,9 +29,9 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
 from tests.common.store.comparison import is_set, model_task, rest, rest_of, tasks_of
-from tests.common.store.invariants import Snapshot, contradictions_in, members_in, snapshot, tasks_in
 from tests.common.store.model import FAR, Model
-from tests.common.store.task_driver import millis
+from tests.support.store_invariants import Snapshot, contradictions_in, members_in, snapshot, tasks_in
+from tests.support.task_driver import millis
 
 ROUNDS = os.environ.get("MODEL_ROUNDS", "")
 """'20000x60' runs this many examples with this many steps, and different ones each time (see CONTRIBUTING.md)."""

@@ -9,7 +9,7 @@ from common.domain.status import Answer, Status
 from common.domain.task import Submission
 from common.store.attempts import Assignment
 from common.store.tasks import TaskStore
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis
+from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver, millis
 
 FAILED = failure(Reason.EXIT_CODE, "no")
 LATER = "2100-02-28T23:59:59.999Z"

@@ -7,7 +7,7 @@ from common.domain.status import Answer, Status
 from common.store.attempts import Assignment
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH, TaskDriver
+from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver
 
 
 def claimed(store: TaskStore, limit: int) -> list[str]:

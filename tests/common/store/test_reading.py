@@ -12,7 +12,7 @@ from common.domain.result import success
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
 from common.store.tasks import TaskStore
-from tests.common.store.task_driver import AGENT, BOOT, TaskDriver
+from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 
 def pages(store: TaskStore, limit: int, status: Status | None = None) -> Iterator[list[str]]:

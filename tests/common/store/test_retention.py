@@ -9,7 +9,7 @@ from common.domain.status import FINAL, Status
 from common.domain.task import Submission
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
-from tests.common.store.task_driver import AGENT, TaskDriver
+from tests.support.task_driver import AGENT, TaskDriver
 
 RETENTION = 86_400.0
 

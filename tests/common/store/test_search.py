@@ -13,7 +13,7 @@ from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import Submission, Task
 from common.store import search
 from common.store.tasks import TaskStore
-from tests.common.store.task_driver import AGENT, TaskDriver
+from tests.support.task_driver import AGENT, TaskDriver
 
 ANY = {"oldest first": True, "newest first": False}
 BOTH = pytest.mark.parametrize("oldest_first", ANY.values(), ids=ANY)

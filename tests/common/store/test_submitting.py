@@ -14,8 +14,8 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH, Limits
 from dts_client.status import Submitted
-from tests.common.store.invariants import assert_consistent
-from tests.common.store.task_driver import TaskDriver
+from tests.support.store_invariants import assert_consistent
+from tests.support.task_driver import TaskDriver
 
 
 def submit(driver: TaskDriver, **spec: Any) -> Submitted:

@@ -9,7 +9,7 @@ from redis import Redis
 from common.domain.status import Status
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from tests.common.store.task_driver import TaskDriver
+from tests.support.task_driver import TaskDriver
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 INSTANTS = [

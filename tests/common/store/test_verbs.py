@@ -40,8 +40,8 @@ from common.store.attempts import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from tests.common.store.invariants import assert_consistent, difference, snapshot
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH, TaskDriver
+from tests.support.store_invariants import assert_consistent, difference, snapshot
+from tests.support.task_driver import AGENT, BOOT, EPOCH, TaskDriver
 
 TABLE = """
 verb        asker    absent     PENDING    REQUEUED   SCHEDULED  DISPATCHED RUNNING    SUCCESS    FAILED     CANCELLED

@@ -22,11 +22,11 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect, redis_errors
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
-from tests.common.store.task_driver import AGENT, BOOT, TaskDriver
 from tests.conftest import BinaryOf, OwnRedis
 from tests.support.secured import RULES
 from tests.support.sentinels import PROFILES, on_both_servers
 from tests.support.servers import RedisProcess
+from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 KEYS = Keys("{prod}:")
 IDS = IdGenerator(SystemClock())

@@ -18,10 +18,10 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect, redis_errors
 from dts_tools.lab.ports import free_ports
 from dts_tools.lab.until import until
-from tests.common.store.task_driver import TaskDriver
 from tests.conftest import BinaryOf, OwnRedis
 from tests.support.certificates import create_certificate
 from tests.support.sentinels import SERVICE, Sentinel, on_both_servers
+from tests.support.task_driver import TaskDriver
 
 TASK = Submission(type="SHELL", content="true")
 

@@ -16,8 +16,8 @@ from common.service.store_service import StoreService
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from tests.common.store.invariants import assert_consistent
-from tests.common.store.task_driver import AGENT, BOOT, TaskDriver
+from tests.support.store_invariants import assert_consistent
+from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 NIGHTLY = {
     "extract": {"content": "./extract.sh"},

@@ -9,8 +9,8 @@ from common.domain.result import Reason, Result, success
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
 from common.domain.workflows.dependencies import WorkflowTaskState, should_run, skip_reason
-from tests.common.store.task_driver import EPOCH
 from tests.common.workflows.conftest import NIGHTLY, WorkflowHarness
+from tests.support.task_driver import EPOCH
 
 SUCCESS, CANCELLED = success(), Result(Status.CANCELLED, Reason.CANCELLED, None, "cancelled")
 

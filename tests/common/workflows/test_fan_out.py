@@ -6,8 +6,8 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.domain.workflows.workflow import Workflow
 from common.service.documents import placement_warning
-from tests.common.store.task_driver import AGENT, EPOCH
 from tests.common.workflows.conftest import WorkflowHarness
+from tests.support.task_driver import AGENT, EPOCH
 
 
 def test_shards_know_their_number_and_what_follows_waits_for_all(flow: WorkflowHarness) -> None:

@@ -13,8 +13,8 @@ from common.domain.result import Reason, Result, failure, success
 from common.domain.status import Status
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker
 from dts_tools.doctor.history.reader import TaskRecordsReader
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH
 from tests.common.workflows.conftest import NIGHTLY, WorkflowHarness, seeds
+from tests.support.task_driver import AGENT, BOOT, EPOCH
 
 SEEDS = seeds("WORKFLOW_ROUNDS", 10)
 """1,000 of them take some minutes."""

@@ -10,8 +10,8 @@ from common.domain.errors import InvalidTask
 from common.domain.result import Reason, failure, success
 from common.domain.status import Answer
 from common.domain.task import Submission
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH
 from tests.common.workflows.conftest import WorkflowHarness, seeds
+from tests.support.task_driver import AGENT, BOOT, EPOCH
 
 SEEDS = seeds("LIMIT_ROUNDS", 20)
 DB = {"db-main": 2}

@@ -17,8 +17,8 @@ from common.executors.shell import ShellExecutor
 from common.store.needed import PAGE, NeededResults
 from stage1_mvp.agent.runner import execute
 from stage1_mvp.agent.running_tasks import CancelToken
-from tests.common.store.task_driver import AGENT, BOOT
 from tests.common.workflows.conftest import WorkflowHarness
+from tests.support.task_driver import AGENT, BOOT
 
 LINES = "".join(f"line {number}\n" for number in range(100_000))
 

@@ -23,8 +23,8 @@ from dts_tools.output.console import print_table
 from tests.stage1.chaos.faults import AGENT, BLOWS, ChaosTarget, FaultResult, inject_fault
 from tests.stage1.chaos.load import Load
 from tests.stage1.chaos.verdict import Verdict, check_run, late
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 
 MAX_LOST = 1000
 SLOTS = 6

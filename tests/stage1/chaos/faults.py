@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from dts_tools.doctor.history.records import JournalLine
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
-from tests.stage1.journal import ENDLESS_AT_FIRST, Journal, uptime
 from tests.stage1.processes import gone
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import ENDLESS_AT_FIRST, Journal, uptime
+from tests.support.queue_client import QueueClient
 
 AGENT = "agent-1"
 HELD = 3

@@ -3,8 +3,8 @@
 import random
 import threading
 
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 
 EVERY = 0.1
 """Seconds between two tasks."""

@@ -11,8 +11,8 @@ from dts_tools.lab.processes import find
 from dts_tools.lab.until import WaitTimeout
 from tests.stage1.chaos.faults import AGENT, TICKS, FaultResult
 from tests.stage1.history_check import find_violations
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 
 DRAINED_WITHIN = 60.0
 

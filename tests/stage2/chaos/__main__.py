@@ -24,9 +24,9 @@ from dts_tools.lab.until import WaitTimeout
 from dts_tools.output.console import print_table
 from tests.stage1.chaos.load import Load
 from tests.stage1.chaos.verdict import Verdict, check_run
-from tests.stage1.journal import Journal
-from tests.stage1.queue_client import QueueClient
 from tests.stage2.chaos.faults import AGENT_CUT_OFF, BEHIND_A_CABLE, BLOWS, ON_THE_BUS, ChaosTarget, FaultResult
+from tests.support.journal import Journal
+from tests.support.queue_client import QueueClient
 
 MAX_LOST = 1000
 AIMS = {

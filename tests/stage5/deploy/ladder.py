@@ -9,8 +9,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from dts_tools.lab.ports import LOOPBACK, free_ports
-from tests.house.pages import ROOT
-from tests.house.shell import Shell, commands_in
+from tests.support.doc_pages import ROOT
+from tests.support.doc_shell import Shell, commands_in
 
 NAMES = ("server-1", "server-2", "server-3", "agent-1")
 UNITS = "dts-server dts-local-agent dts-agent"

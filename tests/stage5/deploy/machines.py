@@ -16,8 +16,8 @@ from common.process.settings import Settings
 from common.transports.redis.client import connect
 from dts_tools.lab.ports import LOOPBACK, free_ports, is_free
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT
-from tests.house.shell import DocumentedCommand, Shell, commands_in
+from tests.support.doc_pages import ROOT
+from tests.support.doc_shell import DocumentedCommand, Shell, commands_in
 from tests.support.forks import DTS
 from tests.support.sentinels import SERVICE, Sentinel
 from tests.support.servers import kill_when_we_die

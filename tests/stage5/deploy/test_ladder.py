@@ -11,11 +11,11 @@ import pytest
 from dts_tools.lab.ports import LOOPBACK
 from dts_tools.lab.until import until
 from tests.conftest import BinaryOf, OwnServers
-from tests.house.pages import ROOT
 from tests.stage5.deploy.ladder import PASSWORD, Site, site
 from tests.stage5.deploy.machines import DOWN_AFTER, DURABLE, Machine
 from tests.stage5.deployment_files import DEPLOY, documents
 from tests.support.archives import on_shared_servers
+from tests.support.doc_pages import ROOT
 from tests.support.sentinels import SERVICE, Sentinel
 
 pytestmark = pytest.mark.long

@@ -9,7 +9,7 @@ from click.testing import CliRunner, Result
 from dts_tools import manual
 from dts_tools.cli.root import root
 from dts_tools.output.exit_codes import ExitCode
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 COMMAND = re.compile(r"`dts docs ([\w-]+)(?:#([\w-]+))?`")
 

@@ -8,7 +8,7 @@ import pytest
 from dts_tools.course.course import STAGES
 from dts_tools.demo.engine.texts import LANGUAGES, load
 from dts_tools.lab.stages import stage as load_stage
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 PAGES = {"en": "teaching.md", "zh-CN": "teaching.zh-CN.md"}
 ROW = re.compile(r"^\| (\d+)–(\d+) \| (.+?) \| .+? \| (.+) \|$", re.MULTILINE)

@@ -14,7 +14,7 @@ from dts_tools.course.course import lessons
 from dts_tools.demo.engine.texts import LANGUAGES, load
 from dts_tools.learning_path.directions import TEXTS, what_next
 from dts_tools.learning_path.steps import PATH, PREPARATIONS, PathStep
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 COMMANDS = [*(step.command for step in PATH), "dts server"]
 

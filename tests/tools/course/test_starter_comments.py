@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from dts_tools.cli.commands.learn import learn
 from dts_tools.course.starters import translated
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 COURSE = ROOT / "dts_tools/course"
 STARTERS = sorted(

@@ -13,7 +13,7 @@ from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.doctor.store_check import StoreCheck, StoreCheckOptions
-from tests.common.store.task_driver import TaskDriver
+from tests.support.task_driver import TaskDriver
 
 RETENTION = 86_400.0
 FAILED = failure(Reason.EXIT_CODE, "no", exit_code=1)

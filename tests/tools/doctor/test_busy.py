@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.stage1.queue_client import QueueClient
 from tests.stage1.thread_agent import ThreadAgent, settings_of
+from tests.support.queue_client import QueueClient
 from tests.support.servers import RedisServer
 from tests.tools.doctor.conftest import DoctorHarness
 

@@ -23,9 +23,9 @@ from dts_tools.doctor.report import Report
 from dts_tools.doctor.verdicts import bad
 from dts_tools.output import console
 from dts_tools.output.exit_codes import ExitCode
-from tests.common.store.task_driver import TaskDriver
 from tests.conftest import OwnRedis
 from tests.support.servers import RedisProcess
+from tests.support.task_driver import TaskDriver
 from tests.tools.doctor.conftest import DoctorHarness, NoWaitClock
 
 Doctor = Callable[..., Result]

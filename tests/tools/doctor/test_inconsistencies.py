@@ -7,8 +7,8 @@ from dataclasses import dataclass
 import pytest
 from redis import Redis
 
-from tests.common.store.invariants import contradictions, difference, snapshot
-from tests.common.store.task_driver import AGENT
+from tests.support.store_invariants import contradictions, difference, snapshot
+from tests.support.task_driver import AGENT
 from tests.tools.doctor.conftest import RETENTION, DoctorHarness
 
 Spoil = Callable[[Redis], object]

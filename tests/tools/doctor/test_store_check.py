@@ -13,8 +13,8 @@ from common.store.tasks import TaskStore
 from dts_tools.doctor import rules, tasks
 from dts_tools.doctor.stalled_work import GRACE
 from dts_tools.doctor.task_data import TaskData, TaskInspector
-from tests.common.store.invariants import contradictions, difference, snapshot
-from tests.common.store.task_driver import AGENT, BOOT, TaskDriver
+from tests.support.store_invariants import contradictions, difference, snapshot
+from tests.support.task_driver import AGENT, BOOT, TaskDriver
 from tests.tools.doctor.conftest import DoctorHarness
 
 Looking = Callable[[TaskInspector, list[str]], list[TaskData]]

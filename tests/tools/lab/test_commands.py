@@ -21,8 +21,8 @@ from dts_tools.lab.home import MARK
 from dts_tools.lab.processes import fenced_child, find, marked
 from dts_tools.lab.until import until
 from dts_tools.output.exit_codes import ExitCode
-from tests.stage1.queue_client import QueueClient
 from tests.support.forks import DTS
+from tests.support.queue_client import QueueClient
 from tests.tools.lab.members import nothing_left_of, only_data_left_of
 
 Done = subprocess.CompletedProcess[str]

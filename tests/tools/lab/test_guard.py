@@ -13,7 +13,7 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.home import MARK, Home
 from dts_tools.lab.processes import marked
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 from tests.tools.lab.members import SLEEPERS, nothing_left_of
 
 OWNER = """

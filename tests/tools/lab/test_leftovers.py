@@ -23,7 +23,7 @@ from dts_tools.demo.engine.leftovers import (
 )
 from dts_tools.doctor.history.leftovers import check_leftovers
 from dts_tools.lab.until import until
-from tests.common.store.task_driver import TaskDriver
+from tests.support.task_driver import TaskDriver
 from tests.tools.doctor.conftest import NoWaitClock
 
 

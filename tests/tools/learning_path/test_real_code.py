@@ -14,7 +14,7 @@ from dts_tools.demo.engine.texts import LANGUAGES, load
 from dts_tools.learning_path.layout import DIVIDER, WIDE, guide_lines
 from dts_tools.learning_path.reading import DATA, reading_guide
 from dts_tools.learning_path.source import ExcerptError, Place, cut
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 MOST_LINES = 25
 STAGES = range(1, 6)

@@ -12,7 +12,7 @@ from common.domain.errors import BadSetting, InvalidTask
 from dts_tools.lab.errors import NoSuchMember, NoSuchStage, StartFailed, WrongState
 from dts_tools.lab.until import until
 from dts_tools.testing.stage import StageFactory
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 from tests.tools.demo.engine.conftest import LONG_LEASES
 
 READMES = sorted(ROOT.glob("stage*_*/README.md"))

@@ -12,7 +12,7 @@ from dts_tools.cli.root import root
 from dts_tools.demo.engine.texts import LANGUAGES, load
 from dts_tools.tiny.shows import TOUR, missing, shows_of
 from dts_tools.tiny.versions import VERSIONS
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 LIBRARIES = {"redis", "kazoo", "kafka", "flask", "rpyc"}
 FILES = sorted({program.file for version in VERSIONS.values() for program in version.programs})

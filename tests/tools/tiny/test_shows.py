@@ -22,7 +22,7 @@ from dts_tools.tiny.screen import Screen
 from dts_tools.tiny.shows import TOUR, Player, Show, missing, shows_of
 from dts_tools.tiny.versions import VERSIONS
 from tests.conftest import skip_or_fail
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 from tests.support.macos import DTS, run_on_macos
 
 pytestmark = pytest.mark.long

@@ -6,7 +6,7 @@ from typing import Any
 from common.domain.result import Result
 from common.domain.task import Task
 from dts_tools.lab.until import until
-from tests.stage1.queue_client import WITHIN, QueueClient
+from tests.support.queue_client import WITHIN, QueueClient
 
 _IMPORTS = "import os, signal, subprocess, sys, threading, time\n"
 PID = "value = os.getpid()"

@@ -13,9 +13,9 @@ from common.process.settings import Settings
 from stage4_api.api.access import listen_address
 from stage5_ops.access.login import doctor
 from stage5_ops.access.login.config import read_config
-from tests.house.pages import ROOT
 from tests.stage5.access.login.team import Team, backend, make_api, team
 from tests.stage5.hosting.systemd.test_service import dts, home, server_unit
+from tests.support.doc_pages import ROOT
 
 __all__ = ["backend", "home", "make_api", "server_unit", "team"]
 

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from tests.common.store.invariants import assert_consistent
 from tests.stage5.access.trust.office import Office
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
+from tests.support.store_invariants import assert_consistent
 
 
 @pytest.fixture

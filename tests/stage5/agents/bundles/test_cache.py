@@ -13,8 +13,8 @@ from common.executors.shell import ShellExecutor
 from dts_tools.lab.until import until
 from stage5_ops.agents.bundles.cache import BundleCache
 from tests.common.executors.conftest import context, enclosures  # noqa: F401
-from tests.stage1.small_disk import PAGE, small_disk
 from tests.stage5.agents.bundles.agents import FilesAgent, bundle
+from tests.support.small_disk import PAGE, small_disk
 
 pytestmark = pytest.mark.long
 FILES = {"运行 它.sh": "#!/bin/sh\ncat '数据/月 报.txt'", "数据/月 报.txt": "你好", "empty": ""}

@@ -10,8 +10,8 @@ from common.domain.versions import STORED_BY_AGENT, fields_lacking
 from stage5_ops.agents.gateway.api.limits import LANES
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.protocol import ERRORS, JOIN, Call
-from tests.house.pages import ROOT
 from tests.stage5.agents.gateway.rig import INFO, Rig
+from tests.support.doc_pages import ROOT
 
 PAGE = (ROOT / "docs/agent-protocol.md").read_text()
 EXAMPLES = dict(re.findall(r"<!-- example: (.+?) -->\n```json\n(.*?)```", PAGE, re.DOTALL))

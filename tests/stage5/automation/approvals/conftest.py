@@ -19,8 +19,8 @@ from common.store.attempts import Assignment
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
-from tests.common.store.invariants import assert_consistent
 from tests.stage5.console.conftest import BOOT, Browser, ConsoleApp, ConsoleBackend
+from tests.support.store_invariants import assert_consistent
 
 ANN, BOB, CAT = "api-1/ann", "api-1/bob", "api-1/cat"
 DEPLOY: dict[str, Any] = {

@@ -17,13 +17,13 @@ from dts_tools.lab.until import until
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.history.archive.opening import Archive
 from tests.conftest import OwnRedis
-from tests.house.pages import ROOT
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.automation.approvals.conftest import ANN, BOB, CAT, Store, steps
 from tests.stage5.automation.notifications.receiver import receiving
 from tests.stage5.history.archive.moving.world import STUB_LEAVES, World
 from tests.stage5.hosting.backup.helpers import dts
 from tests.stage5.processes import PROGRAM
+from tests.support.doc_pages import ROOT
 
 
 def test_an_archived_run_shows_its_approval_and_needs_a_new_one(redis: Redis, local_archive: Archive) -> None:

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT
-from tests.house.shell import commands_in
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.automation.calendars.test_ics import ics
 from tests.stage5.processes import open_shell
+from tests.support.doc_pages import ROOT
+from tests.support.doc_shell import commands_in
 
 pytestmark = pytest.mark.long
 

@@ -19,8 +19,8 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
 from stage5_ops.automation.late_runs.services import LateScan
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH
 from tests.stage5.automation.notifications.conftest import NotificationHarness
+from tests.support.task_driver import AGENT, BOOT, EPOCH
 
 HOOK = "https://example.com/hook"
 MINUTE, HOUR = 60, 3600

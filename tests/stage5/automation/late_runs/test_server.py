@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.automation.notifications.receiver import receiving
+from tests.support.doc_pages import ROOT
 
 pytestmark = pytest.mark.long
 

@@ -22,11 +22,11 @@ from stage5_ops.automation.notifications.delivery.sender import NotificationSend
 from stage5_ops.automation.notifications.notifier import Notifier
 from stage5_ops.automation.notifications.planner import NotificationPlanner
 from stage5_ops.automation.notifications.store import NotificationStore
-from tests.common.store.task_driver import TaskDriver
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 from tests.support.certificates import NAMES, CertificateFiles, create_certificate
 from tests.support.patience import PATIENCE
 from tests.support.servers import FakeRedisServer
+from tests.support.task_driver import TaskDriver
 
 SECRET = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 

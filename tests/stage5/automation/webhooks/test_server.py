@@ -13,9 +13,9 @@ import urllib3
 
 from dts_tools.lab.ports import free_ports
 from stage5_ops.hosting.server.certificates import CertificateAuthority
-from tests.house.pages import ROOT
 from tests.stage5.agents.joined.machines import run_nginx
 from tests.stage5.hosting.server.running import ServerProcess
+from tests.support.doc_pages import ROOT
 from tests.support.live_files import files_with
 
 pytestmark = pytest.mark.long

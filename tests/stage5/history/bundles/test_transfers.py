@@ -28,10 +28,10 @@ from stage5_ops.history.bundles.operations import Bundles
 from stage5_ops.system.problems.finding.bundles import lost_files
 from stage5_ops.system.problems.finding.survey import Survey
 from stage5_ops.system.runners.service import RunnerService
-from tests.stage1.small_disk import small_disk
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.history.artifacts.conftest import MakeSystem, System
 from tests.stage5.history.bundles.conftest import NEW, OLD, bound, clean, objects, put_job, script
+from tests.support.small_disk import small_disk
 from tests.support.stored_bundles import Packed, packed
 
 DATA = random.Random(1).randbytes(2 * PIECE + 100)

@@ -8,7 +8,7 @@ from common.store.leases import Leases
 from stage5_ops.history.archive.moving.mover import Mover, Timing
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
-from tests.common.store.task_driver import TaskDriver
+from tests.support.task_driver import TaskDriver
 
 
 class ArchivedSystem:

@@ -11,7 +11,7 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.cli.root import root
 from stage5_ops.hosting.backup.commands import resume
-from tests.common.store.task_driver import TaskDriver
+from tests.support.task_driver import TaskDriver
 
 _READ = {
     "string": ("GET",),

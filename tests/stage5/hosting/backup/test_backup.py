@@ -24,9 +24,9 @@ from stage5_ops.hosting.backup.errors import BackupError, TargetInUse
 from stage5_ops.hosting.backup.records import ITEMS, PART
 from stage5_ops.hosting.backup.saving import save
 from tests.conftest import OwnRedis
-from tests.house.pages import ROOT
 from tests.stage5.hosting.backup.conftest import AT_ONCE
 from tests.stage5.hosting.backup.helpers import contents, driver_on, dts, dts_json
+from tests.support.doc_pages import ROOT
 from tests.support.sentinels import sentinel_group
 from tests.support.servers import RedisProcess
 

@@ -14,9 +14,9 @@ from common.store.attempts import Assignment
 from common.store.scheduling import ScheduleChange
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.store import NotificationStore, Outcome, notification
-from tests.common.store.task_driver import AGENT, BOOT
 from tests.stage5.hosting.backup.helpers import driver_on, dts, dts_json
 from tests.support.servers import RedisProcess
+from tests.support.task_driver import AGENT, BOOT
 
 
 @pytest.fixture

@@ -19,9 +19,9 @@ from stage5_ops.hosting.backup import file as backup_file
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup
 from stage5_ops.hosting.backup.file import open_backup
 from stage5_ops.hosting.backup.restoring import BATCH, Restore
-from tests.common.store.task_driver import AGENT, BOOT
 from tests.stage5.hosting.backup.helpers import contents, driver_on, dts, dts_json
 from tests.support.servers import RedisProcess
+from tests.support.task_driver import AGENT, BOOT
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from tests.conftest import AddressOf, OwnRedis
-from tests.stage1.journal import Journal
 from tests.stage5.hosting.backup.conftest import AT_ONCE
 from tests.stage5.roles import WITHIN, Roles, roles
+from tests.support.journal import Journal
 from tests.support.servers import RedisProcess
 from tests.support.shared_stage import stage_on_shared_servers
 from tests.upgrade.conftest import SETTINGS

@@ -15,7 +15,7 @@ from common.transports.redis.client import redis_errors
 from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.store_client import embedded_client
-from tests.common.store.task_driver import TaskDriver
+from tests.support.task_driver import TaskDriver
 
 
 @pytest.fixture

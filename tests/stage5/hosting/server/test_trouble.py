@@ -17,10 +17,10 @@ from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.server.endpoint import Endpoint
-from tests.stage1.small_disk import small_disk
 from tests.stage5.console.login import log_in
 from tests.stage5.hosting.server.kills import kill_under_load
 from tests.stage5.hosting.server.running import ServerProcess
+from tests.support.small_disk import small_disk
 
 
 @pytest.fixture

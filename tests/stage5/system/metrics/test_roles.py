@@ -32,7 +32,7 @@ from stage5_ops.system.metrics.base import LogMetrics, create_registry
 from stage5_ops.system.metrics.manager import RpcMetrics, SystemCollector
 from stage5_ops.system.metrics.scheduler import LeaderMetrics
 from stage5_ops.system.metrics.store import StoreMetrics, TaskLatencyMetrics
-from tests.common.store.task_driver import AGENT, BOOT, TaskDriver
+from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 SETTINGS = Settings.load({}, slots=7, lease=5)
 

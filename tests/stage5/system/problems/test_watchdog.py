@@ -19,11 +19,11 @@ from stage5_ops.hosting.server.server import Options, Server
 from stage5_ops.system.problems.outside.outage import OutageFile
 from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
 from tests.conftest import OwnRedis
-from tests.stage1.small_disk import small_disk
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.support.patience import PATIENCE
+from tests.support.small_disk import small_disk
 
 PROBLEM, RESOLVED = "system.problem", "system.resolved"
 

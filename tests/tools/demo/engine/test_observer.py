@@ -12,7 +12,7 @@ from dts_tools.demo.engine.observer import Observer
 from dts_tools.demo.engine.worlds import AttachedWorld
 from dts_tools.demo.probes.bus import queue_length
 from dts_tools.demo.probes.tasks import fields
-from tests.common.store.invariants import snapshot
+from tests.support.store_invariants import snapshot
 
 
 def test_looking_changes_nothing(redis: Redis, keys: Keys) -> None:

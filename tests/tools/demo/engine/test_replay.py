@@ -15,8 +15,8 @@ from dts_tools.cli.root import root
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.stages import load_stages
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT
 from tests.stage1.guards import Guard
+from tests.support.doc_pages import ROOT
 
 DTS = str(Path(sys.executable).with_name("dts"))
 LEFT_OUT = {"3": {"no-broker": "kafka"}, "5": {"no-broker": "kafka", "no-registry": "zookeeper"}}

@@ -15,8 +15,8 @@ from dts_tools.cli.root import root
 from dts_tools.demo.engine.scenario import Beat, Claim, Scenario
 from dts_tools.demo.probes.tasks import fields
 from dts_tools.lab.stages import stage
-from tests.house.pages import ROOT
-from tests.house.shell import excerpts_on
+from tests.support.doc_pages import ROOT
+from tests.support.doc_shell import excerpts_on
 from tests.tools.demo.terminal.conftest import DTS, Dts
 from tests.tools.demo.terminal.screen import CONTROL, Screen
 

@@ -8,7 +8,7 @@ import pytest
 from dts_tools.demo.engine.purposes import described_as, translated_purposes
 from dts_tools.demo.engine.texts import LANGUAGES
 from dts_tools.lab.stages import load_stages
-from tests.house.pages import ROOT
+from tests.support.doc_pages import ROOT
 
 STAGES = {spec.package: spec for spec in load_stages().values() if spec.scenario}
 FIRST_CELL = re.compile(r"^\| (`[^`]+`) \|", re.MULTILINE)

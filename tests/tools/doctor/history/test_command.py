@@ -17,7 +17,7 @@ from dts_tools.cli.root import root
 from dts_tools.cli.views import histories as histories_view
 from dts_tools.output import console
 from dts_tools.output.exit_codes import ExitCode
-from tests.common.store.task_driver import TaskDriver
+from tests.support.task_driver import TaskDriver
 from tests.tools.doctor.conftest import NoWaitClock
 
 Doctor = Callable[..., Result]

@@ -15,7 +15,7 @@ from dts_tools.doctor.history.client_log import ClientLog, record
 from dts_tools.doctor.history.journal import clock_line, read_journal, read_lines
 from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
 from dts_tools.doctor.history.records import ClientCall
-from tests.common.store.task_driver import TaskDriver
+from tests.support.task_driver import TaskDriver
 
 
 def test_times_in_a_journal_are_converted_by_its_clock_line(tmp_path: Path) -> None:

@@ -36,7 +36,7 @@ from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.agents.presence.store import Presence
 from tests.stage2.conftest import ManualClock
-from tests.stage2.fake_registry import FakeRegistry
+from tests.support.fake_registry import FakeRegistry
 
 LEASE = 30.0
 Attempts = Sequence[tuple[str, int]]

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.pages import ROOT
-from tests.house.shell import commands_in
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.processes import open_shell
 from tests.support import postgres as databases
+from tests.support.doc_pages import ROOT
+from tests.support.doc_shell import commands_in
 from tests.support.postgres import Postgres
 
 pytestmark = pytest.mark.long

@@ -3,8 +3,8 @@ from collections.abc import Iterator
 import pytest
 from redis import Redis
 
-from tests.common.store.invariants import assert_consistent
 from tests.stage5.automation.jobs.flows.stepped import Flows
+from tests.support.store_invariants import assert_consistent
 
 
 @pytest.fixture

@@ -17,9 +17,9 @@ from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.system.problems.finding.followers import stuck
 from stage5_ops.system.problems.finding.survey import Survey
-from tests.common.store.invariants import assert_consistent
 from tests.stage5.access.trust.office import Office
 from tests.stage5.automation.jobs.flows.stepped import workflow
+from tests.support.store_invariants import assert_consistent
 
 RETURNS: dict[str, Any] = {"content": "./plain", "returns": "json"}
 TAG = {"tag": {"type": "text"}}

@@ -9,8 +9,8 @@ from itertools import accumulate
 import pytest
 
 from dts_tools.lab.until import until
-from tests.house.pages import ROOT
 from tests.stage5.agents.joined.servers import Site
+from tests.support.doc_pages import ROOT
 
 pytestmark = pytest.mark.long
 

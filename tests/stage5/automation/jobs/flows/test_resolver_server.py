@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.house.pages import ROOT
 from tests.stage5.agents.joined.servers import Site
+from tests.support.doc_pages import ROOT
 
 pytestmark = pytest.mark.long
 

@@ -10,9 +10,9 @@ from common.domain.attempt import Attempt
 from common.domain.status import Answer
 from common.domain.versions import FEATURES, STAGE_5_FEATURES
 from common.store.attempts import Assignment
-from tests.common.store.invariants import assert_consistent
-from tests.common.store.task_driver import AGENT, BOOT, EPOCH
 from tests.common.workflows.conftest import WorkflowHarness
+from tests.support.store_invariants import assert_consistent
+from tests.support.task_driver import AGENT, BOOT, EPOCH
 
 
 class Rollout(WorkflowHarness):

@@ -4,8 +4,8 @@ import json
 
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
-from tests.common.store.task_driver import AGENT, EPOCH
 from tests.stage5.automation.jobs.rollouts.conftest import Rollout
+from tests.support.task_driver import AGENT, EPOCH
 
 
 def test_each_end_lets_the_next_one_start_and_no_key_is_left(rollout: Rollout) -> None:

@@ -15,8 +15,8 @@ from stage5_ops.automation.jobs.starting import JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore, Writer
 from stage5_ops.history.archive.moving import mover, restorer, writer
 from stage5_ops.history.archive.moving.mover import Timing
-from tests.common.store.invariants import assert_consistent
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, LONG, OUTPUT_LEAVES, STUB_LEAVES, World
+from tests.support.store_invariants import assert_consistent
 
 STATES = pytest.mark.parametrize("timing", [OUTPUT_LEAVES, HASH_LEAVES, STUB_LEAVES], ids=["hash", "stub", "row"])
 

@@ -20,7 +20,7 @@ from stage5_ops.history.archive.objects import StoredOutput, read_output
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.history.archive.sql.records import ArchivedTask
-from tests.common.store.task_driver import AGENT, BOOT, TaskDriver
+from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
 KEEP_ALL = Timing(output=1000)
 OUTPUT_LEAVES = Timing(output=0)

@@ -12,7 +12,7 @@ import pytest
 
 from common.domain.errors import Unavailable, Unready
 from stage5_ops.history.archive.objects.folder import INCOMING, FolderStore
-from tests.stage1.small_disk import small_disk
+from tests.support.small_disk import small_disk
 
 
 def test_only_the_owner_can_read_files_and_folders(tmp_path: Path) -> None:

@@ -14,10 +14,10 @@ from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.until import until
 from stage5_ops.history.archive.backlog import read_backlog
-from tests.stage1.small_disk import SmallDisk, small_disk
 from tests.stage5.history.archive.trouble.system import WITHIN, System, noise, running
 from tests.support.archives import archive_variables
 from tests.support.servers import SharedDatabase
+from tests.support.small_disk import SmallDisk, small_disk
 
 pytestmark = pytest.mark.long
 

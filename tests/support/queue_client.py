@@ -13,7 +13,7 @@ from common.domain.task import Task
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
-from tests.common.store.invariants import assert_consistent
+from tests.support.store_invariants import assert_consistent
 
 WITHIN = 45.0
 """The time limit in seconds, far more than needed on an idle machine."""
