@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import lru_cache
 from operator import itemgetter
 from typing import Any
@@ -18,14 +19,39 @@ from common.domain.stage5.approval import decode_approval, waiting_text
 from common.domain.stage5.job_run import JobRun
 from common.domain.stage5.run_warnings import task_warnings
 from common.domain.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
-from common.domain.stage5.steps import OPEN, VALUES, step_text
+from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
 from common.domain.stage5.trust import Trust, callers_trust
 from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
 from common.domain.versions import stage_5_fields_used
 from common.store.dependencies import ENDED, decode_dependency_results, limit_text, needs_text
+from common.store.fields import flag_field, mark_field, number_field, text_field
 from dts_client.status import exception_of
+
+
+@dataclass(frozen=True, slots=True)
+class StoredRun:
+    """The fields that the hashes of tasks and of workflows have in common. Internal."""
+
+    fields: Mapping[str, str]
+
+    created_at = text_field("createdAt")
+    trusted = flag_field("trusted")
+    warnings_json = text_field("warnings")
+    late_after = text_field("lateAfter")
+    late_at = text_field("lateAt")
+    late = mark_field("late")
+    is_stub = mark_field("stub")
+    """Whether the run is in the archive, and Redis has only a few of its fields."""
+
+    # Only in the runs of jobs; see `encode_job`.
+    job_id = text_field("job")
+    job_number = number_field("jobNumber")
+    job_revision = number_field("jobRevision")
+    job_params_json = text_field("jobParams")
+    job_started_by = text_field("jobStartedBy")
+    job_request = text_field("jobRequest")
 
 
 def encode_submission(submission: Submission) -> list[str]:
@@ -163,7 +189,7 @@ def _waiting_reason(fields: dict[str, str]) -> str:
     """Return why a task waits: what it needs, its approval, its limit, or the leading scheduler's reason."""
     if "waitsFor" in fields:
         return needs_text(fields["waitsFor"], fields.get("workflow", ""))
-    if (phase := fields.get("unresolved", "")) == VALUES or (phase == OPEN and "waiting" not in fields):
+    if (phase := fields.get(UNRESOLVED, "")) == VALUES or (phase == OPEN and "waiting" not in fields):
         return step_text(phase)
     if "unapproved" in fields:
         return waiting_text(json.loads(fields["approval"])["role"])

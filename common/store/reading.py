@@ -13,7 +13,7 @@ from common.domain.errors import CorruptTask
 from common.domain.phrases import Phrase, decode_phrases, phrase
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
-from common.domain.stage5.steps import OPEN, VALUES, step_text
+from common.domain.stage5.steps import OPEN, UNRESOLVED, VALUES, step_text
 from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import UNPLACEABLE, Task
 from common.domain.timestamps import from_ms, to_seconds_or_none
@@ -223,7 +223,7 @@ class TaskReader(AgentReader):
             )
             pipe.zscore(self.keys.delayed, task_id)
             pipe.exists(self.keys.hold)
-            pipe.hget(self.keys.task(task_id), "unresolved")
+            pipe.hget(self.keys.task(task_id), UNRESOLVED)
             (word, ids, started_at, need, workflow, key), due, held, phase = pipe.execute()
         if held and (hold := self.hold()):
             return _decision({"because": hold.reason, "hold": hold.since})

@@ -16,6 +16,7 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import caller
 from common.domain.workflows.workflow import Workflow
+from common.store.fields import Field, mark_field, text_field
 from common.store.reasons import decode_entry
 from common.store.results import ResultReader
 from common.store.writing import BATCH, encode_epoch
@@ -31,10 +32,26 @@ class StoredSchedule:
 
     fields: dict[str, str]
 
+    schedule_id = text_field("scheduleId")
+    spec_json = text_field("spec")
+    next = text_field("next")
+    """Its next time; '' if it has none."""
+    paused = Field[bool | str]("paused", lambda paused: json.loads(paused or "false"))
+    """Whether it is paused, or until when."""
+    owned_by_job = mark_field("ownedByJob")
+    """Whether it is the `schedule` of the job with the same id."""
+    runs = Field("runs", lambda runs: (runs or "").split())
+    """The ids of its runs that had not ended when the leader last checked."""
+    ran_early = Field("ranEarly", lambda runs: [PendingRun.parse(run).time for run in (runs or "").split()])
+    """The times that had run, but not come yet, when the clock last went back. Internal."""
+    trouble = text_field("trouble")
+    """Why it can't start runs. Internal."""
+    trouble_id = text_field("troubleId")
+
     @property
     def schedule(self) -> Schedule:
         """The definition. Raises InvalidSchedule if this version can't read it."""
-        return Schedule.parse(self.fields.get("spec", ""))
+        return Schedule.parse(self.spec_json)
 
     @property
     def due(self) -> "DueSchedule":
@@ -47,27 +64,6 @@ class StoredSchedule:
     def trusted(self) -> bool:
         """Whether an admin has stored it as it is now."""
         return self.fields.get("trusted") == self.fields.get("digest", "")
-
-    @property
-    def paused(self) -> bool | str:
-        """Whether it is paused, or until when."""
-        paused: bool | str = json.loads(self.fields.get("paused") or "false")
-        return paused
-
-    @property
-    def owned_by_job(self) -> bool:
-        """Whether it is the `schedule` of the job with the same id."""
-        return "ownedByJob" in self.fields
-
-    @property
-    def runs(self) -> list[str]:
-        """The ids of its runs that had not ended when the leader last checked."""
-        return self.fields.get("runs", "").split()
-
-    @property
-    def ran_early(self) -> list[int]:
-        """The times that had run, but not come yet, when the clock last went back. Internal."""
-        return [PendingRun.parse(text).time for text in self.fields.get("ranEarly", "").split()]
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,8 @@ from common.domain.workflows.expansion import (
 )
 from common.domain.workflows.plans import step_fields
 from common.domain.workflows.workflow import Workflow
-from common.store.codec import decode_error, decode_job, encode_job, encode_submission
+from common.store.codec import StoredRun, decode_error, decode_job, encode_job, encode_submission
+from common.store.fields import Field, optional_field, text_field
 from common.store.left_out import agent_of, joined_agents, left_out_warnings
 from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
@@ -54,19 +55,20 @@ class TaskOutline(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class StoredWorkflow:
+class StoredWorkflow(StoredRun):
     """A workflow as stored in its hash; all fields are text."""
 
     fields: dict[str, str]
 
-    @property
-    def workflow_id(self) -> str:
-        return self.fields.get("workflowId", "")
-
-    @property
-    def names(self) -> list[str]:
-        """The names of its tasks."""
-        return self.fields.get("tasks", "").split()
+    workflow_id = text_field("workflowId")
+    names = Field("tasks", lambda names: (names or "").split())
+    """The names of its tasks."""
+    step_names = Field("steps", lambda names: None if names is None else names.split())
+    """The names without the items of `forEach`; None if it has no items. Internal."""
+    created_by = text_field("createdBy")
+    parent = optional_field("parent")
+    """The step that started it, if it is a child run. Internal."""
+    lineage_json = text_field("lineage")
 
     @property
     def task_ids(self) -> list[str]:
@@ -89,8 +91,8 @@ class StoredWorkflow:
     @property
     def trust(self) -> Trust:
         """Whether an admin wrote it, and who did. Internal."""
-        authors = [*json.loads(self.fields.get("writtenBy") or "[]"), self.fields.get("createdBy", "")]
-        return trust_of(by_admin=self.fields.get("trusted") == "1").also_by(authors)
+        authors = [*json.loads(self.fields.get("writtenBy") or "[]"), self.created_by]
+        return trust_of(by_admin=self.trusted).also_by(authors)
 
     @property
     def workflow(self) -> Workflow:
@@ -103,7 +105,7 @@ class StoredWorkflow:
 
     def warnings(self, tasks: Sequence[WorkflowTaskState]) -> Warnings:
         """Return its own warnings, and those of its tasks. Internal."""
-        return workflow_warnings(self.fields.get("warnings"), ((task.name, task.warnings) for task in tasks))
+        return workflow_warnings(self.warnings_json, ((task.name, task.warnings) for task in tasks))
 
 
 class WorkflowOperations(TaskWriter):

@@ -11,6 +11,8 @@ from common.domain.stage5.references import Condition, Reference
 
 FOR_EACH, JOB = "forEach", "job"
 """The kinds of server steps. No agent gets such a task; a task-manager ends it."""
+UNRESOLVED = "unresolved"
+"""The field of a task's hash that has the phase of a step."""
 VALUES, READY, OPEN = "values", "ready", "open"
 """The values of a task's field `unresolved`; see common/store/scripts/stage5/steps.lua."""
 CONDITION_FAILED = "skipped: the onlyIf of {} does not hold"
@@ -43,7 +45,7 @@ class StepPlan:
         for name, value in (("onlyIf", self.only_if), ("forEach", self.for_each)):
             if value is not None:
                 document[name] = value.document() if isinstance(value, Reference) else value
-        return ["step", compact_json(document), "unresolved", VALUES, "stage5", "1"]
+        return ["step", compact_json(document), UNRESOLVED, VALUES, "stage5", "1"]
 
     @classmethod
     def parse(cls, text: str) -> Self:

@@ -1,0 +1,91 @@
+"""Declares the fields of a stored hash with their types, and reads some of them from many hashes. Internal.
+
+Each kind of record has one class, like StoredWorkflow, that declares its fields:
+
+    created_at = text_field("createdAt")
+
+`stored.created_at` is then the value in one hash, and `StoredWorkflow.created_at` names the field in a request.
+"""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Generic, Protocol, Self, TypeVar, overload
+
+from redis import Redis
+
+from common.transports.redis.client import redis_errors
+
+T_co = TypeVar("T_co", covariant=True)
+
+
+class Stored(Protocol):
+    """A record that has the fields of its hash as text."""
+
+    @property
+    def fields(self) -> Mapping[str, str]: ...
+
+
+@dataclass(frozen=True)
+class Field(Generic[T_co]):
+    """A field of a hash. If it was not read, it has the same value as if the hash lacked it."""
+
+    name: str
+    parse: Callable[[str | None], T_co]
+    """Converts the stored text, or None if the hash lacks the field."""
+
+    @overload
+    def __get__(self, stored: None, owner: type) -> Self: ...
+    @overload
+    def __get__(self, stored: Stored, owner: type) -> T_co: ...
+    def __get__(self, stored: Stored | None, owner: type) -> Self | T_co:
+        return self if stored is None else self.parse(stored.fields.get(self.name))
+
+
+def text_field(name: str) -> Field[str]:
+    """Declare a text that is '' if the hash lacks it."""
+    return Field(name, lambda value: value or "")
+
+
+def optional_field(name: str) -> Field[str | None]:
+    """Declare a text that is None if the hash lacks it, because '' has a meaning of its own."""
+    return Field(name, lambda value: value)
+
+
+def number_field(name: str) -> Field[int]:
+    """Declare an integer that is 0 if the hash lacks it. Reading an invalid one raises ValueError."""
+    return Field(name, lambda value: int(value or 0))
+
+
+def flag_field(name: str) -> Field[bool]:
+    """Declare a field that is true if its text is "1"."""
+    return Field(name, lambda value: value == "1")
+
+
+def mark_field(name: str) -> Field[bool]:
+    """Declare a field that is true if the hash has it, whatever its text."""
+    return Field(name, lambda value: value is not None)
+
+
+def names_of(fields: Iterable[Field[object]]) -> list[str]:
+    """Return the arguments of an HMGET for these fields."""
+    return [field.name for field in fields]
+
+
+def decode_row(fields: Sequence[Field[object]], row: Any) -> dict[str, str]:
+    """Convert the reply to an HMGET for these fields. Missing fields are left out; an error has none."""
+    values = () if isinstance(row, Exception) else row
+    return {field.name: value for field, value in zip(fields, values, strict=False) if value is not None}
+
+
+def read_fields(
+    redis: Redis, keys: Iterable[str], fields: Sequence[Field[object]], *, strict: bool = True
+) -> list[dict[str, str]]:
+    """Return some fields of each hash, in one round trip. Raises Unavailable.
+
+    A key of another type raises CorruptTask if `strict` is true, and otherwise counts as missing.
+    """
+    names = names_of(fields)
+    with redis_errors(), redis.pipeline(transaction=False) as pipe:
+        for key in keys:
+            pipe.hmget(key, names)
+        return [decode_row(fields, row) for row in pipe.execute(raise_on_error=strict)]

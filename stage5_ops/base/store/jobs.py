@@ -1,0 +1,37 @@
+"""JobHash: the fields of a job's hash. Internal. StoredJob in automation/jobs/store.py adds the parsed definition."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from common.store.fields import Field, flag_field, number_field, optional_field, read_fields, text_field
+from common.store.tasks import TaskStore
+from stage5_ops.base.job_keys import JobKeys
+
+
+@dataclass(frozen=True, slots=True)
+class JobHash:
+    """A job as stored in its hash, whole or in part."""
+
+    fields: Mapping[str, str]
+
+    job_id = text_field("jobId")
+    revision = number_field("revision")
+    is_valid = Field("revision", lambda revision: (revision or "").isdecimal())
+    """Whether the job exists, and its revision can be read."""
+    spec_json = text_field("spec")
+    digest = text_field("digest")
+    summary_json = text_field("summary")
+    source = text_field("source")
+    """Where `dts apply` took it from; '' if it was written by hand."""
+    created_at = text_field("createdAt")
+    updated_at = text_field("updatedAt")
+    updated_by = text_field("updatedBy")
+    needs_admin = flag_field("secrets")
+    """Whether it has secrets, an approval or a hook."""
+    trusted_digest = optional_field("trusted")
+    """The digest that an admin has stored. None if an earlier release wrote the job, which did not record this."""
+
+
+def read_jobs(store: TaskStore, job_ids: Iterable[str], *fields: Field[object], strict: bool = True) -> list[JobHash]:
+    """Return these fields of each job, in one round trip. See `read_fields` for `strict` and the errors."""
+    return [*map(JobHash, read_fields(store.redis, map(JobKeys(store.keys).job, job_ids), fields, strict=strict))]

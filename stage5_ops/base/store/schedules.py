@@ -1,0 +1,15 @@
+"""Reads some fields of schedules. Internal."""
+
+from collections.abc import Iterable
+
+from common.store.fields import Field, read_fields
+from common.store.scheduling import StoredSchedule
+from common.store.tasks import TaskStore
+
+
+def read_schedules(
+    store: TaskStore, schedule_ids: Iterable[str], *fields: Field[object], strict: bool = True
+) -> list[StoredSchedule]:
+    """Return these fields of each schedule, in one round trip. See `read_fields` for `strict` and the errors."""
+    keys = map(store.keys.schedule, schedule_ids)
+    return [*map(StoredSchedule, read_fields(store.redis, keys, fields, strict=strict))]

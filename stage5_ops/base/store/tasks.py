@@ -1,0 +1,88 @@
+"""StoredTask: the fields of a task's hash, for code that needs only some of them, or those that a Task lacks. Internal.
+
+common/store/codec.py converts a whole hash to a Task.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from common.domain.stage5.steps import UNRESOLVED
+from common.store.codec import StoredRun
+from common.store.fields import Field, flag_field, mark_field, number_field, optional_field, read_fields, text_field
+from common.store.tasks import TaskStore
+
+
+@dataclass(frozen=True, slots=True)
+class StoredTask(StoredRun):
+    """A task as stored in its hash or in the archive, whole or in part."""
+
+    task_id = text_field("taskId")
+    workflow_id = text_field("workflow")
+
+    # What was submitted.
+    needs_json = text_field("needs")
+    when = text_field("when")
+    tags_json = text_field("tags")
+    files = text_field("files")
+    output_limit = number_field("outputLimit")
+    output_encoding = text_field("outputEncoding")
+
+    # Its state.
+    status = text_field("status")
+    attempt = number_field("attempt")
+    agent = text_field("agent")
+    boot = text_field("boot")
+    started_at = text_field("startedAt")
+    finished_at = text_field("finishedAt")
+    cancel_requested = flag_field("cancelRequested")
+    retried_by = optional_field("retriedBy")
+    waits_for = optional_field("waitsFor")
+    """The task that it needs and waits for; None if it waits for no task."""
+    unreachable_since = text_field("unreachableSince")
+    wait_until = text_field("waitUntil")
+    approval_json = text_field("approval")
+
+    # Its result.
+    reason = text_field("reason")
+    cause = text_field("cause")
+    error = text_field("error")
+    exit_code = Field("exitCode", lambda value: int(value) if value else None)
+    output = text_field("result")
+    output_bytes = number_field("outputBytes")
+    reported = number_field("reported")
+    """The attempt that the result is from."""
+    returned_json = text_field("returned")
+
+    # Only in steps that a task-manager resolves (common/store/scripts/stage5/steps.lua).
+    plan_json = text_field("step")
+    phase = text_field(UNRESOLVED)
+    """VALUES, READY or OPEN of common.domain.stage5.steps; '' once the step is resolved."""
+    round = number_field("stepRound")
+    """How often the step was retried."""
+    wakes = text_field("stepWakes")
+    values_json = text_field("stepValues")
+    """The values of a server step's parameters."""
+    input = optional_field("input")
+    """Whose values the step may get; see `gives` in common.domain.stage5.trust."""
+
+    # Only in steps that start a child run.
+    child_id = text_field("child")
+    child_round = optional_field("childRound")
+    """The round of the step in which it last started or retried its child run."""
+    child_succeeded = text_field("childSucceeded")
+    """The child run whose success the step has reported."""
+
+    # Only in steps with `forEach`, and in their items.
+    item_count = number_field("itemCount")
+    items_digest = text_field("itemsDigest")
+    items_made = number_field("itemsMade")
+    item_of = text_field("itemOf")
+    is_item = mark_field("itemOf")
+    title = optional_field("title")
+
+
+def read_tasks(
+    store: TaskStore, task_ids: Iterable[str], *fields: Field[object], strict: bool = True
+) -> list[StoredTask]:
+    """Return these fields of each task in Redis, in one round trip. See `read_fields` for `strict` and the errors."""
+    return [*map(StoredTask, read_fields(store.redis, map(store.keys.task, task_ids), fields, strict=strict))]
