@@ -1,4 +1,4 @@
-"""Stage 1: one Redis, one agent. A task pushed into Redis by hand runs, and its end is stored."""
+"""Stage 1: one Redis, one agent. A task that is pushed into Redis by hand runs, and its result is stored."""
 
 import dts_start
 

@@ -40,8 +40,8 @@ def compose(settings: Settings, client: Callable[..., Redis], signals: Signals, 
     spooler, reporter = agent_process.reporting(report)
     inbox = TaskInbox(claiming, name, resources.boot, held=held, clock=resources.clock, reporter=reporter)
     inherit = BootRecovery(agent_process.workplace, agent_process.spool, report)
-    # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive, and
-    # results are reported.
+    # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
+    # cancellations arrive, and results are reported.
     return agent_process.serve(
         agent_process.lease(),
         CancelListener(resources.redis(), store, name, agent_process.runs, resources.clock),

@@ -1,4 +1,4 @@
-"""What version 0.1.0 offered, and has no successor with the same arguments. dts itself doesn't use it."""
+"""Names that version 0.1.0 offered, and that have no successor with the same arguments. dts itself doesn't use them."""
 
 import threading
 from collections.abc import Callable, Mapping
@@ -48,7 +48,7 @@ class Agent(TaskRunner):
 
 
 class ClaimInbox(TaskInbox):
-    """Claims ready tasks. Use TaskInbox instead: it needs no client besides that of its store."""
+    """Claims ready tasks. Use TaskInbox instead, which needs only the Redis client of its store."""
 
     def __init__(
         self,
@@ -80,11 +80,11 @@ class Equipment:
         self.clients.callback(resources.close)
 
     def connected(self, **options: Any) -> Redis:
-        """Return a new client, which `clients` closes."""
+        """Return a new Redis client. Closing `clients` closes it."""
         return self._resources.redis(**options)
 
     def store(self, redis: Redis) -> TaskStore:
-        """Return the tasks, on this client."""
+        """Return a TaskStore that uses this Redis client."""
         return self._resources.store(redis)
 
     def end_all(self) -> None:

@@ -26,7 +26,7 @@ from dts_tools.demo.probes.tasks import fields, has_authors, output, same_field,
 AGENT = "agent-1"
 LEASE = 2
 ONCE = ("submit", "assign", "start", "report")
-"""What is done to a task that runs once."""
+"""The verbs in the history of a task that runs once."""
 
 BEATS = (
     Beat(
@@ -136,7 +136,7 @@ BEATS = (
         "back",
         Do(InjectFault("start", "redis")),
         Do(Push("later", "echo here we are again")),
-        # Until the lease is renewed, the agent may still lose it because of the outage, and with it the next task.
+        # Until the lease is renewed, the outage may still cost the agent its lease, and so its next task.
         Claim(
             "on",
             all_of(fields("later", status="SUCCESS"), lease_lasts(AGENT, LEASE - A_WHILE)),

@@ -1,4 +1,4 @@
-"""The agent: takes tasks, runs them and reports how they ended. `safety` has what guards it."""
+"""The agent takes tasks, runs them and reports their results. The folder `safety` has its fence, lease and spool."""
 
 from common.moved import names_of
 

@@ -9,24 +9,24 @@ from stage1_mvp.agent.safety.lease import LeaseStore, LeaseTiming
 
 
 class Backend(Protocol):
-    """Redis, or for a joined agent (stage 5) its server."""
+    """The agent's source of leases and results: Redis, or the server if the agent is a joined agent (stage 5)."""
 
     @property
     def leases(self) -> LeaseStore:
-        """For all requests about the lease that are not urgent."""
+        """The lease store for all requests that are not urgent."""
         ...
 
     @property
     def renewals(self) -> LeaseStore:
-        """For the LeaseKeeper alone, so that a renewal never waits for another request."""
+        """The lease store that only the LeaseKeeper uses, so that a renewal never waits for another request."""
         ...
 
     def timing(self) -> LeaseTiming:
-        """Return the current times of the lease."""
+        """Return the current duration of the lease, and the time limits and pauses of its renewal."""
         ...
 
     def needed(self, task: Task) -> list[NeededResult]:
-        """Return a result for each need of the task. Raises Unavailable."""
+        """Return the result of each task that `task` needs. Raises Unavailable."""
         ...
 
 

@@ -21,9 +21,14 @@ log = logging.getLogger("dts.reporter")
 LIVE_EVERY = 0.1
 """Seconds between two reports of the output of running tasks."""
 IDLE = 0.3
-"""How long one step waits if the agent has no tasks, in seconds. It is short, so that the process can stop soon."""
+"""How long one step waits if the agent has no tasks, in seconds.
+
+The wait is short, so that the process can stop soon.
+"""
 SLOW = 0.02
-"""If the store takes longer to answer, further results are written to disk meanwhile. In seconds."""
+"""Seconds for which a report may wait for the store's answer. After that, other threads write their results to disk
+without waiting for that answer.
+"""
 CLOSE_WITHIN, HURRIED_CLOSE_WITHIN = 5.0, 1.0
 """How long a stopping agent tries to report its last results if the store is unavailable, in seconds."""
 
@@ -34,11 +39,13 @@ T = TypeVar("T")
 class Reporter(Service):
     """Reports output while tasks run, and results when they end, in batches.
 
-    The threads that ran the tasks call `deliver` to report results. The service's own steps report all else, and what
-    `deliver` could not.
+    The threads that ran the tasks call `deliver` to report results. The service's own steps report the starts and the
+    output of tasks, and the results that `deliver` could not report. Only one thread reports at a time; that thread
+    "has the turn".
 
-    While the store is unavailable, both stay in the outbox, and it tries again. `close` reports the rest, for up to
-    CLOSE_WITHIN seconds, or HURRIED_CLOSE_WITHIN if `hurry` is set. The Spooler must run until then.
+    While the store is unavailable, output and results stay in the outbox, and the service tries again. `close` keeps
+    trying for up to CLOSE_WITHIN seconds, or HURRIED_CLOSE_WITHIN if `hurry` is set. The Spooler must run until `close`
+    has returned.
     """
 
     name = "reporter"
@@ -60,14 +67,15 @@ class Reporter(Service):
         self._turn, self.wakeup = threading.Lock(), threading.Event()
         self._turn_since = 0.0
         self._own_turn = False
-        """Whether the service itself has the turn or waits for it. Others then leave their results to it."""
+        """Whether the service's thread has the turn or waits for it. Other threads then leave their results to it."""
         self.claim_follows = False
-        """Set it to let results wait for `deliver_by`. The next step resets it, so no result waits longer."""
+        """While this is True, results wait for `deliver_by`. The next step resets it, which limits their wait."""
 
     def deliver(self) -> None:
-        """Write and report what has ended. If another thread does that already, it continues with this.
+        """Write the results of ended attempts to disk, and report them.
 
-        So a busy agent reports many results at once.
+        If another thread is reporting already, this call returns, and that thread reports the new results too. So a
+        busy agent reports many results at once.
         """
         while self._runs.some_ended() or self._outbox.some():
             if self.claim_follows or self._own_turn or not self._turn.acquire(blocking=False):
@@ -76,7 +84,8 @@ class Reporter(Service):
                 return
             self._turn_since = self._clock.monotonic()
             try:
-                # Those may end at once, too. A message costs as much as fifty results in it.
+                # Attempts that are about to begin may end at once, too. Waiting for them pays off, because sending a
+                # message costs as much as adding fifty results to it.
                 self._runs.wait_begun(SLOW)
                 self._spooler.write()
                 self._sender.send_all()
@@ -86,9 +95,10 @@ class Reporter(Service):
                 self._turn.release()
 
     def deliver_by(self, send: Callable[[Sequence[FinishedAttempt]], T]) -> T | None:
-        """Write what has ended, and let `send` report it in one command. Returns what `send` returns.
+        """Write the results of ended attempts to disk, let `send` report them in one command, and return its answer.
 
-        Returns None if nothing has ended, if it is too much for one command, or if another thread has the turn.
+        Returns None without calling `send` if there are no results, if they are too many or too large for one command,
+        or if another thread has the turn.
         """
         if self._own_turn or not self._turn.acquire(blocking=False):
             return None
@@ -102,7 +112,9 @@ class Reporter(Service):
             self._turn.release()
 
     def hold_results(self, *, hold: bool) -> None:
-        """Internal. Let results wait for `deliver_by`, or let the service report those that wait. Never blocks."""
+        """Internal. With `hold`, let results wait for `deliver_by`. Without it, wake the service to report the waiting
+        results. Never blocks.
+        """
         self.claim_follows = hold
         if not hold and (self._runs.some_ended() or self._outbox.some()):
             self.wakeup.set()
@@ -113,7 +125,8 @@ class Reporter(Service):
         try:
             with self._turn:
                 self._turn_since = self._clock.monotonic()
-                # Most tasks that have just started end before the next step, and their result reports everything.
+                # Skip tasks that have just started. Most of them end before the next step, and their result then
+                # includes their start and their output.
                 running = [run for run in self._runs.running() if run.seconds >= LIVE_EVERY]
                 self._report_started([run for run in running if not run.start_reported])
                 self._send_logs(running)
@@ -150,7 +163,7 @@ class Reporter(Service):
         chunks = self._outbox.read(running)
         if chunks:
             failpoint("output-read")
-        # Each part stays in the outbox until it is reported. Reporting it twice does no harm.
+        # Each chunk stays in the outbox until it is reported. Reporting a chunk twice does no harm.
         for portion in batches(chunks, characters):
             self._report.logs(portion)
             self._outbox.remove_output(portion)

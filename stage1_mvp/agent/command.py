@@ -23,10 +23,12 @@ from stage1_mvp.agent.safety.fence_link import FenceLink, start_fence
 log = logging.getLogger("dts.agent")
 
 Compose = Callable[[Settings, Callable[..., Redis], Signals, FenceLink], running.Lifecycle]
-"""Creates one boot of an agent. It gets a function that creates Redis clients and takes the options of `connect`."""
+"""A function that creates one boot of an agent. Its second argument creates Redis clients and takes the options of
+`connect`.
+"""
 
 Run = Callable[[Settings, Callable[..., Redis], Signals, FenceLink], None]
-"""Runs an agent until it is stopped. It gets the same."""
+"""A function that runs an agent until it is stopped. It takes the same arguments as `Compose`."""
 
 ASSIGNED = "Run an agent. It runs the tasks that the leading scheduler assigns to it."
 ABOUT = """
@@ -60,7 +62,10 @@ def agent(about: str, compose: Compose, *options: Option, log_form: logs.Format 
 
 
 def start_agent(run: Run, *, fence: bool, log_form: logs.Format = "text", **flags: Any) -> None:
-    """Call `run` in the process of an agent, with the settings and these options. Raises StartupError."""
+    """Load the settings, start the fence if `fence` is set, and call `run` in the agent's process.
+
+    `flags` are the command's options, which override the settings. Raises StartupError.
+    """
     try:
         require_linux("An agent")
         settings = Settings.load(**flags)
@@ -80,6 +85,6 @@ def start_agent(run: Run, *, fence: bool, log_form: logs.Format = "text", **flag
 def run_agent(
     compose: Compose, settings: Settings, client: Callable[..., Redis], signals: Signals, fence_link: FenceLink
 ) -> None:
-    """Run boots of an agent until `signals.stop` is set. If one loses its lease, the next one starts."""
+    """Run boots of an agent until `signals.stop` is set. If a boot loses its lease, the next boot starts."""
     running.run(lambda: compose(settings, client, signals, fence_link), signals)
     log.info("stopped", extra={"agent": settings.agent})

@@ -9,13 +9,13 @@ from common.transports.redis.client import redis_errors
 from stage1_mvp.agent.running_tasks import RunningTasks
 
 POLL_INTERVAL = 1.0
-"""Seconds between two checks of the store. The channel only makes cancellation faster."""
+"""Seconds between two checks of the store for cancelled tasks. The control channel only makes cancellation faster."""
 LISTEN = 0.3
-"""How long one step listens, in seconds. It is short, so that the process can stop soon."""
+"""How long one step listens, in seconds. The wait is short, so that the process can stop soon."""
 
 
 class CancelListener(Service):
-    """Listens to the agent's control channel, and also checks its running tasks in the store."""
+    """Ends cancelled tasks. It listens to the agent's control channel, and also polls the store for cancel requests."""
 
     name = "control"
 
@@ -31,11 +31,12 @@ class CancelListener(Service):
                 self._listening.subscribe(self._channel)
             hint = self._listening.get_message(timeout=LISTEN)
         if self._clock.monotonic() >= self._look_at:
-            # Check regularly even while messages arrive, because others may be lost.
+            # Check the store regularly even while messages arrive, because other messages may have been lost.
             self._end(sorted({run.task.task_id for run in self._runs.running()}))
             self._look_at = self._clock.monotonic() + POLL_INTERVAL
         elif hint and str(hint["data"]).isascii():
-            # Anybody can publish on the channel. Bytes that are not text are no task's id, and can't be part of a key.
+            # Anybody can publish on the channel. A message that is not ASCII is not a task id, and can't be part of a
+            # key.
             self._end([str(hint["data"])])
         return 0
 

@@ -22,21 +22,24 @@ log = logging.getLogger("dts.inbox")
 POLL_INTERVAL = 2.0
 """Seconds between two searches for tasks that Redis gave to this agent in an answer that never arrived."""
 HEAD_START = 0.001
-"""Seconds that this thread leaves the processor to the tasks that it has just claimed, if no others are ready.
+"""Seconds for which the claiming thread pauses before its next claim if the queue is empty.
 
-A short one has sent its result by then. Otherwise the two threads would take turns, and delay that.
+The pause leaves the processor to the tasks that were just claimed, and a short task sends its result in that time.
+Without the pause, the two threads would take turns and delay the result.
 """
 
 
 class TaskInbox:
-    """Claims ready tasks for one boot. If there are none, Redis waits for the bell, a list that gets an entry with each
-    new task, and then gives the tasks at once.
+    """Claims ready tasks for one boot.
+
+    If no task is ready, the claim waits in Redis for the bell, a list that gets an entry with each new task. Redis then
+    grants the new tasks at once.
 
     The client of `store` must be a blocking one, which never repeats a command: a repeated claim would grant tasks that
     nobody runs. `held` returns the attempts that the agent runs or has not reported yet.
 
-    While tasks wait in the queue, each end is followed by a claim. That claim also brings the results of `reporter` to
-    Redis, which saves a round trip. Only the thread that calls `take` ever claims.
+    While tasks wait in the queue, the agent claims another task whenever one ends. That claim also carries the results
+    of `reporter` to Redis, which saves a round trip. Only the thread that calls `take` ever claims.
     """
 
     def __init__(
@@ -60,7 +63,7 @@ class TaskInbox:
             self._check_at = self._clock.monotonic() + POLL_INTERVAL
         if self._queue_empty:
             self._clock.wait(threading.Event(), HEAD_START)
-        # A claim gives no more, and fewer tasks than were asked for mean that the queue is empty.
+        # One claim grants at most BATCH tasks. Ask for no more, so that a shorter answer means that the queue is empty.
         limit = min(limit, BATCH)
         try:
             granted = None
@@ -82,17 +85,17 @@ class TaskInbox:
         return self._new(granted, limit)
 
     def _new(self, granted: list[Task] | None, limit: int) -> list[Task]:
-        """Return those of the granted tasks that are to start."""
+        """Return the granted tasks that the agent does not have yet, and note whether the queue is empty."""
         self._queue_empty = len(granted or []) < limit
         if granted:
             failpoint("start-granted")
-        # If the lease is over, the answer is None, and the service that keeps the lease ends this boot.
-        # After a crash, Redis may have lost the last second of writes, and grant a task that still runs here.
+        # If the lease is over, `granted` is None, and the LeaseKeeper ends this boot. After a crash, Redis may have
+        # lost the last second of writes, and may grant an attempt that still runs here.
         held = self._held()
         return [task for task in granted or [] if Attempt.of(task) not in held]
 
     def _let_results_wait(self, *, waiting: bool) -> None:
-        """Let results wait for the next claim, or report those that have waited."""
+        """With `waiting`, let results wait for the next claim. Without it, report the results that have waited."""
         if self._reporter and self._reporter.claim_follows != waiting:
             self._reporter.claim_follows = waiting
             if not waiting:
@@ -100,9 +103,9 @@ class TaskInbox:
 
     def _check_store(self) -> None:
         """Requeue tasks that are RUNNING here according to the store, but that the agent does not have."""
-        # Read what the agent holds before the store, so that a task that ends in between still counts as held. No claim
-        # is under way, because this is the thread that claims.
-        # A later attempt of a task that it still holds is found when that has been reported.
+        # Read the agent's attempts first and the store afterwards, so that a task that ends in between still counts as
+        # held. No claim is under way, because this is the thread that claims. If the agent still holds an earlier
+        # attempt of a task, the lost attempt is found after the earlier one has been reported.
         tasks = self._store.with_agent(self._agent, limit=100_000, but={one.task_id for one in self._held()})
         running = [task for task in tasks if task.status is Status.RUNNING and task.boot == self._boot]
         requeue_unknown(self._store, running, self._agent)
@@ -111,8 +114,8 @@ class TaskInbox:
 def requeue_unknown(store: "TaskStore", tasks: Sequence[Task], agent: str) -> None:
     """Requeue tasks that Redis gave to this agent in an answer that never arrived.
 
-    They get a new attempt. This one may have run already: Redis loses the last second of writes when it crashes, and
-    with it perhaps the result.
+    Each task gets a new attempt, because the granted attempt may have run already: when Redis crashes, it loses the
+    last second of writes, which may include the result.
     """
     for task, (answer, after) in zip(tasks, store.requeue(tasks, "STUCK", agent), strict=True):
         if answer is Answer.OK:

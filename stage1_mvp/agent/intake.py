@@ -26,7 +26,7 @@ log = logging.getLogger("dts.intake")
 BATCH = 100
 """How many messages one step takes."""
 TAKE_WITHIN = 0.3
-"""How long one step waits for messages, in seconds, if it can't be interrupted."""
+"""How long one step waits for messages, in seconds, if the wait can't be interrupted."""
 LOOK_AGAIN = 0.5
 """Seconds between two attempts to submit tasks while the task queue is full."""
 
@@ -54,7 +54,7 @@ class Intake(Service):
             self._log_if_full_changed()
             if self._waiting:
                 return LOOK_AGAIN
-        # Even without messages, because `take` may have moved invalid ones to the dead-letter list.
+        # Acknowledge even without messages, because `take` may have moved invalid ones to the dead-letter list.
         self._queue.ack()
         return 0
 
@@ -77,7 +77,7 @@ class Intake(Service):
         return full
 
     def _admitted(self, message: Message[Submission]) -> bool:
-        """Return whether the task is admitted. If not, it becomes a dead letter."""
+        """Return whether the message's task is admitted. If it is not, the message becomes a dead letter."""
         try:
             admit(self._store, message.body)
         except InvalidTask as error:
@@ -110,7 +110,7 @@ def _with_id(message: Message[Submission]) -> Submission:
 
 
 def decode(raw: bytes) -> Submission:
-    """Read a pushed message. Raises BadMessage with what is wrong."""
+    """Parse a pushed message. Raises BadMessage, whose text says what is wrong."""
     try:
         return Submission.parse(raw)
     except InvalidTask as error:

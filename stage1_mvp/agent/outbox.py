@@ -1,4 +1,4 @@
-"""Outbox: output and results that are not stored yet, and how much of them is sent at once."""
+"""Outbox: holds output and results that are not stored yet. This file also limits how much is sent at once."""
 
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -17,7 +17,10 @@ T = TypeVar("T")
 
 
 class Outbox:
-    """The Spooler adds results, the Reporter sends and removes them. Thread-safe."""
+    """Holds output and results until they are stored. Thread-safe.
+
+    The Spooler adds results. The Reporter sends them and then removes them.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -29,24 +32,24 @@ class Outbox:
         """Read new output of these attempts. Returns all output that is not reported yet."""
         with self._lock:
             for run in running:
-                # The rest of the output is part of the result.
+                # Once an attempt has ended, `finish` sends the rest of its output with the result.
                 offset, text = run.output.drain() if run.result is None else (0, "")
                 if text:
                     self._chunks.append(LogChunk(run.task, offset, text))
             return list(self._chunks)
 
     def remove_output(self, chunks: Sequence[LogChunk]) -> None:
-        """Remove output that is reported."""
+        """Remove these chunks of output after they have been reported."""
         done = set(map(id, chunks))
         with self._lock:
             self._chunks = [chunk for chunk in self._chunks if id(chunk) not in done]
 
     def finish(self, run: RunningTask, result: Result) -> FinishedAttempt:
-        """Return the result with all output that is not reported yet."""
+        """Return the report of an ended attempt: its result, and all its output that is not reported yet."""
         with self._lock:
             offset, text = run.output.finish()
             if self._chunks and (own := [chunk for chunk in self._chunks if chunk.task is run.task]):
-                # Some of it may be on its way now. Reporting it twice does no harm.
+                # Another thread may be sending some of these chunks now. Reporting them twice does no harm.
                 self._chunks = [chunk for chunk in self._chunks if chunk.task is not run.task]
                 offset, text = own[0].offset, "".join(chunk.text for chunk in own) + text
         if run.output.total:
@@ -55,12 +58,12 @@ class Outbox:
         return FinishedAttempt(run.task, result, LogChunk(run.task, offset, text), run.seconds)
 
     def add(self, ends: Mapping[RunningTask, FinishedAttempt]) -> None:
-        """Add results."""
+        """Add results that are ready to be reported."""
         with self._lock:
             self._ended |= ends
 
     def some(self) -> bool:
-        """Return whether there are results."""
+        """Return whether any result waits to be reported."""
         return bool(self._ended)
 
     def results(self) -> list[tuple[RunningTask, FinishedAttempt]]:
@@ -69,7 +72,7 @@ class Outbox:
             return list(self._ended.items())
 
     def remove_results(self, runs: Iterable[RunningTask]) -> None:
-        """Remove results that are reported."""
+        """Remove the results of these attempts after they have been reported."""
         with self._lock:
             for run in runs:
                 del self._ended[run]
@@ -77,18 +80,18 @@ class Outbox:
                 self._changed.notify_all()
 
     def empty(self, seconds: float = 0.0) -> bool:
-        """Return whether all results are reported. Waits up to `seconds` for that."""
+        """Wait up to `seconds` until all results are reported. Returns whether they are."""
         with self._lock:
             return not self._ended or self._changed.wait_for(lambda: not self._ended, seconds)
 
 
 def characters(chunk: LogChunk) -> int:
-    """Return the size of this output."""
+    """Return the length of a chunk of output, in characters."""
     return len(chunk.text)
 
 
 def batches(items: Iterable[T], size: Callable[[T], int], enough: int = BATCH_CHARACTERS) -> Iterator[list[T]]:
-    """Split the items into lists. A list ends when its sizes add up to `enough`."""
+    """Split the items into lists. A list ends as soon as the sizes of its items add up to `enough` or more."""
     portion: list[T] = []
     total = 0
     for item in items:

@@ -1,4 +1,4 @@
-"""AgentProcess: what the parts of an agent share, what it publishes about itself, how it starts, and how it ends."""
+"""AgentProcess: holds what the parts of an agent share, publishes the agent's details, and starts and ends a boot."""
 
 import json
 import os
@@ -45,7 +45,7 @@ DIED = 70
 
 
 class AgentProcess:
-    """One life of an agent process. See running.Lifecycle for `begin`, `end` and `abandon`.
+    """One boot of an agent. See running.Lifecycle for `begin`, `end` and `abandon`.
 
     `lost` is set when the boot can't prove any more that it holds its lease. `backend` is Redis by default.
     Without `users`, tasks run as the user of this process.
@@ -77,7 +77,7 @@ class AgentProcess:
             resources.boot, fence_link.fence, limits, groups=groups, adopted=fence_link.children
         )
         self.needed_files: Callable[[Task, Path, Cancellation], Sequence[str]] = lambda *_: ()
-        """Stage 5 replaces it; see ExecutorContext."""
+        """Provides the files of the tasks that a task needs. Only stage 5 sets it; see ExecutorContext."""
         context = ExecutorContext(
             work_dir=self.workplace.path,
             passthrough=settings.env_passthrough,
@@ -86,7 +86,7 @@ class AgentProcess:
             warm_scripts=settings.python_start == "warm",
             preload=settings.preload,
             reuse=ReuseLimits(
-                # More than can be busy, so that two kinds of calls don't replace each other's workers.
+                # Allow more workers than can be busy, so that two kinds of calls don't replace each other's workers.
                 workers=2 * settings.slots,
                 calls=settings.reuse_calls,
                 growth=settings.reuse_growth,
@@ -108,13 +108,16 @@ class AgentProcess:
         self.readiness = Readiness(backend.leases, resources.member, resources.boot, settings.slots)
         self.readiness.checks.append(lambda: (users and users.check()) or self.workplace.check())
         self.fields = list(FIELDS)
-        """The fields of tasks that this agent understands. Stage 5 changes this and the next ones before `lease`."""
+        """The fields of tasks that this agent understands.
+
+        Stage 5 changes this attribute and the following ones before it calls `lease`.
+        """
         self.lease_fields: dict[str, str | int] = {}
         self.survivor: Survivor | None = None
         self.before_retry: Callable[[], None] = lambda: None
         """Called before each further try to take the first lease. It may change `lease_fields`."""
         self.before_exit: Callable[[], None] = lambda: None
-        """Called last if the fence has died."""
+        """Called just before this process exits because its fence has died."""
         if users:
             self.fields.append(USER)
             self.lease_fields["users"] = ",".join(users.names)
@@ -127,8 +130,9 @@ class AgentProcess:
     ) -> LeaseKeeper:
         """Return the service that keeps the lease. `begin` takes the lease before it starts the services.
 
-        Later stages also register their agents: `registered_until` returns until when the registry proves that this
-        boot is alive. `on_deadline` is called with each new deadline instead of the fence.
+        Later stages also register their agents: `registered_until` returns the monotonic time until which the registry
+        proves that this boot is alive. If `on_deadline` is given, each new deadline is passed to it instead of being
+        sent to the fence.
         """
         resources, timing = self.resources, self._backend.timing()
         if resources.settings.untrusted != "run" and "untrusted" not in self.lease_fields:
@@ -168,12 +172,15 @@ class AgentProcess:
         return spooler, reporter
 
     def serve(self, *services: Service) -> "AgentProcess":
-        """Set what this boot runs. The services are started in this order and stopped in reverse."""
+        """Set the services that this boot runs. They are started in this order and stopped in reverse order."""
         self.host = ServiceHost([*services, self.readiness], self.resources.clock)
         return self
 
     def begin(self, pause: Callable[[float], bool]) -> bool:
-        """Take the lease and start. Raises DuplicateAgent if another process has this agent's id."""
+        """Take the lease and start the services. Returns False if `pause` ended the wait for the lease.
+
+        Raises DuplicateAgent if another process has this agent's id.
+        """
 
         def wait(seconds: float) -> bool:
             stopped = pause(seconds)
@@ -208,15 +215,15 @@ class AgentProcess:
 
     def end_tasks(self) -> None:
         """End all tasks of this boot, because from now on other agents may start them."""
-        # They get no time for a clean end.
+        # The tasks get no time to clean up.
         self.runs.end_all(Reason.FENCED)
         self.lost.set()
         if self.runs.wait_idle(0):
-            # Tell the fence first, because searching all processes can take long on a busy machine.
+            # Notify the fence first, because searching all processes can take long on a busy machine.
             self.fence_link.report_idle()
         kill_marked({"DTS_BOOT": self.resources.boot}, spare=os.getpid())
         if self.runs.wait_idle(self.resources.settings.lease):
-            # No task can start any more: `runs` cancels those that are added from now on.
+            # No task can start any more: `runs` cancels every attempt that is added from now on.
             self.fence_link.report_idle()
 
     def end_tasks_unreported(self) -> None:
@@ -234,7 +241,7 @@ class AgentProcess:
             self._users.close()
 
     def _exit_without_fence(self) -> None:
-        # Without the fence, nobody could end the tasks if this process froze. So end them, and then die as if killed.
+        # Without the fence, nobody could end the tasks if this process froze. So end the tasks, and exit as if killed.
         self.end_tasks_unreported()
         self.before_exit()
         os._exit(DIED)
@@ -254,7 +261,10 @@ def registered_info(resources: Resources, types: Sequence[str], fence_link: Fenc
 
 
 def lease_info(resources: Resources, types: Sequence[str], fence_link: FenceLink) -> Mapping[str, str | int]:
-    """Return the fields of the lease. After a crash, they include how the fence ended the tasks of the boot before."""
+    """Return the fields that the agent stores in its lease.
+
+    After a crash, the fields include the fence's proof that it has ended the tasks of the previous boot.
+    """
     info: dict[str, str | int] = {**_process(resources, fence_link), "version": release(), "types": ",".join(types)}
     info |= {"labels": json.dumps(resources.settings.labels), "fields": ",".join(FIELDS)}
     if fence_link.ended:

@@ -10,17 +10,22 @@ from stage1_mvp.agent.safety.lease import LeaseStore
 log = logging.getLogger("dts.agent")
 
 EVERY, SOON = 1.0, 0.05
-"""Seconds between two checks, and while a result is not known yet."""
+"""Seconds between two checks: EVERY normally, and SOON while the result of a check is not known yet."""
 
 Check = Callable[[], str | None]
-"""Returns why the agent can't start tasks; '' if it can; None if that is not known yet."""
+"""A function that returns why the agent can't start tasks. It returns '' if the agent can, and None if that is not
+known yet.
+"""
 
 
 class Readiness(Service):
-    """An agent that is not ready takes no tasks, and schedulers give it none. Logs `ready` when all checks pass.
+    """Runs the agent's checks, and logs `ready` when all of them pass.
+
+    An agent that is not ready takes no tasks, and schedulers assign none to it.
 
     Add the `checks` of a stage before the service starts. `registered` is one more check, for agents that register
-    after `checked` is set. `return_waiting` is called again and again while the agent is not ready.
+    after `checked` is set. While the agent is not ready, each step calls `return_waiting`, which gives back the tasks
+    that wait for this agent.
     """
 
     name = "readiness"
@@ -47,7 +52,7 @@ class Readiness(Service):
             self.able.set()
         reason = next(filter(None, results), None) or self.registered()
         self._log(reason)
-        # A reason is stored each time, because a lease that has expired is taken again without it.
+        # Store the reason at every step, because a lease that has expired is taken again without the reason.
         if reason or self._stored:
             self._leases.set_unready(self._agent, self._boot, reason or "")
             self._stored = reason or ""

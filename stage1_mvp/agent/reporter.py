@@ -1,7 +1,8 @@
 """Reports the results of an agent's tasks, and keeps them until they are stored.
 
-This is the last `hset` of tiny_agent.py in three steps: the Spooler writes a result to disk, the ResultSender sends it
-until that succeeds, and StoreReport writes it to Redis. batching.py calls them with many results at once.
+This is the last `hset` of tiny_agent.py in three steps: the Spooler writes a result to disk, the ResultSender sends the
+result until that succeeds, and StoreReport writes it to Redis. batching.py calls these three classes with many results
+at once.
 """
 
 import logging
@@ -30,13 +31,15 @@ T = TypeVar("T")
 TIDY_EVERY = 0.3
 """Seconds between two steps of the Spooler."""
 EMPTIED_WITHIN = 0.05
-"""How long to wait until a file that has become large can be emptied, in seconds."""
+"""Seconds that the Spooler waits for the outbox to become empty if the spool file is large, so that it can empty the
+file.
+"""
 
 
 class Spooler(Service):
     """Writes results to disk before it adds them to the outbox, so that no crash loses them.
 
-    It never waits for the store: that may accept requests and not answer.
+    The Spooler never calls the store, because the store may accept a request and never answer it.
     """
 
     name = "spooler"
@@ -46,13 +49,14 @@ class Spooler(Service):
         self._turn, self.wakeup = threading.Lock(), threading.Event()
 
     def write(self) -> None:
-        """Write what has ended. Thread-safe."""
+        """Write the results of ended attempts to disk, and add them to the outbox. Thread-safe."""
         with self._turn:
             self._keep(self._runs.take_ended())
         self.offer()
 
     def _keep(self, ended: Sequence[tuple[RunningTask, Result]]) -> None:
-        # Only whoever has the turn adds results. So if there are none now, all that the file contains are stored.
+        # Only the thread that has the turn adds results. So if the outbox is empty now, all results in the file are
+        # stored.
         if self._outbox.empty(EMPTIED_WITHIN if self._spool.large else 0):
             self._spool.settle()
         if not ended:
@@ -65,7 +69,10 @@ class Spooler(Service):
         self._outbox.add(ends)
 
     def offer(self) -> None:
-        """Write what has ended, without waiting: if another thread writes now, that one continues with this."""
+        """Like `write`, but return at once if another thread is writing.
+
+        That thread then writes the new results too.
+        """
         while self._runs.some_ended() and self._turn.acquire(blocking=False):
             try:
                 self._keep(self._runs.take_ended())
@@ -73,7 +80,7 @@ class Spooler(Service):
                 self._turn.release()
 
     def step(self) -> float:
-        # Before the write, which then empties the file.
+        # Check this before `write`, so that `write` empties the file before the service sleeps.
         quiet = self._runs.quiet(self.wakeup)
         self.write()
         return UNTIL_WOKEN if quiet else TIDY_EVERY
@@ -109,13 +116,13 @@ class ResultSender:
 
 
 class StoreReport:
-    """Report that writes to the store (stages 1 and 2)."""
+    """A Report that writes directly to the store (stages 1 and 2)."""
 
     def __init__(self, store: "TaskStore", agent: str) -> None:
         self._store, self._agent = store, agent
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
-        """Do nothing: the store has recorded the start when it gave permission."""
+        """Do nothing: the store has recorded the start when it allowed the attempt to start."""
 
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
         for task, answer, after in self._store.hand_back(attempts, self._agent):
@@ -138,7 +145,7 @@ class StoreReport:
 
 
 def log_answers(ends: Sequence[FinishedAttempt], answers: Sequence[tuple[Answer, Status | None]]) -> None:
-    """Log how the store has answered these results."""
+    """Log the store's answer to each of these results."""
     if log.isEnabledFor(logging.INFO):
         log_by_outcome(log, "reported", stored(ends, answers))
     for end, (answer, status) in zip(ends, answers, strict=True):

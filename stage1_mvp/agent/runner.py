@@ -21,14 +21,14 @@ from stage1_mvp.agent.thread_pool import ThreadPool
 log = logging.getLogger("dts.agent")
 
 TAKE_WITHIN = 0.3
-"""How long one step waits for tasks, in seconds. It is short, so that the process can stop soon."""
+"""How long one step waits for tasks, in seconds. The wait is short, so that the process can stop soon."""
 
 
 class TaskRunner(Service):
     """Runs the tasks from its inbox, up to DTS_SLOTS at the same time. It takes no more after `signals.stop` is set.
 
-    `close` waits for the running tasks, up to DTS_DRAIN seconds or until `signals.hurry` is set. Then it ends the
-    others. They become PENDING again, which does not count as a retry.
+    `close` waits for the running tasks, up to DTS_DRAIN seconds or until `signals.hurry` is set. Then it ends the tasks
+    that still run. They become PENDING again, which does not count as a retry.
     """
 
     name = "agent"
@@ -43,7 +43,7 @@ class TaskRunner(Service):
         *,
         able: threading.Event | None = None,
     ) -> None:
-        """With `able`, tasks are taken only while it is set."""
+        """If the event `able` is given, the runner takes tasks only while that event is set."""
         self._inbox, self._runs, self._executors, self._able = inbox, runs, executors, able
         self._settings, self._signals = settings, signals
         self._threads = ThreadPool(self._run, self._no_thread)
@@ -53,7 +53,7 @@ class TaskRunner(Service):
     def step(self) -> float:
         room = self._runs.wait_for_room(self._settings.slots, TAKE_WITHIN)
         if self._signals.stop.is_set():
-            # This step repeats until `close`, which is called after the services before it have closed.
+            # Idle until `close` is called, which happens after the services that were started later have closed.
             return TAKE_WITHIN
         if self._able and not self._able.is_set():
             self._able.wait(TAKE_WITHIN)
@@ -76,7 +76,7 @@ class TaskRunner(Service):
 
     def _end(self, run: RunningTask, result: Result) -> None:
         if log.isEnabledFor(logging.INFO):
-            # Without the error, because that may contain data of the task.
+            # Don't log the error, because it may contain data of the task.
             reason = f" ({result.reason})" if result.reason else ""
             about = {"task_id": run.task.task_id, "attempt": run.task.attempt}
             log.info("ended %s%s", result.status, reason, extra=about)
@@ -114,11 +114,11 @@ def execute(task: Task, executors: Mapping[str, Executor], cancelled: Cancellati
         known = ", ".join(sorted(executors))
         return failure(Reason.UNKNOWN_TYPE, f"this agent can't run tasks of type {task.spec.type}, only {known}")
     if cancelled.is_set():
-        # Don't even start the executor: if the lease is over, another agent may run this task now.
+        # Don't even start the executor: if the lease is over, another agent may be running this task now.
         return stopped_result(Reason(cancelled.reason), None, task.spec.timeout)
     try:
         returned = executor.run(task, cancelled, output)
-    # Also SystemExit: it would end this thread, and the task would stay RUNNING.
+    # Catch SystemExit too: it would end this thread, and the task would stay RUNNING.
     except BaseException as error:
         log.exception("executor failed", extra={"task_id": task.task_id, "attempt": task.attempt})
         returned = failure(Reason.EXECUTOR_ERROR, f"executor {task.spec.type} raised {SHORT.repr(error)}")

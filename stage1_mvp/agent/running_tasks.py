@@ -1,6 +1,6 @@
 """RunningTasks: the tasks that this agent has, from the permission to start until their result is stored.
 
-Each has a CancelToken, by which the agent can end it.
+Each attempt has a CancelToken, with which the agent can end it.
 """
 
 import logging
@@ -18,11 +18,15 @@ from common.domain.task import Task
 log = logging.getLogger("dts.agent")
 
 QUIET_AFTER = 1.0
-"""For how many seconds after an attempt began services stay awake, so that not each of many has to wake them."""
+"""Seconds for which services stay awake after an idle agent got an attempt, so that a series of short attempts doesn't
+have to wake them each time.
+"""
 GATHER_WITHIN = 0.001
 """How long a busy agent waits for more free slots before it takes tasks, in seconds."""
 TOGETHER_WITHIN = 0.005
-"""How long it waits at most after `expect_short`, in seconds. A request to a server takes about as long."""
+"""The longest extra wait of `wait_for_room` after `expect_short`, in seconds. A request to a server takes about as
+long.
+"""
 
 
 class CancelToken:
@@ -72,7 +76,7 @@ class CancelToken:
 
 @dataclass(slots=True, eq=False)
 class RunningTask:
-    """An attempt in this process. `result` is set once, when it has ended."""
+    """An attempt in this process. `result` is set once, when the attempt has ended."""
 
     task: Task
     output: TaskOutput
@@ -84,7 +88,7 @@ class RunningTask:
 
     @property
     def seconds(self) -> float:
-        """How long it has run, or ran."""
+        """For how many seconds the attempt has run so far, or ran until it ended."""
         return (self.ended or time.monotonic()) - self.began
 
 
@@ -93,11 +97,13 @@ class RunningTasks:
 
     def __init__(self) -> None:
         self.deliver: Callable[[], None] = lambda: None
-        """Reports what has ended. The thread that ran an attempt calls it, because waking another one takes longer."""
+        """Reports the results of ended attempts. The thread that ran an attempt calls this function itself, because
+        waking another thread takes longer.
+        """
         self.wait_begun: Callable[[float], None] = lambda _: None
-        """Waits up to so many seconds until all attempts that were added have begun."""
+        """Waits until all attempts that were added have begun. Its argument is the longest wait, in seconds."""
         self.on_added: Callable[[list[RunningTask]], None] = lambda _: None
-        """Called before attempts begin. Those that it cancels don't run."""
+        """Called with new attempts before they begin. An attempt that this function cancels does not run."""
         self.on_ended: Callable[[RunningTask, Result], Result] = lambda _, result: result
         """Called when an attempt has ended. Returns the result to report."""
         self._lock = threading.Lock()
@@ -109,7 +115,7 @@ class RunningTasks:
         self._slots = 0
         self._free_soon = 0
         self._wanted = 0
-        """How many free slots a thread waits for; 0 if none waits."""
+        """How many free slots the thread in `wait_for_room` waits for; 0 if no thread waits."""
         self._ending: Reason | None = None
         self._not_reporting = False
         self._added_at = 0.0
@@ -158,12 +164,12 @@ class RunningTasks:
             return list(self._held.values())
 
     def wait_held(self, seconds: float) -> bool:
-        """Wait up to `seconds` until there are attempts in `held`. Returns whether there are any."""
+        """Wait up to `seconds` until the agent holds an attempt. Returns whether it holds any."""
         with self._lock:
             return bool(self._some_held.wait_for(lambda: self._held, seconds))
 
     def quiet(self, wakeup: threading.Event | None = None) -> bool:
-        """Return whether there have been no attempts for a while. If so, the next one sets `wakeup`."""
+        """Return whether the agent has been without attempts for a while. If so, the next new attempt sets `wakeup`."""
         with self._lock:
             if self._held or time.monotonic() < self._added_at + QUIET_AFTER:
                 return False
@@ -186,7 +192,7 @@ class RunningTasks:
             return self._executing
 
     def cancel(self, task_id: str, attempt: int | None = None) -> None:
-        """Cancel the running attempts of a task, or only this one."""
+        """Cancel the running attempts of a task. If the number `attempt` is given, cancel only that attempt."""
         for run in self.running():
             if run.task.task_id == task_id and attempt in (None, run.task.attempt):
                 if not run.cancelled.is_set():
@@ -201,14 +207,17 @@ class RunningTasks:
             run.cancelled.set(reason)
 
     def stop_reporting(self) -> None:
-        """Return no more results from `take_ended`. This process is about to die, and its next boot reports them."""
+        """Make `take_ended` return no more results.
+
+        Call it when this process is about to die. The next boot then reports what has happened to the attempts.
+        """
         with self._lock:
             self._not_reporting = True
 
     def wait_for_room(self, slots: int, seconds: float) -> int:
         """Return how many more tasks may start. Waits up to `seconds` for the first free slot.
 
-        While results can't be stored, the agent has at most 2 × `slots` attempts. After `end_all` it starts none.
+        While results can't be stored, the agent holds at most 2 × `slots` attempts. After `end_all`, this returns 0.
         """
         with self._lock:
             self._slots = slots
@@ -218,26 +227,30 @@ class RunningTasks:
             if (free := self._free()) > slots // 4:
                 return free
             self._wait_until_free(1, seconds)
-            # Taking one task costs as much as taking many. So if most slots are busy, wait a moment for more of them.
+            # Taking one task costs as much as taking many. So if most slots are busy, wait a moment for more free
+            # slots.
             self._wait_until_free(slots // 4, GATHER_WITHIN)
             return self._free()
 
     def expect_short(self) -> None:
-        """Internal. Let the next `wait_for_room` wait a moment for all attempts that are added until then."""
+        """Internal. Announce that the attempts that are added next will probably be short.
+
+        The next `wait_for_room` then waits up to TOGETHER_WITHIN seconds until as many slots are free as now.
+        """
         with self._lock:
             self._free_soon = self._free()
 
     def can_hold(self, more: int) -> bool:
-        """Internal. Return whether so many more attempts may start before any result is stored."""
+        """Internal. Return whether `more` further attempts may start even if no result is stored until then."""
         return len(self._held) + more <= 2 * self._slots
 
     def wait_idle(self, seconds: float | None = None) -> bool:
-        """Wait until no attempt runs, for so many seconds at most. Returns whether that is the case."""
+        """Wait until no attempt runs, for up to `seconds` or without a limit. Returns whether no attempt runs."""
         with self._lock:
             return self._idle.wait_for(lambda: self._executing == 0, seconds)
 
     def some_ended(self) -> bool:
-        """Return whether `take_ended` would return any."""
+        """Return whether `take_ended` would return any attempts."""
         return bool(self._ended) and not self._not_reporting
 
     def take_ended(self) -> list[tuple[RunningTask, Result]]:

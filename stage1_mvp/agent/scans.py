@@ -1,6 +1,6 @@
 """Periodic duties: take back lost tasks, start delayed ones, fail those that wait too long, delete old ones.
 
-The DependencyScan starts or skips tasks that wait for others, as soon as those have ended.
+The DependencyScan starts or skips a task that needs other tasks, as soon as the needed tasks have ended.
 """
 
 import logging
@@ -18,13 +18,13 @@ from common.store.writing import BATCH
 
 log = logging.getLogger("dts.scans")
 LISTEN = 1.0
-"""Seconds for which one step waits for the bell, if it can't be interrupted."""
+"""Seconds for which one step of the DependencyScan waits for its bell, if the wait can't be interrupted."""
 
 
 class RecoveryScan(Service):
     """Requeues the tasks of earlier boots of this agent, whose leases are over.
 
-    It starts when `inherited` is set: by then, the results that those boots left on disk are reported.
+    The scan waits until `inherited` is set. By then, the results that the earlier boots left on disk are reported.
     """
 
     name = "recover"
@@ -38,7 +38,7 @@ class RecoveryScan(Service):
         # This boot holds the lease, so the leases of this agent's earlier boots have ended.
         left = [task for task in self._store.with_agent(self._agent) if task.boot != self._boot]
         for task in left:
-            # End its processes before the next attempt can start.
+            # End the task's processes before its next attempt can start.
             kill_marked(marker_variables(task), spare=os.getpid())
         answers = self._store.requeue(left, Reason.AGENT_LOST, self._agent)
         for task, (answer, after) in zip(left, answers, strict=True):
@@ -52,8 +52,9 @@ class RecoveryScan(Service):
 
 
 SWEEP_EVERY = 5
-"""Search for tasks that are in no queue in one of so many steps. Only somebody who edits Redis by hand causes
-that."""
+"""The PromotionScan searches for ready tasks that are in no queue once in this many steps. Such tasks exist only if
+somebody edits Redis by hand.
+"""
 
 
 class PromotionScan(Service):
@@ -76,7 +77,7 @@ class PromotionScan(Service):
     def _sweep(self) -> None:
         # Check a part of the index each time, so that a million waiting tasks cost no more than a few.
         back, looked = self._store.enqueue(self._agent, self._rank)
-        # Those that are back in the queue have left this index, so the next part begins earlier.
+        # Tasks that are back in the queue have left this index, so the next part begins at a lower rank.
         self._rank = self._rank + looked - back if looked == BATCH else 0
         if back:
             log.warning("%d waiting tasks were in no queue; they are in it again", back)
@@ -111,10 +112,11 @@ class PurgeScan(Service):
 
 
 class DependencyScan(Service):
-    """`bell` waits until a task has ended that others need.
+    """Makes a task ready, or skips it, as soon as the tasks that it needs have ended.
 
-    The script reads everything from the store, so any process may repeat it. `PromotionScan` runs it
-    too, and finds what a killed process left behind.
+    `bell` waits up to the given number of seconds until a needed task has ended, and returns whether one has. The
+    script `promote` reads everything from the store, so any process may repeat it. `PromotionScan` runs that script
+    too, and so finishes the work that a killed process left behind.
     """
 
     name = "judge"

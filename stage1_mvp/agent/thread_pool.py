@@ -10,8 +10,8 @@ from stage1_mvp.agent.running_tasks import RunningTask
 class ThreadPool:
     """A thread pool. `work` is called for each run, and must not raise.
 
-    Threads are started when they are needed, and used again. `refused` is called with runs for which the machine has no
-    thread. Thread-safe.
+    Threads are started when they are needed, and are reused. `refused` is called with each run for which the machine
+    can't start a thread. Thread-safe.
     """
 
     def __init__(
@@ -23,7 +23,7 @@ class ThreadPool:
         self._all_taken = threading.Condition(self._lock)
         self._idle = 0
         self._asleep: list[threading.Lock] = []
-        """The locks for which idle threads wait. The last one is woken first: its memory is still in the caches."""
+        """The locks on which idle threads wait. The last thread is woken first: its memory is still in the caches."""
         self._waking = False
         """Whether a thread was notified and has not woken up yet."""
         self._closed = False
@@ -47,7 +47,7 @@ class ThreadPool:
                 self._all_taken.wait_for(lambda: not self._ready, seconds)
 
     def close(self) -> None:
-        """End the threads. Those that are busy finish their run first."""
+        """End the threads. A busy thread finishes its run first."""
         with self._lock:
             self._closed = True
             while self._asleep:
@@ -79,10 +79,10 @@ class ThreadPool:
             return run
 
     def _wake(self) -> None:
-        """Wake a thread if runs wait. It wakes the next one if there are more.
+        """Wake one thread if runs are waiting. That thread wakes the next thread if more runs are waiting.
 
-        A thread that has finished a short run takes another one, too. So short runs need few threads, and to wake one
-        for each would cost more than the run.
+        A thread that has finished a short run also takes another run. So short runs need few threads, and waking a
+        thread for each of them would cost more than the run itself.
         """
         if self._ready and self._asleep and not self._waking:
             self._waking = True

@@ -1,1 +1,1 @@
-"""What prevents two attempts of a task at the same time, and the loss of results: fence, lease and spool."""
+"""The fence, the lease and the spool. They prevent overlapping attempts of a task, and the loss of results."""

@@ -6,8 +6,8 @@ fence kills all its descendants and starts the agent again, as a new boot. As th
 the processes that tasks leave behind, so none escapes. If the fence is killed, the agent sees the socket close, ends
 its tasks and exits.
 
-The fence loads all modules of the agent, and then forks the agent. So the two share that memory, and a new boot starts
-at once.
+The fence loads all modules of the agent, and then forks the agent. So the two processes share the memory of these
+modules, and a new boot starts at once.
 """
 
 import contextlib
@@ -32,16 +32,16 @@ FENCE, AGENT = b"dts-fence", b"dts-agent"
 """The names of the two processes in `ps -e` and /proc/PID/comm."""
 HANDLED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
 DEADLINE = struct.Struct("<d")
-"""A message: the monotonic time at which all tasks must be dead; infinity while none runs."""
+"""The format of a deadline message: the monotonic time at which all tasks must be dead, or infinity if no task runs."""
 BY = "fence"
 """Value of TerminationProof.by if the fence has ended the processes of a boot."""
 NAME = 128
-"""The longest message, in bytes. A message of another length than a deadline is the id of the agent's boot."""
+"""The size of the longest message, in bytes. A message whose size differs from a deadline's is the id of the boot."""
 CHILDREN = "/proc/thread-self/children"
 RESTART_PAUSE = 0.5
 """Seconds to wait before the agent is started again."""
 GONE_WITHIN = 10.0
-"""How many seconds to wait for killed processes. One that still exists then is stuck in the kernel."""
+"""How many seconds to wait for killed processes. A process that still exists after that time is stuck in the kernel."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,9 +55,9 @@ class KillResult:
 class Fence:
     """Starts the agent, watches its deadline, and starts it again if it dies.
 
-    `ended` describes the last boot that the fence has ended, so that the next boot can prove that none of its processes
-    is left. `children` is an open file that lists the children of the fence, for agents that can't see the fence in
-    /proc; None if the kernel has no such list.
+    `ended` describes the last boot that the fence has ended, so that the next boot can prove that no process of that
+    boot is left. `children` is the descriptor of a file that lists the children of the fence, for agents that can't see
+    the fence in /proc. It is None if the kernel has no such list.
     """
 
     def __init__(self) -> None:
@@ -73,7 +73,7 @@ class Fence:
         os.set_blocking(self._signals, False)
         os.set_blocking(self._wake, False)
         signal.set_wakeup_fd(self._wake, warn_on_full_buffer=False)
-        # Under `nohup`, SIGHUP is ignored, and must stay so in the agent.
+        # Under `nohup`, SIGHUP is ignored, and it must stay ignored in the agent.
         handled = [
             number
             for number in HANDLED_SIGNALS
@@ -82,9 +82,10 @@ class Fence:
         self._usual = {number: signal.signal(number, lambda *_: None) for number in handled}
 
     def run(self) -> socket.socket | int:
-        """Run agents until one exits by itself or is stopped. Returns its exit code.
+        """Start the agent again and again, until it exits by itself or is stopped.
 
-        In each agent, which is a fork of this process, it returns the agent's end of the socket.
+        This call returns in more than one process. In the fence, it returns the agent's exit code. In each agent, which
+        is a fork of the fence, it returns the agent's end of the socket.
         """
         while True:
             link = self._start()
@@ -99,14 +100,15 @@ class Fence:
                 return code if code >= 0 else 128 - code
             log.warning("%s; %d processes were killed", why, sum(count for _, count in proof.signals))
             if self._boot:
-                # An agent that died before it sent its boot has run no tasks. Then keep `ended` of the boot before.
+                # An agent that died before it sent its boot id has run no tasks. In that case, `ended` keeps describing
+                # the previous boot.
                 self.ended, self._boot = KillResult(self._boot, proof), ""
             if self._stopping or self._rest(RESTART_PAUSE):
                 return 0
             log.warning("the agent is started again, as a new boot")
 
     def _start(self) -> socket.socket:
-        """Fork an agent. Returns its own end of the socket in each of the two processes."""
+        """Fork an agent. In both processes, the call returns that process's end of the socket."""
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._pid = os.fork()
         if self._pid:
@@ -114,7 +116,7 @@ class Fence:
             return ours
         ours.close()
         set_process_name(AGENT)
-        # In its own process group, the agent gets no Ctrl-C from the terminal, only the one that the fence passes on.
+        # In its own process group, the agent gets Ctrl-C only from the fence, and not also from the terminal.
         os.setpgid(0, 0)
         signal.set_wakeup_fd(-1)
         for number, usual in self._usual.items():
@@ -124,7 +126,7 @@ class Fence:
         return theirs
 
     def _watch(self, link: socket.socket) -> tuple[int | None, str]:
-        """Wait until the agent dies or misses its deadline. Returns its exit code, if it died, and the reason."""
+        """Wait until the agent dies or misses its deadline. Returns its exit code (None if it lives) and the reason."""
         deadline = math.inf
         while True:
             wait = None if deadline == math.inf else max(0.0, deadline - time.monotonic())
@@ -161,7 +163,10 @@ class Fence:
             return []
 
     def _reap(self, *, block: bool) -> int | None:
-        """Return the agent's exit code if it has died, negative for a signal. Also reaps orphans of tasks."""
+        """Return the agent's exit code, which is negative for a signal, or None if the agent has not died.
+
+        Without `block`, this also reaps the orphaned processes of tasks.
+        """
         while True:
             try:
                 pid, status = os.waitpid(self._pid if block else -1, 0 if block else os.WNOHANG)
@@ -185,15 +190,16 @@ class Fence:
 def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
     """Kill all descendants of this process until none is left. Blocks for up to GONE_WITHIN seconds.
 
-    `known` are children to kill first. The proof that none is left comes from the kernel: this process, which is the
-    subreaper, has no child. /proc would not prove it, because it can hide processes (hidepid).
+    `known` are the ids of children to kill first. The proof that no descendant is left comes from the kernel, which
+    reports that this process, the subreaper, has no child. /proc would not prove that, because it can hide processes
+    (hidepid).
     """
     killed: set[int] = set()
     began = time.monotonic()
     alive = set(known)
     while not (gone := _childless()) and time.monotonic() < began + GONE_WITHIN:
         for pid in alive:
-            # Processes of other users can't be killed. Kill all others.
+            # Skip processes of other users, which can't be killed.
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.kill(pid, signal.SIGKILL)
         killed |= alive
@@ -205,7 +211,10 @@ def end_descendants(known: Set[int] = frozenset()) -> TerminationProof:
 
 
 def _descendants(root: int) -> set[int]:
-    """Return all descendants of a process: its children from the kernel's list, and theirs from /proc."""
+    """Return all descendants of this process, whose id is `root`.
+
+    Its children come from the kernel's list, and their descendants from /proc.
+    """
     children: dict[int, list[int]] = {root: own_children()}
     for name in os.listdir("/proc"):
         if name.isdigit():
@@ -225,7 +234,10 @@ def _descendants(root: int) -> set[int]:
 
 
 def own_children() -> list[int]:
-    """Return the children of this thread, including those that /proc hides. Empty if the kernel has no such list."""
+    """Return the children of this thread, even if /proc hides them.
+
+    The list is empty if the kernel doesn't offer it.
+    """
     try:
         with open(CHILDREN, "rb") as listed:
             return list(map(int, listed.read().split()))
@@ -244,9 +256,9 @@ def _childless() -> bool:
 
 
 def make_undumpable() -> None:
-    """Prevent other processes of this user, such as tasks, from reading the memory and environment of this one.
+    """Prevent other processes of this user, such as tasks, from reading this process's memory and environment.
 
-    Programs that it starts can be read (prctl(2), PR_SET_DUMPABLE). Linux only.
+    Programs that this process starts are not protected (prctl(2), PR_SET_DUMPABLE). Linux only.
     """
     ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
 

@@ -27,14 +27,16 @@ class FenceLink:
         self._line, self.ended, self.children = line, ended, children
         self._cut: Callable[[], None] = lambda: None
         self._lock, self._disconnected = threading.Lock(), False
-        # Read once: after the death of the fence, the parent is another process.
+        # Read the id now: after the death of the fence, the parent is another process.
         self._parent = os.getppid()
         if line is not None:
             threading.Thread(target=self._watch, args=[line], name="fence-link", daemon=True).start()
 
     @property
     def pid(self) -> int:
-        """The process that gets the signal if the agent should stop."""
+        """The id of the process to signal in order to stop the agent: the fence if there is one, or else this
+        process.
+        """
         return self.fence or os.getpid()
 
     @property
@@ -51,7 +53,7 @@ class FenceLink:
         self._send(fence.DEADLINE.pack(deadline))
 
     def report_idle(self) -> None:
-        """Say that no tasks run until the next deadline."""
+        """Notify the fence that no task runs, so that it enforces no deadline until it gets the next one."""
         self.send_deadline(math.inf)
 
     def disconnected(self) -> bool:
@@ -59,7 +61,7 @@ class FenceLink:
         return self._disconnected
 
     def on_disconnect(self, act: Callable[[], None]) -> None:
-        """Set what to do when the fence has died. If it has died already, this calls `act`."""
+        """Set the function to call when the fence dies. If the fence has died already, `act` is called at once."""
         with self._lock:
             self._cut, missed = act, self._disconnected
         if missed:
@@ -67,7 +69,7 @@ class FenceLink:
 
     def _send(self, message: bytes) -> None:
         if self._line is not None:
-            # If the fence has died, the other thread notices it.
+            # If the fence has died, the thread in `_watch` notices that.
             with contextlib.suppress(OSError):
                 self._line.send(message)
 
@@ -80,9 +82,10 @@ class FenceLink:
 
 
 def start_fence() -> FenceLink:
-    """Become a fence, and return only in the agents that it forks. The fence exits with the agent's exit code.
+    """Turn this process into a fence. The call returns only in the agents that the fence forks.
 
-    Call it before any thread is started. On other systems than Linux, it returns at once, without a fence.
+    The fence exits with the agent's exit code. Call this function before any thread is started. On other systems than
+    Linux, it returns at once, without a fence.
     """
     if not sys.platform.startswith("linux"):
         return FenceLink()
@@ -90,7 +93,8 @@ def start_fence() -> FenceLink:
     fence.make_undumpable()
     fence.become_subreaper()
     fence.set_process_name(fence.FENCE)
-    # Otherwise the agent's garbage collector would write to the memory that both share, and so copy it.
+    # Freeze all objects. Otherwise the agent's garbage collector would write to the memory that the agent shares with
+    # the fence, and the kernel would copy that memory.
     gc.collect()
     gc.freeze()
     memory.trim()

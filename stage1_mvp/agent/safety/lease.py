@@ -23,10 +23,10 @@ class LeaseStore(Protocol):
 
 
 class Survivor(Protocol):
-    """Lets a boot outlive its lease. Only stage 5 has one, for tasks with `onAgentLost: wait`."""
+    """Lets a boot outlive its lease. Only stage 5 has a Survivor, for tasks with `onAgentLost: wait`."""
 
     def survives(self) -> bool:
-        """Called when the lease is over. If it returns True, the boot goes on, and tries to take the lease again."""
+        """Return whether the boot goes on although its lease is over. If so, the boot tries to take the lease again."""
         ...
 
     def renewed(self) -> None:
@@ -36,7 +36,7 @@ class Survivor(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class LeaseTiming:
-    """The times of a lease, in seconds."""
+    """The duration of a lease, and the time limits and pauses of its requests, in seconds."""
 
     seconds: float
     answer_within: float
@@ -66,14 +66,15 @@ class LeaseHolder:
 class LeaseKeeper(Service):
     """Takes the lease, renews it, and calls `lost` once if it can't prove any more that it holds the lease.
 
-    `on_deadline` is called with each new deadline: the monotonic time after which no task of this boot may run. It is
-    counted from the moment before the request was sent, minus a margin. So it passes before others see the lease
-    expire. A request takes at most `answer_within` seconds.
+    `on_deadline` is called with each new deadline: the monotonic time after which no task of this boot may run. The
+    deadline is the lease's duration minus a margin, counted from the moment before the request was sent. So it passes
+    before other processes see the lease expire. A request takes at most `answer_within` seconds.
 
-    `also` returns until when something else proves that this boot is alive, such as its registration. Schedulers check
-    both. So tasks keep running if only the lease expires, and the lease is taken again.
+    `also` returns the monotonic time until which something else, such as a registration, proves that this boot is
+    alive. Schedulers check both the lease and the registration. So if only the lease expires, tasks keep running, and
+    the lease is taken again.
 
-    If the store of the lease decides its duration, `timing` returns the times after each request.
+    If the lease store decides the duration of the lease, pass `timing`, which returns the current LeaseTiming.
     """
 
     name = "lease"
@@ -97,14 +98,19 @@ class LeaseKeeper(Service):
         self._deadline = 0.0
         self._over = False
         self.killed: Callable[[], bool] = lambda: False
-        """Whether the agent was killed. Its lease then expires, because a release means a stop on purpose."""
+        """Returns whether the agent was killed. If so, `close` lets the lease expire, because a released lease means
+        that the agent stopped on purpose.
+        """
         self._server = ""
 
     def acquire(self, pause: Callable[[float], bool]) -> bool:
-        """Wait until this boot has the lease. `pause` waits for so many seconds; if it returns True, give up.
+        """Wait until this boot has the lease, and return True.
 
-        Returns False if it gave up. The lease of a killed boot expires by itself. If another boot still holds it after
-        that, another process has the same id, and this raises DuplicateAgent. If Redis is away, it waits.
+        Between two tries, `pause` is called with the seconds to wait. If `pause` returns True, this method gives up and
+        returns False. While Redis is unavailable, it keeps waiting.
+
+        The lease of a killed boot expires by itself. If another boot still holds the lease after a whole duration,
+        another live process has the same agent id, and DuplicateAgent is raised.
         """
         since = self._clock.monotonic()
         logged = ""
@@ -138,7 +144,7 @@ class LeaseKeeper(Service):
         try:
             held = self._renewed(sent)
         except Unavailable:
-            # Other services log that Redis is away. Try again, and return before the deadline.
+            # Other services log that Redis is away. Try again, early enough for an answer before the deadline.
             timing = self._timing()
             left = max(0.0, trusted - timing.answer_within - self._clock.monotonic())
             return timing.renew_after if late else min(timing.renew_after, left)
@@ -208,7 +214,7 @@ class LeaseKeeper(Service):
         self._trusted()
 
     def _trusted(self) -> float:
-        """Return until when tasks may run, and send it to `on_deadline`."""
+        """Return the monotonic time until which tasks may run, and pass that time to `on_deadline`."""
         until = self.deadline()
         self._on_deadline(until)
         return until

@@ -48,7 +48,7 @@ def valid_result(returned: Result, task: Task, cancelled: Cancellation) -> Resul
 
 
 def _is_plain_success(returned: Any) -> bool:
-    """Return whether it is a success in which nothing has to be corrected, like most results."""
+    """Return whether the executor returned a success that needs no correction, as most results are."""
     return (
         type(returned) is Result
         and returned.status is Status.SUCCESS
@@ -94,7 +94,7 @@ def _with_reason(result: Result, task: Task, cancelled: Cancellation) -> Result:
 
 
 def _text(value: object) -> str:
-    """Return it as text that can be stored: not too long, and valid Unicode."""
+    """Return the value as text that can be stored: valid Unicode of at most LONGEST_ERROR characters."""
     text = str(value)
     text = text if len(text) <= LONGEST_ERROR else f"{text[: LONGEST_ERROR - 3]}..."
     return text.encode(errors="replace").decode()

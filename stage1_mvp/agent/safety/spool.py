@@ -1,8 +1,8 @@
 """Spool: keeps results on disk until they are stored.
 
-Each boot has a file, `<spool>/<boot>`, with one result a line. An empty line means that all results before it are
-stored. If an agent is killed while Redis is away, its next boot reports the results in its file before it takes tasks
-back.
+Each boot has a file, `<spool>/<boot>`, with one result per line. An empty line means that all results before it are
+stored. If an agent is killed while Redis is away, its next boot first reports the results in that file, and only then
+requeues the tasks of the killed boot.
 """
 
 import errno
@@ -29,9 +29,10 @@ LONGEST = 4_194_304
 
 
 class Spool:
-    """The results of one boot. Use it in one thread.
+    """The file with the results of one boot. Only one thread may use it at a time.
 
-    If the disk is full, it logs that and raises nothing. Then results that are not stored yet are only in memory.
+    If the disk is full, the Spool logs a warning and raises nothing. Results that are not stored yet are then only in
+    memory.
     """
 
     def __init__(self, directory: Path, boot: str) -> None:
@@ -42,7 +43,10 @@ class Spool:
         self._failing = False
 
     def keep(self, ends: Sequence[FinishedAttempt]) -> None:
-        """Write results. They survive a crash of this process, but not of the machine, because there is no fsync."""
+        """Append results to the file.
+
+        They survive a crash of this process, but not of the machine (there is no fsync).
+        """
         lines = b"".join(to_json(encode_finished(end)) + b"\n" for end in ends)
         if self._settled and self._size:
             lines = STORED + lines
@@ -53,7 +57,7 @@ class Spool:
                 self._file = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
                 fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             written = os.write(self._file, lines)
-            # Remove a line that was written in part. Otherwise the next one could not be read.
+            # Remove a line that was written only in part. Otherwise the next line could not be read.
             whole = written if written == len(lines) else lines.rfind(b"\n", 0, written) + 1
             self._size += whole
             if written < len(lines):
@@ -71,7 +75,7 @@ class Spool:
         return self._size > LONGEST
 
     def settle(self) -> None:
-        """Note that all results are stored. This is written to the file later, with the next results or by `tidy`."""
+        """Note that all results are stored. The file records that later: with the next results, or in `tidy`."""
         self._settled = True
         if self.large:
             self.tidy()
@@ -94,7 +98,7 @@ class Spool:
                 self._path.unlink(missing_ok=True)
 
     def replay(self, report: Report) -> None:
-        """Report the results of earlier boots, and delete their files. Can be repeated after it raised Unavailable.
+        """Report the results of earlier boots, and delete their files. If this raises Unavailable, it can be repeated.
 
         Files of boots that still run are locked, and left alone.
         """

@@ -1,4 +1,4 @@
-"""WorkDirectory: the directory of one boot's tasks. BootRecovery clears those of dead boots."""
+"""WorkDirectory: the directory of one boot's tasks. BootRecovery clears the directories of dead boots."""
 
 import contextlib
 import os
@@ -16,7 +16,7 @@ from stage1_mvp.agent.safety.spool import Spool
 
 
 class WorkDirectory:
-    """`<work>/<agent>/<boot>`. The boot locks it, so that others can tell whether the boot still runs.
+    """The directory `<work>/<agent>/<boot>`. Its boot locks it, so that other boots can see that the boot still runs.
 
     Two clusters can share a machine, a directory and an agent id without touching each other's tasks.
     """
@@ -28,15 +28,16 @@ class WorkDirectory:
         self._groups: Sequence[Path] = ()
 
     def open(self, groups: Sequence[Path] = ()) -> None:
-        """Create and lock the directory, and note this boot's control groups in it, so that a later boot can end them.
+        """Create and lock the directory, and record this boot's control groups in it.
 
-        If that fails, `check` tries again.
+        With that record, a later boot can end the processes in these groups. If the directory can't be created, nothing
+        is raised, and `check` tries again.
         """
         self._groups = groups
         self.check()
 
     def check(self) -> str:
-        """Return why no task can run in the directory; '' if tasks can. Creates it again if it was deleted."""
+        """Return why no task can run in the directory, or '' if tasks can run. A deleted directory is created again."""
         try:
             if self._lock is None or not os.fstat(self._lock).st_nlink:
                 self.leave()
@@ -63,7 +64,7 @@ class WorkDirectory:
             try:
                 lock = lock_directory(directory)
             except OSError:
-                # Its boot still runs, or has just deleted it.
+                # The directory's boot still runs, or has just deleted the directory.
                 continue
             kill_recorded_groups(directory)
             kill_marked({"DTS_BOOT": directory.name}, spare=os.getpid())
@@ -94,7 +95,7 @@ class WorkDirectory:
 class BootRecovery(Service):
     """Ends processes of earlier boots, removes their directories, and reports results that they left on disk.
 
-    Then it sets `done`, and the tasks that those boots had can run again.
+    Afterwards the service sets `done`, and the tasks of the earlier boots can run again.
     """
 
     name = "inherit"
