@@ -1,4 +1,4 @@
-"""Stage 2: several agents, and schedulers that elect one of them to give the tasks out."""
+"""Stage 2: several agents, and schedulers that elect a leader. The leader assigns the tasks to the agents."""
 
 import dts_start
 

@@ -56,8 +56,8 @@ def compose_agent(
         name, resources.boot, queue, store, held=agent_process.runs.keys, clock=resources.clock
     )
     inherit = BootRecovery(agent_process.workplace, agent_process.spool, report)
-    # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, cancellations arrive,
-    # results are reported, and newly assigned tasks are returned.
+    # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed,
+    # cancellations arrive, results are reported, and newly assigned tasks are returned.
     return agent_process.serve(
         agent_process.lease(presence.proved_until),
         CancelListener(resources.redis(), store, name, agent_process.runs, resources.clock),
@@ -70,7 +70,7 @@ def compose_agent(
 
 
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
-    """Create one boot of a scheduler. For `client` see above."""
+    """Create one boot of a scheduler. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.scheduler)
     leader = Leader(resources, RedisDispatches(resources.redis(), resources.keys), managed=False)
 

@@ -91,7 +91,7 @@ class Told:
         self._assigned.unanswered()
 
     def drop(self, attempts: Iterable[Pair] | None = None) -> list[Pair]:
-        """Remove these or all waiting attempts. Returns which of them waited."""
+        """Remove the given attempts, or all attempts if none are given. Returns the attempts that were waiting."""
         wanted = None if attempts is None else set(attempts)
         dropped = [one[:2] for one in self._assigned.waiting() if wanted is None or one[:2] in wanted]
         self._assigned.remove(dropped)
@@ -151,7 +151,7 @@ class HandBack:
 
 
 class MemberBoot(RegisteredProcess):
-    """One boot of a scheduler or task-manager, as it was before there were Resources. Call `run` before `begin`."""
+    """One boot of a scheduler or task-manager, with the interface from before Resources. Call `run` before `begin`."""
 
     def __init__(self, settings: Settings, client: Callable[..., Redis], member: str) -> None:
         self.resources = resources = Resources(settings, client, member)
@@ -172,7 +172,7 @@ class SchedulerBoot(MemberBoot):
         super().__init__(settings, client, settings.scheduler)
 
     def closing(self, close: Callable[[], None]) -> None:
-        """Call `close` at the end."""
+        """Register `close` to be called when the boot ends."""
         self.resources.opened(SimpleNamespace(close=close))
 
     def strategies(self) -> Mapping[str, Strategy]:
@@ -180,7 +180,7 @@ class SchedulerBoot(MemberBoot):
         return load_strategies(self.resources.settings.strategies)
 
     def serve(self, duties: Callable[[Tenure], Sequence[Service]], always: Sequence[Service] = ()) -> None:
-        """Set the services of each term, and those that run without one."""
+        """Set the services. `duties` creates the services of each term; those in `always` also run between terms."""
         leases = Leases(self.connected(), self.keys)
 
         def services(term: Term) -> Sequence[Service]:

@@ -26,13 +26,14 @@ HANGS_ONCE = "echo attempt $TASK_ATTEMPT; [ $TASK_ATTEMPT -gt 1 ] || exec sleep 
 PARTS = tuple(f"part-{number}" for number in range(1, 7))
 TURNS = tuple(f"turn-{number}" for number in range(1, 7))
 FAR_AWAY = "far-away"
-"""A name that consistent-hash gives to agent-3, the one behind the cable."""
+"""A task name that the strategy consistent-hash maps to agent-3, which is the agent behind the cable."""
 HOMES = tuple(f"home-{number}" for number in range(1, 4))
 
 BEATS = (
     Beat(
         "tree",
-        # The leader's watch may report the last agent later than we see it, and the next beat needs all three.
+        # The leader's watch may report the last agent later than this probe sees it, and the next beat needs all three
+        # agents.
         Claim("agents", registered("agent", 3), shows="agents-are-known", lasts=A_WHILE),
         Claim("schedulers", registered("scheduler", 2), shows="agents-are-known"),
         Claim("leader", has_leader(), shows="one-leader"),
@@ -93,7 +94,7 @@ BEATS = (
         Claim("running", process("ice", 1, lives=True)),
         Disrupt(InjectFault("freeze", task="ice")),
         Claim("fenced", process("ice", 1, lives=False), shows="frozen-agent-is-fenced", never=overlap("ice")),
-        # Here, or on another agent: the fence has restarted this one.
+        # The second attempt may run on any agent, because the fence has restarted the frozen one.
         Claim("again", fields("ice", status="SUCCESS", attempt="2"), shows="frozen-agent-is-fenced"),
         look=(TASKS, AGENTS, PROCESSES),
     ),
@@ -122,7 +123,7 @@ BEATS = (
             pause=True,
         ),
         Do(InjectFault("thaw", "frozen")),
-        # The old leader may notice the end of its term before it sends a command, so one is sent for it.
+        # The old leader may notice the end of its term before it sends a command, so the demo sends one in its name.
         Do(AssignLate("late", "far")),
         Claim("refused", answered("late", "FENCED"), shows="stale-leader-steps-down"),
         Claim("steps-down", leader_replaced(since="far"), shows="stale-leader-steps-down"),

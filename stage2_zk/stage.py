@@ -22,7 +22,7 @@ def _members(sizes: RoleCounts) -> Sequence[MemberSpec]:
     if sizes.managers is not None:
         raise BadSetting("stage 2 has no task-manager; stage 3 adds it")
     agents = role_members("stage2_zk", "agent", sizes.agents or AGENTS)
-    # The last of several can be cut off from the servers.
+    # If there are several agents, the last one connects through the cable, so that it can be cut off from the servers.
     if far := len(agents) > 1:
         agents[-1] = replace(agents[-1], through=CABLE.name)
     return [

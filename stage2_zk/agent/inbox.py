@@ -1,6 +1,7 @@
 """The tasks that a leader assigned to this agent, and the inbox that asks for permission to start them.
 
-From stage 3 on, an OrderListener adds orders to AssignedAttempts. In stage 2, QueuedAssignments reads them itself.
+From stage 3 on, an OrderListener adds the attempts in the leader's orders to AssignedAttempts. In stage 2,
+QueuedAssignments reads the orders itself.
 """
 
 import logging
@@ -27,7 +28,10 @@ if TYPE_CHECKING:
 log = logging.getLogger("dts.inbox")
 
 Start = Callable[[Sequence[Attempt], str, str], Sequence[tuple[Answer, dict[str, Any]]]]
-"""Asks whether a boot of an agent may start attempts: the store, or a task-manager by RPC (task_service.Gate)."""
+"""A function that asks whether a boot of an agent may start these attempts.
+
+It asks the store, or a task-manager by RPC (task_service.Gate).
+"""
 REMEMBERED = 10_000
 """How many started and how many returned attempts to remember, so that a repeated message starts none of them."""
 MESSAGES = 100
@@ -35,14 +39,17 @@ MESSAGES = 100
 
 
 class AssignedAttempts:
-    """Attempts that wait for permission to start. Each is in it once, however often a message names it. Thread-safe."""
+    """The attempts that wait for permission to start. Thread-safe.
+
+    Each attempt is listed once, however many messages name it.
+    """
 
     def __init__(self, agent: str, boot: str) -> None:
         self.agent, self.boot = agent, boot
         self._changed = threading.Condition()
         self._waiting: OrderedDict[Attempt, None] = OrderedDict()
         self._requested: Sequence[Attempt] = ()
-        """Returned by `take`, and not answered yet."""
+        """The attempts that `take` has returned, and whose request for permission is not answered yet."""
         self._started: OrderedDict[Attempt, None] = OrderedDict()
         self._returned: OrderedDict[Attempt, None] = OrderedDict()
         self._taken_at = time.monotonic()
@@ -53,9 +60,10 @@ class AssignedAttempts:
         return len(self._waiting)
 
     def add(self, tasks: Iterable[tuple[str, int]]) -> list[Attempt]:
-        """Add attempts from a message: (task id, attempt). Those that wait already, or were started, are ignored.
+        """Add the attempts of a message, each as (task id, attempt). Waiting and started attempts are ignored.
 
-        Those that were returned are not added either. They are the answer: the leader may not know yet.
+        Attempts that the agent has given back are not added either. This method returns them, so that the caller can
+        report them again: the leader may not know yet that they were given back.
         """
         known: list[Attempt] = []
         with self._changed:
@@ -70,9 +78,10 @@ class AssignedAttempts:
         return known
 
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Attempt]:
-        """Return up to `limit` attempts, oldest first, to ask for permission now. Waits up to `timeout` seconds.
+        """Return up to `limit` attempts, oldest first, for which the caller now asks for permission to start.
 
-        Call `answered` or `unanswered` before you take more.
+        If no attempt waits, this blocks for up to `timeout` seconds. Call `answered` or `unanswered` before you take
+        more.
         """
         with self._changed:
             if not self._waiting and timeout > 0:
@@ -83,7 +92,10 @@ class AssignedAttempts:
             return self._requested
 
     def answered(self, started: Iterable[Attempt], postponed: Sequence[Attempt] = ()) -> None:
-        """Note which of the taken attempts may start, and which are taken again next. The others are forgotten."""
+        """Record the answer for the attempts that `take` has returned.
+
+        The attempts in `started` may start. Those in `postponed` wait again, at the front. All others are forgotten.
+        """
         with self._changed:
             if postponed:
                 self._waiting = OrderedDict.fromkeys([*postponed, *self._waiting])
@@ -95,7 +107,10 @@ class AssignedAttempts:
         self.answered((), self._requested)
 
     def give_back(self) -> list[Attempt]:
-        """Remove all waiting attempts, to return them. None of them starts here any more."""
+        """Remove and return all waiting attempts, so that the agent can give them back.
+
+        None of them will start here.
+        """
         with self._changed:
             removed = list(self._waiting)
             self._waiting.clear()
@@ -103,7 +118,9 @@ class AssignedAttempts:
             return removed
 
     def give_up(self, attempts: Iterable[Attempt]) -> list[Attempt]:
-        """Internal. Return those of these attempts that neither wait nor were started. They never start here."""
+        """Internal. Return the given attempts that neither wait nor were started, and make sure that they never start
+        here.
+        """
         with self._changed:
             alive = (self._waiting, self._requested, self._started)
             unused = [one for one in attempts if not any(one in some for some in alive)]
@@ -111,7 +128,7 @@ class AssignedAttempts:
             return unused
 
     def remove(self, tasks: Iterable[tuple[str, int]]) -> None:
-        """Remove the attempts that a message names, if they wait."""
+        """Remove the attempts that a message names, if they are still waiting."""
         with self._changed:
             for attempt in self._own(tasks):
                 self._waiting.pop(attempt, None)
@@ -126,7 +143,7 @@ class AssignedAttempts:
         return time.monotonic() - self._taken_at
 
     def was_started(self, attempt: Attempt) -> bool:
-        """Return whether the attempt got permission to start, as far as is remembered."""
+        """Return whether the attempt got permission to start. Only the last REMEMBERED such attempts are known."""
         with self._changed:
             return attempt in self._started
 
@@ -147,8 +164,8 @@ def _remember(known: OrderedDict[Attempt, None], attempts: Iterable[Attempt]) ->
 class AssignedInbox:
     """Inbox for agents that get their tasks from a leader. `take` is called from one thread.
 
-    Messages are only hints. Which attempts run, and what they run, is in the answers of `start`. `decode` reads
-    the task in such an answer, and raises CorruptTask.
+    Messages are only hints. The answers of `start` decide which attempts run, and contain their tasks. `decode` reads
+    the task in such an answer, and raises CorruptTask if its data is invalid.
     """
 
     def __init__(
@@ -170,7 +187,8 @@ class AssignedInbox:
             answers = self._start(requested, self._assigned.agent, self._assigned.boot)
             failpoint("start-granted")
         except Exception:
-            # If they were granted, the next call gets the same answer.
+            # Ask again later. If the attempts were granted and only the answer was lost, the next call grants them
+            # again.
             self._assigned.unanswered()
             raise
         granted: list[Task] = []
@@ -197,10 +215,12 @@ class AssignedInbox:
 
 
 class QueuedAssignments(AssignedAttempts):
-    """`take` first reads new messages. Every two seconds it also checks the store, in case a message was lost.
+    """Assigned attempts that come from the agent's queue in Redis.
 
-    `held` returns the attempts that the agent runs or has not reported yet. `take` is called from one thread, so
-    nothing is asked or started while it compares them with the store.
+    `take` first reads new messages. Every two seconds it also checks the store, in case a message was lost.
+
+    `held` returns the attempts that the agent runs or has not reported yet. `take` is called from one thread, so no
+    attempt is requested or started while `take` compares the agent's attempts with the store.
     """
 
     def __init__(
@@ -235,13 +255,14 @@ class QueuedAssignments(AssignedAttempts):
         for message in messages:
             if message.body.boot == self.boot:
                 self.add(message.body.tasks)
-        # If this process dies now, the next check of the store finds them.
+        # If this process dies now, no task is lost: the next check of the store finds these attempts.
         self._queue.ack()
 
     def _check_store(self) -> None:
-        """Add attempts that no message named, and requeue those that were started and are unknown here.
+        """Add assigned attempts that no message named, and requeue started attempts that the agent does not have.
 
-        The answer that permitted them was lost, or Redis has lost its last second. They may have run already.
+        In the second case, either the answer that granted the attempt was lost, or Redis has lost its last second of
+        writes. Such an attempt may have run already.
         """
         # Read what the agent holds before the store, so that a task that ends in between still counts as held.
         known = self._held() | self.waiting()

@@ -19,15 +19,16 @@ from stage2_zk.scheduler.live_agents import GROUP
 RETURN_EVERY = 0.1
 """How often a stopping agent returns tasks that it has not started, in seconds."""
 REST = 0.3
-"""How long one step waits for `stop`, in seconds, if that can't wake the service."""
+"""How long one step waits for the event `stop`, in seconds, if that event can't wake the service."""
 REGISTER_WITHIN = 10.0
-"""After how many seconds an agent that is not registered yet reports why."""
+"""After how many seconds an agent that is still not registered reports why."""
 
 
 class AgentRegistration(Service):
-    """Registers the agent. When `stop` is set, it leaves the registry and calls `return_waiting` again and again.
+    """Registers the agent. Once `stop` is set, the service leaves the registry and calls `return_waiting` repeatedly.
 
-    It must run while the last tasks finish, because a leader may assign tasks until it has seen the agent leave.
+    The service must run while the last tasks finish, because a leader may assign tasks until it has seen the agent
+    leave.
     """
 
     name = "presence"
@@ -42,7 +43,7 @@ class AgentRegistration(Service):
         return_waiting: Callable[[], None],
         listening: threading.Event | None = None,
     ) -> None:
-        """`return_waiting` returns the tasks that have not started. The agent registers after `listening` is set."""
+        """`return_waiting` gives back the tasks that have not started. The agent registers after `listening` is set."""
         self._registry, self._agent, self._info = registry, agent, info
         self._stop, self._return_waiting, self._listening = stop, return_waiting, listening
         self._registration: Registration | None = None
@@ -70,7 +71,10 @@ class AgentRegistration(Service):
         self._leave()
 
     def follow(self, readiness: Readiness, clock: Clock) -> None:
-        """Register only after the agent's first checks, and count as ready only after that."""
+        """Connect this service with the agent's Readiness.
+
+        The agent then registers only after its first checks, and counts as ready only after it has registered.
+        """
         late = cache(lambda: clock.monotonic() + REGISTER_WITHIN)
 
         def registered() -> str | None:
@@ -97,5 +101,5 @@ class AgentRegistration(Service):
 
 
 def return_assigned(store: TaskReader, report: Report, agent: str, boot: str) -> None:
-    """Return all tasks that this boot has according to the store. The report ignores those that have started."""
+    """Give back all tasks that the store lists for this boot. The report ignores tasks that have started."""
     report.returned([task for task in store.with_agent(agent) if task.boot == boot])

@@ -1,6 +1,6 @@
-"""Assigner: gives ready tasks to agents. It stores each assignment before it sends it, so that none is lost.
+"""Assigner: gives ready tasks to agents. It stores each assignment before sending it, so that no assignment is lost.
 
-`_assign` is `assign` of tiny/scheduler.py. batching.py decides when it is called, and with how many tasks.
+`_assign` is `assign` of tiny/scheduler.py. batching.py decides when `_assign` is called, and with how many tasks.
 """
 
 import logging
@@ -43,14 +43,14 @@ class Assigner(Service):
         assigned: Callable[[], None] = lambda: None,
         activity: Activity | None = None,
     ) -> None:
-        """`assigned` is called whenever agents may have got tasks. `activity` is stirred when the bell rings."""
+        """`assigned` is called whenever agents may have got tasks. `activity.stir` is called when the bell rings."""
         self._store, self._dispatches, self._term = store, dispatches, term
         self._choices, self._assigned = choices, assigned
         self.batches = ReadyBatches(store, term, choices, bell=bell, clock=clock, activity=activity or Activity(store))
         self._unsent: list[Attempt] = []
 
     def step(self) -> float:
-        self._send()  # in case the last step could not
+        self._send()  # in case the last step could not send its assignments
         return self.batches.offer_next(self._assign, interruptible=bool(self.interrupt))
 
     def _assign(self, ready: Sequence[Task]) -> list[Answer]:

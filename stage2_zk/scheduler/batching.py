@@ -1,4 +1,4 @@
-"""ReadyBatches: saves the Assigner round trips. It decides when to read ready tasks, and how many. Internal."""
+"""ReadyBatches: decides when the Assigner reads ready tasks, and how many, in order to save round trips. Internal."""
 
 from collections.abc import Callable, Sequence
 
@@ -14,11 +14,20 @@ from stage2_zk.scheduler.idle import Activity
 from stage2_zk.scheduler.placement import Placement
 
 LIMIT = 500
-"""The most tasks to assign in one step. Each agent gets one message for them, which costs as much as fifty tasks."""
+"""The most tasks to assign in one step.
+
+Each agent gets one message per step, and sending a message costs as much as adding fifty tasks to it.
+"""
 LISTEN = 0.25
-"""How long one step waits for the bell, in seconds, unless it is quiet and the wait can be interrupted."""
+"""How long one step waits for the bell, in seconds.
+
+The step waits longer if the cluster is quiet (see idle.py) and the wait can be interrupted.
+"""
 READ_ANYWAY = 0.5
-"""Seconds between two reads of an empty queue without the bell, which somebody else may have heard."""
+"""Seconds after which an empty queue is read again even if the bell has not rung.
+
+Another process may have taken the ring.
+"""
 FEW = 20
 """The fewest tasks to read at once."""
 READ_EVERY = 0.5
@@ -26,18 +35,21 @@ READ_EVERY = 0.5
 LOOK_AGAIN = 0.02
 """Seconds between two checks for free slots while all agents are full."""
 MARK_WITHIN = 0.3
-"""After how many seconds to mark tasks as dispatched while more are ready. Most have started by then."""
+"""After how many seconds to mark sent tasks as DISPATCHED while more tasks are ready. Most have started by then."""
 
 
 Assign = Callable[[Sequence[Task]], Sequence[Answer]]
-"""Assigns those of the tasks for which an agent has room, and returns the store's answer for each of them."""
+"""A function that assigns the tasks for which an agent has room, and returns the store's answer for each of them."""
 
 
 class ReadyBatches:
     """Reads ready tasks in batches, and delays or skips the writes that no task waits for."""
 
     marks_late = False
-    """Whether marking always waits MARK_WITHIN seconds. If the store syncs each write, a mark delays the start."""
+    """Whether tasks are marked as DISPATCHED only after MARK_WITHIN seconds, even if no more tasks are ready.
+
+    If the store syncs each write to disk, an early mark delays the start of the task.
+    """
 
     def __init__(
         self,
@@ -53,9 +65,11 @@ class ReadyBatches:
         self._bell, self._clock, self._activity = bell, clock, activity
         self._read_at = 0.0
         self._empty_until = 0.0
-        """Until when the queue stays empty if the bell does not ring, by the monotonic clock."""
+        """The monotonic time until which the queue is assumed to be empty, unless the bell rings."""
         self._unmarked: list[tuple[float, list[Attempt]]] = []
-        """Attempts that were sent and are not marked as dispatched, with the monotonic time at which that is due."""
+        """Attempts that were sent and are not marked as DISPATCHED yet, with the monotonic time when the mark
+        is due.
+        """
         self._stored_reasons: dict[str, str] = {}
 
     def offer_next(self, assign: Assign, *, interruptible: bool) -> float:
@@ -68,7 +82,8 @@ class ReadyBatches:
         try:
             return self._offer(assign)
         finally:
-            # Only now, so that the first task after a quiet time doesn't wait for the scans that this wakes.
+            # Stir only after the assignment, so that the first task after a quiet time doesn't wait for the scans that
+            # `stir` wakes.
             if listens or not self._empty_until:
                 self._activity.stir()
 
@@ -89,7 +104,7 @@ class ReadyBatches:
         now, room = self._clock.monotonic(), self._choices.room
         self._mark_due(now)
         if not room and now < self._read_at:
-            # The queue is read only now and then, to store why the next tasks wait.
+            # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
             return LOOK_AGAIN
         self._read_at = now + READ_EVERY
         # Read no more than can be assigned: with short tasks, reading is most of the work.
@@ -110,7 +125,7 @@ class ReadyBatches:
 
     def _mark_due(self, now: float) -> None:
         if self._unmarked and now >= self._unmarked[0][0]:
-            # Those that are due soon share the round trip.
+            # Marks that are due soon share this round trip.
             due = [attempts for at, attempts in self._unmarked if at < now + MARK_WITHIN / 3]
             self._mark(self._store.still_scheduled([attempt for attempts in due for attempt in attempts]))
             del self._unmarked[: len(due)]

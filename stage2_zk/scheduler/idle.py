@@ -1,4 +1,7 @@
-"""Lets the scans of a leader rest while the store has no tasks for them, because each look costs a round trip."""
+"""Lets the scans of a leader rest while the store has no tasks for them, because each check costs a round trip.
+
+The cluster is called quiet when all tasks ended a few seconds ago, and the bell has not rung since.
+"""
 
 import threading
 import time
@@ -10,17 +13,21 @@ from common.store.reading import TaskReader
 POLL_INTERVAL = 0.2
 """Seconds between two checks of the store."""
 QUIET_INTERVAL = 2.0
-"""The same while it is quiet. New tasks ring the bell, so this only finds those whose ring was lost."""
+"""Seconds between two checks while the cluster is quiet.
+
+New tasks ring the bell, so these checks only find tasks whose ring was lost.
+"""
 QUIET_REST = 4.0
-"""Seconds between two scans of agents while it is quiet."""
+"""Seconds between two scans of agents while the cluster is quiet."""
 QUIET_AFTER = 3.0
-"""After how many seconds without tasks it is quiet."""
+"""After how many seconds without tasks the cluster counts as quiet."""
 
 
 class Activity:
-    """Whether agents have tasks. Thread-safe.
+    """Tracks whether agents have tasks, and whether the cluster is quiet. Thread-safe.
 
-    Only the leader gives tasks to agents. So if the store has none of these, there will be none until it assigns one.
+    Only the leader gives tasks to agents. So if the store shows no agent with a task, that stays true until the leader
+    assigns a task.
     """
 
     def __init__(self, store: TaskReader) -> None:
@@ -29,7 +36,7 @@ class Activity:
         self.under_way = threading.Event()
         """Set while agents may have tasks."""
         self.wakeups: list[threading.Event] = []
-        """Set when it is not quiet any more."""
+        """Events that are set when the cluster stops being quiet."""
         self._quiet, self._stirred_at = False, time.monotonic()
         self.begin()
 
@@ -38,7 +45,7 @@ class Activity:
         return self._quiet
 
     def stir(self) -> None:
-        """Note that there may be tasks or new agents now."""
+        """Note that there may be tasks or new agents now. If the cluster was quiet, this wakes the resting services."""
         with self._lock:
             was_quiet, self._quiet, self._stirred_at = self._quiet, False, time.monotonic()
         if was_quiet:
@@ -52,7 +59,7 @@ class Activity:
             self.under_way.set()
 
     def look(self) -> bool:
-        """Read the store. Returns whether any task has not ended. Raises Unavailable."""
+        """Update this object from the store. Returns whether any task has not ended yet. Raises Unavailable."""
         before, began = self._times, time.monotonic()
         some = self._store.any_in([Status.PENDING, *IN_PROGRESS])
         if some:
@@ -61,7 +68,7 @@ class Activity:
             self.under_way.set()
             return True
         with self._lock:
-            # Otherwise a task was assigned meanwhile, maybe after the store had answered.
+            # If the counter has changed, a task was assigned meanwhile, maybe after the store had answered.
             if self._times == before:
                 self.under_way.clear()
                 self._quiet = began > self._stirred_at + QUIET_AFTER
@@ -69,7 +76,7 @@ class Activity:
 
 
 class SkipWhenIdle(Service):
-    """Runs a scan only while agents have tasks. `rest`: after how many seconds to check that again."""
+    """Runs a scan only while agents have tasks. While they have none, it checks again every `rest` seconds."""
 
     def __init__(self, scan: Service, activity: Activity, rest: float) -> None:
         self.name, self._scan = scan.name, scan
@@ -83,7 +90,7 @@ class SkipWhenIdle(Service):
 
 
 class SlowWhenQuiet(Service):
-    """Lets a service rest for at least `rest` seconds while it is quiet. The next task ends that rest."""
+    """Lets a service rest for at least `rest` seconds while the cluster is quiet. The next task ends that rest."""
 
     def __init__(self, service: Service, activity: Activity, rest: float) -> None:
         self.name, self._service = service.name, service
@@ -101,7 +108,10 @@ class SlowWhenQuiet(Service):
 
 
 class WaitingTaskScans(Service):
-    """Runs the scans of waiting tasks while there are any. One thread checks that for all scans."""
+    """Runs the promotion and expiry scans while any task has not ended.
+
+    The two scans share one thread and one check.
+    """
 
     name = "due"
 
@@ -114,6 +124,6 @@ class WaitingTaskScans(Service):
         try:
             rest = self._promote.step()
         finally:
-            # Also if a task with invalid data stops the other scan.
+            # Run the expiry scan even if a task with invalid data has made the promotion scan fail.
             more = self._expire.step()
         return min(rest, more)

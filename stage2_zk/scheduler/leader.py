@@ -31,7 +31,7 @@ from stage2_zk.scheduler.scheduler import Scheduler
 
 
 class Leader:
-    """The connections that a leading scheduler uses in all its terms, and its duties at every stage."""
+    """Holds the connections that a scheduler uses in all its terms, and creates the services that every stage needs."""
 
     def __init__(
         self,
@@ -45,12 +45,12 @@ class Leader:
     ) -> None:
         """`dispatches` sends orders to agents. For `witness` see TaskStore.
 
-        `managed`: whether task-managers store the results, and not the agents themselves.
-        `narrow` creates that argument of Placement. For `marks_late` see ReadyBatches.
+        `managed` says that task-managers store the results, and not the agents themselves. `narrow` is called with the
+        store, and returns the `narrow` argument of Placement. For `marks_late` see ReadyBatches.
         """
         self._marks_late = marks_late
         self._unneeded = STORED_BY_AGENT if managed else frozenset()
-        # Report a mistake in the settings now, and not when this scheduler leads.
+        # Report a mistake in the settings now, and not only when this scheduler is elected.
         check_strategy(resources.settings.strategy, load_strategies(resources.settings.strategies))
         self.resources, self.store = resources, resources.store(witness=witness)
         self._dispatches, self._leases = dispatches, Leases(resources.redis(), resources.keys)
@@ -67,7 +67,7 @@ class Leader:
         self.activity = Activity(self.store)
 
     def live(self) -> LiveAgents:
-        """Return the list of live agents, for one term."""
+        """Return a new service that lists the live agents. Each term needs its own."""
         return LiveAgents(self.resources.registry, self.store.leases, self.resources.clock, self._unneeded)
 
     def take_back(self, agent: str) -> None:
@@ -76,11 +76,11 @@ class Leader:
             self._choices.take_back(agent)
 
     def resting(self, scan: Service, rest: float = 1.0) -> Service:
-        """Return this scan of tasks that agents have. Without such tasks it rests `rest` seconds at a time."""
+        """Wrap a scan so that it runs only while agents have tasks. Otherwise it rests `rest` seconds at a time."""
         return self.slowed(SkipWhenIdle(scan, self.activity, rest), UNTIL_WOKEN)
 
     def slowed(self, service: Service, rest: float = QUIET_REST) -> Service:
-        """Return this service of a term. While all tasks have ended, it rests `rest` seconds at a time."""
+        """Wrap a service so that it rests at least `rest` seconds between steps while the cluster is quiet."""
         return SlowWhenQuiet(service, self.activity, rest)
 
     def duties(
@@ -91,12 +91,15 @@ class Leader:
         spare: Callable[[Task], bool] = lambda _: False,
         settled: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> list[Service]:
-        """Return the services of one term. For the functions see Placement, StuckTaskScan and LostAgentScan."""
+        """Return the services of one term.
+
+        `busy` is passed to Placement, `spare` to StuckTaskScan, and `settled` to LostAgentScan.
+        """
         resources, store, dispatches, settings = self.resources, self.store, self._dispatches, self.resources.settings
         # Another leader may have assigned tasks.
         self.activity.begin()
         self.activity.stir()
-        # Strategies may keep data about one term.
+        # Create new strategies for each term, because a strategy may keep data about its term.
         strategies = load_strategies(settings.strategies)
         self._choices = choices = Placement(
             store, live.agents, strategies, settings.strategy, resources.clock, busy=busy, narrow=self._narrow
@@ -126,7 +129,8 @@ class Leader:
             CrashLoopScan(store, term, agents=live.agents, clock=resources.clock),
             self.slowed(PinnedTaskScan(store, term, agents=live.agents, clock=resources.clock), UNTIL_WOKEN),
             judge,
-            # While it is quiet, an assigner with long waits looks for tasks after each of them.
+            # While the cluster is quiet, an assigner that can be interrupted checks the store after each of its long
+            # waits. So this scan can sleep until it is woken.
             self.slowed(due, UNTIL_WOKEN if assigner.interrupt else QUIET_INTERVAL),
             schedules,
             PurgeScan(store, term.leader),
@@ -135,7 +139,7 @@ class Leader:
         ]
 
     def _wait_for_needs(self, seconds: float) -> bool:
-        """Wait for the bell of needs, which also rings for the first delayed task."""
+        """Wait for `bell:needs`, and return whether it rang. It also rings when the first delayed task is added."""
         if rung := self._needs_bell.wait(seconds):
             self.activity.stir()
         return rung
@@ -144,6 +148,9 @@ class Leader:
 def scheduler_process(
     resources: Resources, duties: Callable[[Term], Sequence[Service]], *always: Service
 ) -> RegisteredProcess:
-    """Return one boot of a scheduler. `duties` creates the services of one term; `always` run without a term, too."""
+    """Return one boot of a scheduler.
+
+    `duties` creates the services of one term. The services in `always` also run while the scheduler does not lead.
+    """
     scheduler = Scheduler(resources.registry, resources.member, duties, resources.clock)
     return RegisteredProcess(resources, "scheduler", [*always, scheduler], "runs for election")

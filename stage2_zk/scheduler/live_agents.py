@@ -17,12 +17,14 @@ GROUP = "live-agents"
 UNREADY = "unready"
 """The state of an agent that can't start tasks."""
 POLL_INTERVAL = 1.0
-"""Seconds between two reads of the leases, if the registry reports no change before."""
+"""Seconds between two reads of the leases, unless the registry reports a change sooner."""
 SWEEP_EVERY = 5.0
 """Seconds between two reads of the registry, in case its watch missed a change."""
 
 Leases = Callable[[Iterable[str]], Mapping[str, Mapping[str, str]]]
-"""Returns the info in each agent's lease; empty if it has expired (see TaskReader.leases)."""
+"""A function that returns the fields of each agent's lease. They are empty if the lease has expired (see
+TaskReader.leases).
+"""
 
 
 class LiveAgents(Service):
@@ -44,7 +46,7 @@ class LiveAgents(Service):
         self._unreadable: set[str] = set()
 
     def agents(self) -> Sequence[Candidate]:
-        """Return the live agents: the same list until the next update."""
+        """Return the live agents. Until the next update, each call returns the same list object."""
         return self._agents
 
     def step(self) -> float:
@@ -76,7 +78,9 @@ class LiveAgents(Service):
         self._agents = live
 
     def _read(self, name: str, info: Info) -> Candidate | None:
-        """Return None if the agent's info is invalid. This is logged once for each agent."""
+        """Return the agent that this registration describes, or None if it is invalid, which is logged once
+        per agent.
+        """
         try:
             agent = _candidate(name, info)
         except (KeyError, TypeError, ValueError) as error:
@@ -89,7 +93,7 @@ class LiveAgents(Service):
 
 
 def _candidate(name: str, info: Info) -> Candidate:
-    """Raises KeyError, TypeError or ValueError if the info is invalid."""
+    """Create a Candidate from an agent's registration. Raises KeyError, TypeError or ValueError if that is invalid."""
     weight, slots = float(info.get("weight", 1)), int(info["slots"])
     if not (0 < weight < float("inf") and slots > 0):
         raise ValueError(f"slots {slots}, weight {weight}")

@@ -1,6 +1,7 @@
 """Placement: chooses an agent for each ready task, or explains why the task has to wait.
 
-The reasons are JSON, which is stored with the task. Credits say how many tasks an agent may have beyond its slots.
+The reasons are JSON, which is stored with the task. An agent's window is the number of tasks that it may have in
+advance, beyond its slots. PrefetchCredits computes the windows.
 """
 
 import json
@@ -29,34 +30,39 @@ from stage2_zk.scheduler.live_agents import UNREADY
 log = logging.getLogger("dts.assigner")
 
 COUNTED_AT_ONCE = 128
-"""For how many agents to read the number of their tasks in each step. If there are more, they take turns."""
+"""The most agents whose tasks are counted in one step. If there are more agents, they take turns."""
 SHUT_EVERY = 0.5
 """Seconds between two reads of the drained agents."""
 ASIDE, ASIDE_AT_MOST = 1.0, 15.0
-"""For how many seconds a task that no agent can run leaves the queue: the first time, and at most."""
+"""For how many seconds a task that no agent can run is set aside: the first time, and at most, as the pause grows."""
 SLOTS_ONLY = 1.5
-"""For how many seconds an agent gets only as many tasks as it has slots, after waiting ones were taken back from it."""
+"""For how many seconds an agent gets no tasks in advance after waiting tasks were taken back from it."""
 MAX_EXPLAINED = 20
-"""For how many tasks, the next ones in the queue, to store that all agents are full or that there is none."""
+"""If all agents are full, or there is no agent, that reason is stored for this many tasks at the front of the queue."""
 AHEAD = 0.1
 """How many seconds of work an agent may have in advance."""
 FORGET = 0.5
-"""After so many seconds, a measured rate counts half."""
+"""The half-life of a measured rate, in seconds."""
 SHORTEST = 0.01
-"""The shortest time over which to measure a rate, in seconds. Shorter ones exaggerate it."""
+"""The shortest time over which to measure a rate, in seconds. A shorter time would exaggerate the rate."""
 STALLED = 0.25
-"""After so many seconds without a finished task an agent gets nothing in advance: its tasks take longer now."""
+"""An agent that has finished no task for this many seconds gets no tasks in advance, because its tasks take
+longer now.
+"""
 LARGEST = 1000
 FULL = phrase("agents.full", "are full")
 _SINGULAR = {"are": "is", "have": "has", "run": "runs", "don't": "doesn't"}
 SHOWN = 5
-"""How many agents to list. The others are only counted."""
+"""How many agents an explanation lists. Further agents are only counted."""
 Narrow = Callable[[Sequence[Task]], Mapping[str, tuple[Task, str]]]
-"""Returns by their ids the tasks that need more labels than their own: each with all of them, and the reason."""
+"""A function that finds the tasks which need more labels than they have themselves.
+
+Its result maps the id of each such task to a copy of the task with all needed labels, and to the reason.
+"""
 
 
 class Placement:
-    """Manages the pool of agents. Used by one thread."""
+    """Keeps the pool of live agents up to date, and chooses agents from it. Only one thread may use it."""
 
     def __init__(
         self,
@@ -69,7 +75,7 @@ class Placement:
         busy: Callable[[Candidate], float] = lambda _: 0.0,
         narrow: Narrow | None = None,
     ) -> None:
-        """`busy` returns how busy an agent's machine is, if known."""
+        """`usual` names the default strategy. `busy` returns the load of an agent's machine, or 0 if it is unknown."""
         self._narrow = narrow
         self._store, self._agents, self._clock, self._busy = store, agents, clock, busy
         self._strategies, self._usual = strategies, usual
@@ -77,17 +83,17 @@ class Placement:
         self._live: Sequence[Candidate] = ()
         self._unready: Mapping[str, str] = {}
         self.mixed = False
-        """Whether some agents don't understand all fields. Then `choose` needs those fields of the tasks."""
+        """Whether some agents don't understand all fields of tasks. If so, `choose` needs tasks with those fields."""
         self._turn = 0
         self._look_at_shut = 0.0
         self._aside: dict[str, float] = {}
         self._slots_only: dict[str, float] = {}
-        """Agents that get nothing ahead, by the monotonic time at which that ends."""
+        """The agents that get no tasks in advance, each with the monotonic time at which that restriction ends."""
 
     def take_back(self, agent: str) -> None:
-        """Note that tasks which wait at this agent are about to be taken back. Any thread may call it.
+        """Note that tasks which wait at this agent are about to be taken back. Any thread may call this method.
 
-        Without this they would look like tasks that ended fast, and the agent would get even more.
+        Without this call, the tasks would seem to have ended quickly, and the agent would get even more tasks.
         """
         self._slots_only[agent] = self._clock.monotonic() + SLOTS_ONLY
 
@@ -133,7 +139,10 @@ class Placement:
 
     @property
     def room(self) -> int:
-        """How many tasks to assign now. Agents get more only when half of their window is free, which saves calls."""
+        """How many tasks to assign now.
+
+        An agent counts only when it has room for over half its window, to save calls.
+        """
         return sum(one.room for one in self._pool if one.room > one.window // 2)
 
     def _window(self, one: Candidate, held: int, now: float) -> int:
@@ -174,15 +183,16 @@ class Placement:
         everyone = list(self._pool)
         if len(everyone) <= COUNTED_AT_ONCE:
             return everyone
-        # So a step takes no longer with a thousand agents than with a hundred.
+        # The agents take turns, so that a step takes no longer with a thousand agents than with a hundred.
         self._turn = (self._turn + COUNTED_AT_ONCE) % len(everyone)
         return list(islice(chain(everyone[self._turn :], everyone), COUNTED_AT_ONCE))
 
 
 class PrefetchCredits:
-    """Measures each agent's rate. An agent that finishes nothing gets no tasks in advance.
+    """Measures how fast each agent finishes tasks, and computes how many tasks it may have in advance.
 
-    So few tasks are affected if an agent dies, and none has to wait behind a long task.
+    An agent that finishes nothing gets no tasks in advance. So few tasks are affected if an agent dies, and no task has
+    to wait behind a long one.
     """
 
     def __init__(self) -> None:
@@ -197,16 +207,20 @@ class PrefetchCredits:
         self._rates[candidate] = rate, seen, held + 1
 
     def forget(self, candidate: Candidate) -> None:
-        """Follow its rate from now on only."""
+        """Discard the agent's measured rate, so that the measurement starts again."""
         self._rates.pop(candidate, None)
         self._ended.pop(candidate, None)
 
     def window(self, candidate: Candidate, held: int, now: float) -> int:
-        """Return how many tasks it may have beyond its slots. `held`: how many it has at this monotonic time."""
+        """Return how many tasks the agent may have beyond its slots.
+
+        `held` is the number of tasks that the agent has at the monotonic time `now`.
+        """
         rate, seen, before = self._rates.get(candidate, (0.0, -math.inf, held))
         passed = now - seen
         if passed >= SHORTEST:
-            # Few tasks limit the measured rate, so a higher one replaces it at once, and a lower one only slowly.
+            # An agent that had few tasks seems slower than it is. So a higher rate replaces the old one at once, and a
+            # lower rate only slowly.
             rate = max(0.5 ** (passed / FORGET) * rate, max(0, before - held) / passed)
             self._rates[candidate] = rate, now, held
             if held < before:
@@ -219,9 +233,9 @@ class PrefetchCredits:
 def explain_choice(
     strategy: str, because: str, candidate: Candidate, fitting: Sequence[Candidate], *, missing: str = ""
 ) -> str:
-    """Explain why the strategy chose this agent, and list the load of the possible ones.
+    """Explain why the strategy chose this agent, and list the load of the agents that fit the task.
 
-    `missing` is the strategy that the task asks for, if there is none of that name.
+    If the task asks for a strategy that does not exist, `missing` is the name of that strategy.
     """
     beside = {one.agent: _load(one) for one in islice(fitting, SHOWN)}
     fields = _fields(candidate)
@@ -241,7 +255,7 @@ def explain_choice(
 def explain_no_agent(task: Task, agents: Iterable[Candidate], *, placeable: bool = True, note: str = "") -> str:
     """Explain why no agent can run the task now, with a reason for each of the first agents.
 
-    `placeable`: whether it only needs a free slot. Otherwise no agent can run it because of what it asks for.
+    `placeable` says that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
     """
     verdicts = [(one.agent, rejection_reason(task, one)) for one in agents]
     decision: dict[str, Any] = {"because": _summary(Counter(kind for _, (kind, _) in verdicts), placeable=placeable)}
@@ -255,7 +269,7 @@ def explain_no_agent(task: Task, agents: Iterable[Candidate], *, placeable: bool
 
 
 def rejection_reason(task: Task, one: Candidate) -> tuple[str, str]:
-    """Return why this agent can't run it: a short reason, for counting, and a full one."""
+    """Return why this agent can't run the task: a short reason, by which agents are counted, and a full reason."""
     kind = task.spec.type
     if one.types and kind not in one.types:
         return phrase("agents.type", "run no {}", kind), phrase("agent.type", "runs no {}", kind)
@@ -299,7 +313,7 @@ def _json(decision: Mapping[str, Any]) -> str:
     try:
         return to_json(decision).decode()
     except ValueError:
-        # A task's hash can have bytes that are not UTF-8, which the faster function refuses.
+        # A task's hash can have bytes that are not UTF-8. `to_json` is faster, but refuses them.
         return json.dumps(decision, ensure_ascii=False, separators=(",", ":"))
 
 

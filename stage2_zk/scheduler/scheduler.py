@@ -1,6 +1,7 @@
 """Scheduler: runs for election, and runs its services while it leads.
 
-This is `main` of tiny/scheduler.py: `campaign` takes the lock, and `_lead` is the block under it. Here a term can end.
+This is `main` of tiny/scheduler.py: `campaign` takes the lock, and `_lead` is the block that runs while the lock is
+held. Unlike in the tiny version, a term can end.
 """
 
 import logging
@@ -15,14 +16,14 @@ log = logging.getLogger("dts.scheduler")
 
 OFFICE = "scheduler"
 CHECK_EVERY = 1.0
-"""Seconds between two checks whether the term is over. Its end also wakes the leader at once."""
+"""Seconds between two checks whether the term is over. The end of a term also wakes the leader at once."""
 
 
 class Scheduler(Service):
-    """Leads while it is elected, and does nothing while another one is.
+    """Leads while it is elected, and does nothing while another scheduler leads.
 
-    `duties` creates the services of one term, which are stopped at its end. If one of them still sends a command, the
-    store refuses it: each command has the term's epoch, and the store knows the newest one.
+    `duties` creates the services of one term, which are stopped when the term ends. If one of them still sends a
+    command, the store refuses it: each command carries the term's epoch, and the store knows the newest epoch.
     """
 
     name = "scheduler"

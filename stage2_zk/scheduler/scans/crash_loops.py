@@ -15,13 +15,16 @@ log = logging.getLogger("dts.scans")
 EVERY = 0.5
 """Seconds between two checks."""
 BOOTS, WITHIN = 4, 60.0
-"""So many restarts within so many seconds count as a crash loop."""
+"""An agent that restarts BOOTS times within WITHIN seconds is in a crash loop."""
 QUARANTINE_FOR = 60.0
 """Seconds of quarantine; `dts agent resume` ends it sooner."""
 
 
 class CrashLoopScan(Service):
-    """Counts the restarts of each agent. A task or a broken machine may be the cause of crashes."""
+    """Counts the restarts of each agent, and quarantines an agent that is in a crash loop.
+
+    The cause of the crashes may be a task or a broken machine.
+    """
 
     name = "crashing"
 

@@ -27,10 +27,13 @@ WAITING_EVERY = 1.0
 
 
 class LostAgentScan(Service):
-    """Takes back the tasks of boots that are neither registered nor have a lease. Either proves they are alive.
+    """Takes back the tasks of boots that have neither a registration nor a lease.
 
-    Live agents cost nothing, however many tasks they have. At most BATCH tasks are taken back at once. The store may
-    refuse attempts with `onAgentLost: wait` for days, so they take turns in a batch of their own.
+    A registration alone, or a lease alone, proves that a boot is alive. The tasks of a live agent are not read again
+    and again, however many it has. At most BATCH tasks are taken back at once.
+
+    The store may refuse for days to take back attempts with `onAgentLost: wait`, so these attempts take turns in a
+    batch of their own.
     """
 
     name = "lost"
@@ -45,14 +48,20 @@ class LostAgentScan(Service):
         clock: Clock | None = None,
         settled: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """From stage 3 on, results wait in a queue. `settled` then leaves out the tasks that may have one there."""
+        """`settled` gets the tasks of lost boots, and returns the tasks that may be taken back now.
+
+        From stage 3 on, results wait in a queue, and `settled` leaves out each task whose result may still be there.
+        """
         self._settled = settled
         self._store, self._registry, self._term = store, registry, term
         self._agents, self._clock = agents, clock or SystemClock()
         self._holders: Sequence[str] = ()
         self._look_for_holders_at = 0.0
         self._healthy: dict[str, str] = {}
-        """Live agents all of whose tasks belong to their current boot. They can't get tasks for another one."""
+        """The live agents whose tasks all belong to their current boot, with that boot.
+
+        They need no further check, because they can't get tasks for another boot.
+        """
         self._waiting: dict[str, Task] = {}
         """Running attempts with `onAgentLost: wait` whose boot is not live, in the order of their turns."""
         self._try_waiting_at = 0.0
@@ -100,13 +109,13 @@ class LostAgentScan(Service):
         """Return the tasks whose boot has neither a lease in Redis nor an entry in the registry."""
         leases = self._store.leases(task.agent for task in suspects)
         unleased = [task for task in suspects if task.boot != leases[task.agent].get("boot")]
-        # Without a cache, and only if necessary, because reading many members takes time.
+        # Read the registry without a cache, and only if necessary, because reading many members takes time.
         registered = self._registry.members(GROUP) if unleased else {}
         gone = [task for task in unleased if task.boot != _boot(registered, task.agent)]
         return self._settled(gone) if gone else []
 
     def _take_back(self, tasks: Sequence[Task]) -> set[str]:
-        """Requeue the tasks. Returns the ids of those whose attempts are over, whoever ended them."""
+        """Requeue the tasks. Returns the ids of the tasks whose attempts are over now, whoever ended them."""
         answers = self._store.requeue(tasks, Reason.AGENT_LOST, self._term.leader, self._term.epoch)
         self._term.check(answer for answer, _ in answers)
         for task, (answer, after) in zip(tasks, answers, strict=True):

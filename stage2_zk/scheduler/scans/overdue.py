@@ -15,12 +15,13 @@ log = logging.getLogger("dts.scans")
 EVERY = 1.0
 """Seconds between two checks."""
 MARGIN = 30.0
-"""How many seconds an agent has after the time limit and the grace period."""
+"""How many more seconds an agent has to stop a task, after the task's time limit and the grace period."""
 
 
 class OverdueTaskScan(Service):
-    """Ends the leases of such agents. Without its lease an agent, or its fence, stops all its tasks and restarts. Then
-    the tasks are taken back.
+    """Ends the lease of each agent that has an overdue task.
+
+    Without its lease, the agent or its fence stops all tasks, and the agent restarts. Then the tasks are taken back.
     """
 
     name = "overdue"
@@ -31,7 +32,7 @@ class OverdueTaskScan(Service):
 
     def step(self) -> float:
         late, looked = self._store.overdue(self._late, self._rank)
-        # Only a part of the index each time: there can be many long tasks.
+        # Check only a part of the index each time, because there can be many long tasks.
         self._rank = self._rank + looked if looked == BATCH else 0
         for agent, boot in sorted({(task.agent, task.boot) for task in late}):
             if self._may_report_yet(agent, boot):
@@ -45,9 +46,10 @@ class OverdueTaskScan(Service):
         return EVERY
 
     def _may_report_yet(self, agent: str, boot: str) -> bool:
-        """Return whether this boot has `wait` attempts, and is cut off or has only just come back.
+        """Return whether this boot has attempts with `onAgentLost: wait`, and is cut off or has only just come back.
 
-        Its tasks may have ended in time. Evicting it would stop the long ones, which were meant to outlast the outage.
+        The overdue tasks of such a boot may have ended in time, without a report so far. Evicting the boot would stop
+        its long tasks, which were meant to outlast the outage.
         """
         if not any(task.wait_until and task.boot == boot for task in self._store.with_agent(agent)):
             return False

@@ -14,13 +14,16 @@ from common.store.tasks import TaskStore
 log = logging.getLogger("dts.scans")
 
 EVERY = 1.0
-"""Seconds between two looks."""
+"""Seconds between two checks."""
 GRACE_PERIOD = 30.0
 """Seconds that an agent may be away, for example to restart."""
 
 
 class PinnedTaskScan(Service):
-    """Looks at the tasks that no agent can run. Those of a workflow with `onEach` name their agent in a label."""
+    """Fails the tasks that are pinned to an agent which has been away for `patience` seconds.
+
+    It checks only tasks that no agent can run. The tasks of a workflow with `onEach` name their agent in a label.
+    """
 
     name = "pinned"
 

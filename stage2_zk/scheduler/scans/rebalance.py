@@ -23,7 +23,10 @@ MAX_WAIT = 0.4
 
 
 class RebalanceScan(Service):
-    """Fast agents get a few tasks in advance. If their running tasks then take long, the others would have to wait.
+    """Takes back tasks that wait at a full agent, if they fit another agent.
+
+    Fast agents get a few tasks in advance. If an agent's running tasks then take long, its other tasks would have to
+    wait.
 
     A task that is taken back keeps its place in the queue. This requires agents that use the start gate, because the
     gate refuses attempts that were taken back.

@@ -13,7 +13,9 @@ EVERY = 1.0
 
 
 class RedisFailoverScan(Service):
-    """Redis may have lost its last changes then, so what this term remembers about tasks and agents may be wrong.
+    """Ends the term when another Redis server answers than before.
+
+    That server may lack the last changes, so what this term remembers about tasks and agents may be wrong.
 
     The next term, of this scheduler or another one, starts with what the store contains.
     """

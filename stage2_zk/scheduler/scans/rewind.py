@@ -1,4 +1,4 @@
-"""Rewinder: lets schedules go on after the store's clock went back. Internal."""
+"""Rewinder: keeps schedules running after the store's clock was set back. Internal."""
 
 import logging
 import math
@@ -20,7 +20,10 @@ log = logging.getLogger("dts.schedules")
 
 
 class Rewinder:
-    """Checks all schedules at the start of a term, and after each step back."""
+    """Rewinds schedules whose last time is in the future.
+
+    It checks all schedules at the start of a term, and each time the store's clock goes back.
+    """
 
     def __init__(self, store: TaskStore, term: Term) -> None:
         self._store, self._term = store, term
@@ -28,7 +31,10 @@ class Rewinder:
         self._unchecked: list[str] = []
 
     def step(self, now: float) -> bool:
-        """Check some schedules. `now` is the store's time. Returns whether to call it again at once."""
+        """Check the next batch of schedules.
+
+        `now` is the store's time. Returns whether to call `step` again at once.
+        """
         if now < self._seen:
             self._unchecked = self._store.schedule_ids()
         self._seen = now
@@ -36,16 +42,17 @@ class Rewinder:
             return False
         ahead = self._store.schedules_ahead(self._unchecked[:BATCH], now)
         for stored in filter(None, self._store.schedules(ahead) if ahead else ()):
-            # One that can't be read is reported when it is due.
+            # A schedule that can't be read is reported when it is due.
             with suppress(InvalidSchedule):
                 self._rewind(stored, now)
         del self._unchecked[:BATCH]
         return bool(ahead or self._unchecked)
 
     def undo(self, all_due: Sequence[DueSchedule], now: float) -> bool:
-        """Return schedules to where they were if the step back was the mistake. Returns whether there were any.
+        """Undo the rewinding of schedules if the clock was set back by mistake and is right again.
 
-        Otherwise all times between, perhaps since 1970, would count as missed.
+        Returns whether any schedule was moved. Without this, all scheduled times between the wrong time and now,
+        perhaps since 1970, would count as missed.
         """
         behind = [due.schedule_id for due in all_due if due.state.next is not None and due.state.next < now - DAY]
         moved = False
@@ -65,7 +72,7 @@ class Rewinder:
         for entry in self._store.schedule_history(due.schedule_id):
             if entry.get("outcome") in ("fired", "skipped") and not entry.get("manual"):
                 (ran if entry["outcome"] == "fired" else skipped).add(parse_time(entry["time"]))
-        # A small step back must not give any time a second outcome.
+        # If the clock went back only a little, no scheduled time may get a second outcome.
         settled = ran | {time for time in skipped if time <= now + ON_TIME}
         for time in schedule.timing.times(last):
             if time > due.state.last or time not in settled:

@@ -22,20 +22,27 @@ from stage2_zk.scheduler.scans.rewind import Rewinder
 log = logging.getLogger("dts.schedules")
 
 EVERY = 0.1
-"""Seconds between two checks at most if nothing wakes this service: a new schedule may be due before all others."""
+"""The longest pause between two checks, in seconds, while the service does not wait for the bell.
+
+The pause is short, because a new schedule may be due before all others.
+"""
 LISTEN = 1.0
-"""How long one step waits for the bell, in seconds. Somebody may have set the store's clock meanwhile."""
+"""How long one step waits for the bell, in seconds. The wait is limited, because somebody may set the store's clock."""
 INEXACT = 0.15
-"""How many seconds later than requested Redis may end such a wait."""
+"""How many seconds later than requested Redis may end a wait for the bell."""
 REMEMBERED = 10_000
-"""How many definitions to keep in memory."""
+"""How many definitions of schedules to keep in memory."""
 REVIEWED, REVIEW_EVERY = 50, 1.0
-"""After an election, the next times of so many schedules are computed again, each so many seconds."""
+"""After an election, the next times of all schedules are computed again: REVIEWED of them every REVIEW_EVERY
+seconds.
+"""
 
 
 class ScheduleScan(Service):
-    """The store's clock decides what is due. One script records the outcome and creates the task, so that a lost answer
-    or a new leader neither loses nor repeats a run. `bell` waits until a schedule has changed.
+    """Starts the runs of schedules that are due by the store's clock.
+
+    One script records the outcome and creates the task, so that a lost answer or a new leader neither loses nor repeats
+    a run. `bell` waits until a schedule has changed.
     """
 
     name = "schedules"
@@ -70,7 +77,7 @@ class ScheduleScan(Service):
         acts = [self._decided(due, now) for due in all_due]
         done = self._store.act_on_schedules(acts, self._term.leader, self._term.epoch)
         self._term.check(one.answer for one in done)
-        # The script decided this, and lists these runs again until they have ended.
+        # The script has decided which runs to cancel. It lists them again until they have ended.
         if cancel := [run for one in done for run in one.cancel]:
             self._store.cancel_runs(cancel, self._term.leader)
         for due, act, one in zip(all_due, acts, done, strict=True):
@@ -89,7 +96,7 @@ class ScheduleScan(Service):
         try:
             run = (turn, scheduled_run(self._store, schedule, due, turn)) if turn else None
         except Rejected as error:
-            # The time waits, and runs when its job can be started again.
+            # The scheduled time keeps waiting, and runs when its job can be started again.
             log.error("schedule %s does not run: %s", due.schedule_id, error)  # noqa: TRY400
             return ScheduleChange(
                 due.schedule_id, due.revisions, schedule.overlap, due.next, decision, trouble=str(error)
@@ -99,7 +106,7 @@ class ScheduleScan(Service):
     def _learn(self, all_due: Sequence[DueSchedule]) -> None:
         """Read new and changed definitions."""
         new = [due for due in all_due if (due.schedule_id, due.revisions) not in self._known]
-        # A calendar may be newer than `due` says. Then the script refuses what is decided with it.
+        # A calendar may be newer than the revision in `due`. The script then refuses a decision that is based on it.
         calendars = stage5.stored_calendars(self._store.redis, self._store.keys)
         for due, stored in zip(new, self._store.schedules([due.schedule_id for due in new]), strict=True):
             if stored is None or stored.fields.get("revision") != due.revision:

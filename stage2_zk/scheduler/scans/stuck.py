@@ -1,4 +1,4 @@
-"""StuckTaskScan: sends tasks again that a live agent has not started, and then gives them to another agent."""
+"""StuckTaskScan: resends tasks that a live agent has not started, and later takes them back for another agent."""
 
 import logging
 from collections.abc import Callable, Sequence
@@ -20,9 +20,12 @@ log = logging.getLogger("dts.scans")
 EVERY = 0.5
 """Seconds between two checks."""
 RESEND_AFTER = 2.0
-"""After how many seconds to send a task again: the message was lost, or the leader that should have sent it."""
+"""After how many seconds to send a task again.
+
+Its message may be lost, or the leader may have died before sending it.
+"""
 TAKE_BACK = 10.0
-"""After how many seconds to give it to another agent: this one receives nothing, or has no free slot."""
+"""After how many seconds to take a task back, because its agent receives no messages or has no free slot."""
 QUARANTINE_FOR = 30.0
 """Seconds of quarantine for an agent that starts no tasks."""
 
@@ -78,7 +81,7 @@ class StuckTaskScan(Service):
     def _give_up(self, tasks: Sequence[Task]) -> None:
         for agent in sorted({task.agent for task in tasks}):
             if self._idle(agent):
-                # It has free slots but receives nothing. Because it looks idle, it would get all new tasks.
+                # The agent has free slots but receives nothing. Because it looks idle, it would get all new tasks.
                 self._store.quarantine(agent, QUARANTINE_FOR, self._term.leader)
                 log.warning("%s gets no tasks for %g s: it does not start them", agent, QUARANTINE_FOR)
         answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
@@ -94,7 +97,10 @@ class StuckTaskScan(Service):
                 )
 
     def _idle(self, agent: str) -> bool:
-        """Return whether the agent has free slots. If long tasks occupy them all, it is not to blame."""
+        """Return whether the agent has free slots.
+
+        An agent whose slots are all busy is not to blame for stuck tasks.
+        """
         running = sum(task.status is Status.RUNNING for task in self._store.with_agent(agent))
         return running < int(self._store.leases([agent])[agent].get("slots") or 0)
 
