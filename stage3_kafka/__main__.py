@@ -46,7 +46,7 @@ def compose_agent(
 
 
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
-    """Create one boot of a scheduler. For `client` see above."""
+    """Create one boot of a scheduler. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.scheduler)
     orders = resources.bus.orders()
     leader = Leader(resources, orders)
@@ -62,7 +62,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
 
 
 def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
-    """Create one boot of a task-manager. For `client` see above."""
+    """Create one boot of a task-manager. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.manager)
     store, name = resources.store(), resources.member
     services = [

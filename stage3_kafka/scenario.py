@@ -21,7 +21,7 @@ from dts_tools.demo.probes.members import has_leader, process, registered
 from dts_tools.demo.probes.tasks import all_ended, explained, fields, ran_once, status_sequence, taken_over, written_by
 
 SPIN = "for core in $(seq $(( 2 + $(nproc) / 8 ))); do while :; do :; done & done; wait"
-"""A load is rounded to tenths of the machine, so a large machine needs more than two busy cores."""
+"""A command that keeps cores busy. Loads are rounded to tenths of the machine, so a large machine needs more cores."""
 STANDS = "exec sleep 600"
 SAME_AGENT = {"strategy": "consistent-hash", "name": "mine"}
 SHARED = tuple(f"shared-{number}" for number in range(1, 7))
@@ -32,7 +32,8 @@ UNHEARD = tuple(f"unheard-{number}" for number in range(1, 21))
 BEATS = (
     Beat(
         "bus",
-        # The leader's watch may report the last agent later than we see it, and the next beat needs all three.
+        # The leader's watch may report the last agent later than this probe sees it, and the next beat needs all three
+        # agents.
         Claim("agents", registered("agent", 3), within=60, lasts=A_WHILE),
         Claim("beats", heartbeats_from(3), shows="agents-are-heard"),
         Claim("leader", has_leader()),
@@ -43,7 +44,7 @@ BEATS = (
         *(Do(Push(name, "sleep 0.3; echo done")) for name in SHARED),
         Claim("ended", all_ended("SUCCESS", *SHARED), shows="tasks-travel-by-the-bus"),
         Claim("shared", assigned_to(3, *SHARED), shows="tasks-travel-by-the-bus"),
-        # A quick agent begins before the leader has written DISPATCHED, which then comes too late to stand there.
+        # A quick agent starts the task before the leader has written DISPATCHED. The history then lacks that status.
         Claim("trail", status_sequence(SHARED[0], "PENDING", "SCHEDULED", "RUNNING", "SUCCESS", outrun="DISPATCHED")),
         Claim(
             "manager",

@@ -1,4 +1,4 @@
-"""How many messages an agent takes from the bus at once, and how large its own may be. Internal."""
+"""How many messages an agent takes from the bus at once, and how large the messages that it sends may be. Internal."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -13,22 +13,25 @@ from common.domain.messages import (
 MESSAGES = 500
 """The most messages to take at once. Each can name many tasks."""
 LISTEN = 0.3
-"""How long one step waits for messages, in seconds, if it can't be interrupted."""
+"""How long one step waits for messages, in seconds, if the wait can't be interrupted."""
 REST = 0.001
-"""Seconds between two steps that received messages. They leave processor time to start the tasks."""
+"""The pause after a step that received messages, in seconds. It leaves processor time for starting the tasks."""
 BOUND = 20_000
-"""The most attempts that may wait here. The leader assigns far fewer, and sends again what is dropped."""
+"""The most attempts that may wait at an agent. The leader assigns far fewer, and sends dropped attempts again."""
 WITH_ITS_END = 65_536
 """The most characters of output to send in one message with the result."""
 PIECE = 131_072
 """The most characters of output in one message. Encoded, they may take six times as many bytes."""
 LONGEST = 100_000
-"""To how many bytes error and output are shortened if a result is too large for one message."""
+"""The size to which the error and the output are each shortened if a result is too large for one message, in bytes."""
 
 
 def split_output(ends: Sequence[FinishedAttempt]) -> tuple[list[LogChunk], list[FinishedAttempt]]:
-    """Return the output that needs messages of its own, and the results without it. Each result fits in a message."""
-    # If parts of the output were sent already, the rest must take the same way, or it could arrive first.
+    """Return the output that needs messages of its own, and the results without that output.
+
+    Each returned result fits in one message.
+    """
+    # If a part of the output was sent already, the rest must go through the same queue, or it could arrive first.
     apart = [end.log.offset > 0 or len(end.log.text) > WITH_ITS_END for end in ends]
     output = [end.log for end, alone in zip(ends, apart, strict=True) if alone]
     return output, [_fitting(end.without_log() if alone else end) for end, alone in zip(ends, apart, strict=True)]

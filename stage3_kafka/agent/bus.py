@@ -1,7 +1,7 @@
 """An agent on the message bus: OrderListener receives orders, BusReport sends results and output.
 
-`OrderListener.step` is the consumer's loop of tiny/agent.py, and BusReport is its `send`. In between, the TaskRunner of
-stage 1 runs the tasks. The sizes of messages are in batching.py.
+`OrderListener.step` is the consumer's loop of tiny/agent.py, and BusReport is `send` of that file. Between the two, the
+TaskRunner of stage 1 runs the tasks. The sizes of messages are in batching.py.
 """
 
 import logging
@@ -35,9 +35,10 @@ log = logging.getLogger("dts.listener")
 
 
 class OrderListener(Service):
-    """Adds new attempts to `assigned`, stops cancelled ones, and returns waiting ones if the agent is drained.
+    """Carries out the leader's orders: adds new attempts to `assigned`, stops cancelled attempts, and gives back
+    waiting attempts if the agent is drained.
 
-    `listening` is set when orders can reach this agent. Before that, it must not be registered.
+    `listening` is set when orders can reach this agent. The agent must not register before that.
     """
 
     name = "listener"
@@ -66,7 +67,7 @@ class OrderListener(Service):
         self._inbox.close()
 
     def return_waiting(self) -> None:
-        """Return the attempts that have not started."""
+        """Give back the attempts that have not started, so that other agents can run them."""
         waiting = self._assigned.give_back()
         if waiting:
             log.info("returning %d tasks that were not started", len(waiting), extra=task_fields(waiting))
@@ -94,7 +95,9 @@ class OrderListener(Service):
 
 
 class BusReport:
-    """Report over the message bus. Its messages are numbered; heartbeats contain the last number."""
+    """A Report that sends over the message bus. Its status updates are numbered, and heartbeats contain the last
+    number.
+    """
 
     def __init__(self, status: Queue[StatusUpdate], logs: Queue[LogUpdate], agent: str, boot: str) -> None:
         self._status, self._logs = status, logs
@@ -104,7 +107,7 @@ class BusReport:
 
     @property
     def sent(self) -> int:
-        """The number of the last message, which may still be on its way."""
+        """The number of the last status update, which may still be on its way."""
         return self._number
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:

@@ -22,7 +22,10 @@ from stage3_kafka.agent.bus import BusReport, OrderListener
 
 
 class ResourceUsage(NamedTuple):
-    """Shares of the whole machine, from 0 to 1."""
+    """Usage as shares of the whole machine, from 0 to 1.
+
+    `cpu` and `memory` count all processes. `own` is the processor time of this agent's tasks.
+    """
 
     cpu: float
     own: float
@@ -32,8 +35,8 @@ class ResourceUsage(NamedTuple):
 class LoadMeter:
     """Measures the load since the last call. Use it in one thread.
 
-    All tasks are descendants of the process `root`. If that process has other children too, name the agent's `boot`.
-    Then only the processes of this boot count.
+    All tasks are descendants of the process `root`. If that process has other children too, pass the agent's `boot`.
+    Then only the processes of that boot count.
     """
 
     def __init__(self, root: int, work_directory: Path | None = None, boot: str = "") -> None:
@@ -45,7 +48,7 @@ class LoadMeter:
         psutil.cpu_percent()
 
     def measure(self, *, tasks: bool = True) -> ResourceUsage:
-        """Return the load since the last call. Without `tasks`, it saves the search for their processes."""
+        """Return the load since the last call. With `tasks=False`, skip the search for the processes of tasks."""
         now, used = time.monotonic(), self._processor_seconds() if tasks else self._used
         spent = sum(seconds - self._used.get(process, 0.0) for process, seconds in used.items())
         own = spent / max(0.01, now - self._at) / self._cores
@@ -101,8 +104,8 @@ class AgentState:
 
     def heartbeat(self, number: int) -> Heartbeat:
         """Return the heartbeat with this number."""
-        # Read what the agent holds before the number of the last report: whatever is missing from `held` has been
-        # reported by then.
+        # Read the agent's attempts first, and the number of the last update afterwards. Then an attempt that is missing
+        # from `held` was reported in an update up to that number.
         waiting, held, running = self.assigned.waiting(), self.runs.keys(), self.runs.busy()
         load = self.load.measure(tasks=not self.runs.quiet())
         return Heartbeat(

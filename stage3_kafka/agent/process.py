@@ -22,7 +22,7 @@ def bus_agent(
     first: Sequence[Service] = (),
     reporting: Callable[[Report], Sequence[Service]] = lambda _: (),
 ) -> AgentProcess:
-    """Set what this boot runs. `start` is asked before each start of an attempt.
+    """Set the services of this boot, and return `process`. Before an attempt starts, `start` is asked for permission.
 
     `metered` may wrap the report, and `on_deadline` may receive the deadlines of the lease (see AgentProcess.lease).
     The services in `first` are started before the others. `reporting` returns further services that use the report.
@@ -44,8 +44,8 @@ def bus_agent(
     fence_link = process.fence_link
     meter = LoadMeter(fence_link.pid, process.workplace.path, boot="" if fence_link.fence else resources.boot)
     state = AgentState(settings.slots, runs, assigned, bus_report, listener, meter)
-    # They are stopped in reverse. So while the last tasks finish, the lease is still renewed, heartbeats are sent,
-    # cancellations arrive, results are reported, and newly assigned tasks are returned.
+    # The services are stopped in reverse order. So while the last tasks finish, the lease is still renewed, heartbeats
+    # are sent, cancellations arrive, results are reported, and newly assigned tasks are returned.
     return process.serve(
         *first,
         process.lease(presence.proved_until, on_deadline),

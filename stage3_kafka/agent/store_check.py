@@ -1,6 +1,7 @@
-"""Lets an agent start what the store says is its own. Without a start gate, this is a check and no permission.
+"""StoreCheck: lets an agent start only the attempts that the store has assigned to it.
 
-This is `hgetall` of tiny/agent.py. It also compares attempt and status, because a message may come late or twice.
+Stage 3 has no start gate, so the agent only reads the store, and the store records no permission. This is `hgetall` of
+tiny/agent.py. It also compares attempt and status, because a message may come late or twice.
 """
 
 from collections.abc import Sequence
@@ -18,18 +19,25 @@ READY = (Status.SCHEDULED, Status.DISPATCHED)
 
 
 class StoreCheck:
-    """Reads tasks right before they start. Between the two, a task may be cancelled or taken back (see stage 4)."""
+    """Reads tasks right before they start.
+
+    Between the read and the start, a task may still be cancelled or taken back. Stage 4 closes this gap.
+    """
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
         self._redis, self._keys, self._store = redis, keys, TaskStore(redis, keys)
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:
-        """Return OK and the fields of the task's hash for each attempt that is assigned to this boot, and waits."""
+        """Return an answer and the fields of the task's hash for each attempt.
+
+        The answer is OK if the attempt is assigned to this boot and has not started.
+        """
         answers = self._read(attempts)
         ready = [fields for answer, fields in answers if answer is Answer.OK]
         if not any(fields.get("needs") for fields in ready):
             return answers
-        # This takes more requests, and seconds if an answer is lost. Meanwhile, the tasks may be cancelled.
+        # Reading the needed tasks takes more requests, and seconds if an answer is lost. The tasks may be cancelled in
+        # that time, so they are read again afterwards.
         self._store.add_ended(ready)
         now = self._read(attempts)
         return [

@@ -7,9 +7,9 @@ from common.process.service import LONG_WAIT
 MESSAGES = 200
 """The most messages to take at once. Each can be about many tasks."""
 TAKE_WITHIN = 0.3
-"""How long one step waits for messages, in seconds, if it can't be interrupted or has some to acknowledge."""
+"""How long one step waits for messages, in seconds, if the wait can't be interrupted or an acknowledgement is owed."""
 ACK_EVERY = 0.2
-"""Seconds between two acknowledgements. Each costs as much as a message."""
+"""Seconds between two acknowledgements. An acknowledgement costs as much as a message."""
 
 
 class AckTimer:

@@ -10,7 +10,7 @@ from stage3_kafka.manager.batching import MESSAGES, TAKE_WITHIN
 
 
 class LogWriter(Service):
-    """Stores output. It has its own queue, so that much output never delays results."""
+    """Stores the output of tasks. Output has its own queue, so that a large amount of it never delays results."""
 
     name = "log-writer"
 

@@ -1,7 +1,7 @@
 """Manager: stores what agents report: starts, results and returned tasks (F-MGR-01, F-MGR-02).
 
-`step` is the loop of tiny/manager.py, with `ack` for `commit`. `_apply` is its `store`, with scripts that check status
-and attempt before they write.
+`step` is the loop of tiny/manager.py, with `ack` in place of `commit`. `_apply` is `store` of that file, but uses
+scripts that check the status and the attempt before they write.
 """
 
 import logging
@@ -26,7 +26,7 @@ log = logging.getLogger("dts.manager")
 
 
 class Manager(Service):
-    """Stores updates, then acknowledges them. After a crash some are stored again, which changes nothing.
+    """Stores updates, then acknowledges them. After a crash, some updates are stored again, which changes nothing.
 
     While the store is away nothing is acknowledged or skipped; the same messages are stored when it is back.
     """
@@ -36,7 +36,7 @@ class Manager(Service):
     def __init__(
         self, queue: Queue[StatusUpdate], store: TaskStore, manager: str, clock: Clock, *, gated: bool = False
     ) -> None:
-        """`gated`: agents use the start gate, so results of attempts that were not granted are refused."""
+        """`gated` says that agents use the start gate. Results of attempts that were not granted are then refused."""
         self._queue, self._store, self._by = queue, store, manager
         self._gated = gated
         self._unapplied: Sequence[Message[StatusUpdate]] = ()
@@ -53,7 +53,7 @@ class Manager(Service):
             self._unapplied, self._acks.owed = (), True
             failpoint("updates-stored")
         if not messages or self._acks.due():
-            # Even without messages, because invalid ones were moved to the dead letters.
+            # Acknowledge even without messages, because `take` may have moved invalid ones to the dead letters.
             self._queue.ack()
             self._acks.restart()
         return 0
@@ -69,7 +69,8 @@ class Manager(Service):
         try:
             self._apply([message.body for message in messages])
         except CorruptTask:
-            # One task has invalid data. Store the updates one by one, so that only this one is rejected.
+            # One task has invalid data. Store the messages one by one, so that only the message about that task is
+            # rejected.
             for message in messages:
                 try:
                     self._apply([message.body])
@@ -90,7 +91,8 @@ class Manager(Service):
             self._count(refused, tasks, answers)
             taken = zip(tasks, answers, strict=True)
             log_by_outcome(log, "applied", [("RUNNING", *_of(task)) for task, answer in taken if answer is Answer.OK])
-        # Before the results: an agent that doesn't know whether an attempt was granted sends both, in this order.
+        # Apply returned attempts before results: an agent that doesn't know whether an attempt was granted sends both,
+        # in this order.
         if returned:
             back = self._store.hand_back(returned, self._by)
             log_by_outcome(
@@ -100,7 +102,8 @@ class Manager(Service):
             results = self._store.report(ends, self._by, ungated=not self._gated)
             self._count(refused, [end.task for end in ends], [answer for answer, _ in results])
             log_by_outcome(log, "applied", stored(ends, results))
-        # Last, because a running task counts as lost if its agent no longer has it and all its updates are stored.
+        # Store the numbers of the updates last, because a running task counts as lost if its agent no longer has it and
+        # all updates of that agent are stored.
         self._store.applied({one.agent: (one.boot, one.number) for one in updates}, refused)
 
     def _count(self, refused: Counter[Answer], tasks: Sequence[Task | Attempt], answers: Sequence[Answer]) -> None:

@@ -14,13 +14,14 @@ LISTEN, REST = 0.2, 0.3
 FRESH = 5.0
 """How long a heartbeat is valid, in seconds."""
 ECHO_EVERY = 2.0
-"""Seconds between two heartbeats of its own."""
+"""Seconds between two heartbeats that the reader sends to itself."""
 
 
 class HeartbeatReader(Service):
     """Keeps the newest heartbeat of each agent. All methods except `step` can be called from many threads.
 
-    It also sends heartbeats to itself: if they don't arrive, the bus is broken, and not the agents.
+    The reader also sends heartbeats to itself. If these don't arrive, the bus is broken, and the agents are not to
+    blame for their silence.
     """
 
     name = "pulse"
@@ -58,12 +59,12 @@ class HeartbeatReader(Service):
         return self._age(self._self) < FRESH
 
     def age(self, agent: str, boot: str) -> float:
-        """Return the seconds since the last heartbeat of this boot; infinite without one."""
+        """Return the seconds since the last heartbeat of this boot, or infinity if no heartbeat has arrived."""
         beat = self._seen.get(agent)
         return self._age(agent) if beat and beat[0].boot == boot else float("inf")
 
     def fresh(self) -> dict[str, Heartbeat]:
-        """Return the valid heartbeats by agent."""
+        """Return the newest heartbeat of each agent, leaving out heartbeats that are older than FRESH seconds."""
         return {
             agent: beat
             for agent, (beat, _) in self._seen.items()
@@ -71,19 +72,21 @@ class HeartbeatReader(Service):
         }
 
     def busy(self, one: Candidate) -> float:
-        """Return how busy the agent is, according to its heartbeat; 0 if unknown."""
+        """Return the agent's load from 0 to 1, according to its heartbeat; 0 if the load is unknown."""
         beat = self._seen.get(one.agent)
         if not beat or beat[0].boot != one.boot or self._age(one.agent) >= FRESH:
             return 0.0
         return self._loads[one.agent]
 
     def told_all(self, beat: Heartbeat) -> bool:
-        """Return whether all updates are stored that the agent had sent before this heartbeat."""
+        """Return whether all updates that the agent sent before this heartbeat are stored."""
         boot, number = self._applied.get(beat.agent, ("", 0))
         return beat.told == 0 or (boot == beat.boot and number >= beat.told)
 
     def may_have(self, task: Task) -> bool:
-        """Return whether the task's agent may have it, or may have sent an update about it."""
+        """Return whether the task's agent may have the task, or may have sent an update about it that is not stored
+        yet.
+        """
         beat = self.fresh().get(task.agent)
         if beat is None or beat.boot != task.boot:
             return True

@@ -1,4 +1,4 @@
-"""LastReports: finds out when all that an agent sent before it stopped or died is stored. Internal."""
+"""LastReports: finds out when the last updates of a stopped or dead agent have been stored. Internal."""
 
 import logging
 from collections.abc import Sequence
@@ -16,23 +16,26 @@ log = logging.getLogger("dts.scans")
 RESEND_AFTER = 2.0
 """After how many seconds to send a marker again."""
 GIVE_UP_AFTER = 60.0
-"""How long to wait for a marker, in seconds. By default, a stuck task-manager is replaced after 20."""
+"""How long to wait for a marker, in seconds. By default, a stuck task-manager is replaced after 20 seconds."""
 FORGET_AFTER = 120.0
-"""After how many seconds a boot needs a new marker. In stage 5, it can come back and send more."""
+"""After how many seconds a boot needs a new marker. In stage 5, a boot can come back and send more updates."""
 
 
 @dataclass
 class _Wait:
     number: int
-    """The first marker that was sent after the boot was gone."""
+    """The number of the first marker that was sent after the boot was gone."""
     since: float
     send_at: float
     over: bool = False
 
 
 class LastReports:
-    """The last results of an agent that is gone may still be in the queue. If their tasks were taken back, they would
-    run twice. So this puts a marker behind them, an empty update, and waits until a task-manager has stored its number.
+    """Delays taking back the tasks of a lost agent until its last results are stored.
+
+    Those results may still be in the queue. If their tasks were taken back, the tasks would run twice. So this class
+    puts a marker, which is an empty update, into the queue behind the results. It then waits until a task-manager has
+    stored the marker's number.
 
     `sender` must differ for each instance. Use it in one thread.
     """
@@ -43,7 +46,7 @@ class LastReports:
         self._number = 0
 
     def settled(self, tasks: Sequence[Task]) -> list[Task]:
-        """Return those of the tasks for which no report is expected any more. Their boots must be gone."""
+        """Return the tasks for which no more reports are expected. The boots of all given tasks must be gone."""
         now, applied = self._clock.monotonic(), self._store.last_applied()
         self._waits = {boot: wait for boot, wait in self._waits.items() if now < wait.since + FORGET_AFTER}
         self._number += 1

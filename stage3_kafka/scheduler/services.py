@@ -14,12 +14,13 @@ from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 
 
 def bus_services(leader: Leader, orders: Orders, term: Term, live: LiveAgents, pulse: HeartbeatReader) -> list[Service]:
-    """Return the services of one term: those of every leader, and those that need the bus."""
+    """Return the services of one term: the services of every leader, and the services that need the bus."""
     resources, store, clock = leader.resources, leader.store, leader.resources.clock
     reports = LastReports(resources.status_updates, store, f"{resources.boot}-{term.epoch}", clock)
     return [
         *leader.duties(term, live, pulse.busy, pulse.may_have, reports.settled),
-        # Redis keeps one heartbeat of each agent. In Kafka they would pile up.
+        # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more
+        # often.
         leader.slowed(pulse, 1.0 if resources.settings.kafka else 3.0),
         leader.slowed(QueueWarmer(orders, agents=live.agents), 2.0),
         ReconciliationScan(store, orders, term, pulse, clock),

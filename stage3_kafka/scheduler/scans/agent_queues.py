@@ -1,4 +1,4 @@
-"""Looks up the queues of new agents in advance, and deletes those of agents that are gone."""
+"""Looks up the queues of new agents in advance, and deletes the queues of agents that are gone."""
 
 import logging
 from collections.abc import Callable, Sequence
@@ -29,7 +29,7 @@ class QueueWarmer(Service):
 
 
 class QueueJanitor(Service):
-    """Deletes the queues of agents that have been neither registered nor had a lease for `after` seconds."""
+    """Deletes the queues of agents that have had neither a registration nor a lease for `after` seconds."""
 
     name = "janitor"
 

@@ -17,13 +17,13 @@ EVERY = 0.1
 DRAINS_EVERY = 0.5
 """Seconds between two checks for drained agents, which are less urgent."""
 IDLE = 0.25
-"""For how many seconds to wait at once for the first task that an agent gets."""
+"""How long one step waits for an agent to get a task, in seconds, while no agent has any."""
 AGAIN = 1.0
 """After how many seconds to send an order again, in case it was lost."""
 
 
 class CommandSender(Service):
-    """The store has all requests, so this only sends them. Sending twice is harmless."""
+    """Sends orders for the cancel and drain requests in the store. Sending an order twice is harmless."""
 
     name = "commands"
 

@@ -1,4 +1,4 @@
-"""ReconciliationScan: compares the tasks that an agent has according to the store with those in its heartbeats."""
+"""ReconciliationScan: compares the tasks that the store lists for an agent with the tasks in the agent's heartbeats."""
 
 import logging
 from collections.abc import Mapping
@@ -21,19 +21,21 @@ log = logging.getLogger("dts.scans")
 EVERY = 1.0
 """Seconds between two checks."""
 SETTLE = 6.0
-"""For how many seconds a difference must last: longer than a message can take."""
+"""For how many seconds a difference must last before the scan acts. That is longer than a message can take."""
 BEATS = 2
-"""How many heartbeats must have arrived meanwhile."""
+"""How many more heartbeats must arrive after a difference was first seen, before the scan acts."""
 
 Attempt = tuple[str, int]
 K = TypeVar("K")
 
 
 class ReconciliationScan(Service):
-    """A task that is RUNNING in the store, but that its agent does not have, goes to another agent. A task that the
-    agent still runs, but that is not its own any more, is stopped.
+    """Corrects lasting differences between the store and the heartbeats.
 
-    This requires that all updates of the agent are stored. Otherwise the result could be on its way.
+    A task that is RUNNING in the store, but that its agent does not have, is taken back. A task that an agent still
+    runs, although the task is no longer assigned to it, is stopped.
+
+    A task is taken back only if all updates of its agent are stored. Otherwise its result could still be on its way.
     """
 
     name = "inventory"
@@ -49,7 +51,7 @@ class ReconciliationScan(Service):
         self._store, self._dispatches, self._term, self._heartbeats = store, dispatches, term, pulse
         self._clock = clock
         self._missing: dict[tuple[str, str, str], tuple[float, int]] = {}
-        """Agent, boot and task id -> since when, and since which heartbeat."""
+        """Maps (agent, boot, task id) to the monotonic time and heartbeat number at which the task was first missed."""
         self._stray: dict[tuple[str, str, Attempt], tuple[float, int]] = {}
 
     def step(self) -> float:
@@ -81,7 +83,8 @@ class ReconciliationScan(Service):
             and not isinstance(task, Exception)
             and task.status is Status.RUNNING
             and (task.agent, task.boot) == (agent, boot)
-            # It may have been missing only because its order was late. Then the heartbeat can be older than its start.
+            # The task may have been missing only because its order was late. Then the heartbeat can be older than the
+            # task's start.
             and to_seconds_or_zero(task.started_at) + SETTLE <= now
         ]
         answers = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)

@@ -20,9 +20,9 @@ EVICT_AFTER = 15.0
 
 
 class SilentAgentScan(Service):
-    """Ends their leases. Without its lease an agent stops its tasks and restarts.
+    """Ends the leases of agents that send no heartbeats. Without its lease, an agent stops its tasks and restarts.
 
-    Does nothing while the bus delivers no heartbeats at all.
+    The scan does nothing while the bus itself delivers no heartbeats.
     """
 
     name = "silent"

@@ -23,9 +23,12 @@ Attempt = tuple[str, int]
 
 
 class WorkStealing(Service):
-    """Fast agents get a few tasks in advance. If their running tasks then take long, the others have to wait.
+    """Sends a drain order to each full agent at which tasks have waited too long.
 
-    The agent has to return them itself, because without a start gate only the agent knows that it won't start them.
+    Fast agents get a few tasks in advance. If an agent's running tasks then take long, its other tasks have to wait.
+
+    The agent has to return the tasks itself, because without a start gate only the agent knows that it won't start
+    them.
     """
 
     name = "relief"
@@ -43,9 +46,9 @@ class WorkStealing(Service):
         self._taking_back = taking_back
         self._dispatches, self._heartbeats, self._agents, self._clock = dispatches, pulse, agents, clock
         self._since: Mapping[Attempt, float] = {}
-        """Since when each attempt waits, as far as is known."""
+        """The monotonic time at which each waiting attempt was first seen in a heartbeat."""
         self._requested_at: dict[str, float] = {}
-        """When each agent was last asked."""
+        """The monotonic time at which each agent was last asked to return its tasks."""
 
     def step(self) -> float:
         now = self._clock.monotonic()
@@ -69,7 +72,7 @@ class WorkStealing(Service):
         return EVERY
 
     def _waits_long(self, beat: Heartbeat, now: float) -> bool:
-        # If the heartbeat says for how long no task was started, there is no need to wait for the next one.
+        # The heartbeat says for how long no task was started. If that is long enough, don't wait for another heartbeat.
         return bool(beat.waiting) and (
             beat.idle >= MAX_WAIT or any(now - self._since[attempt] >= MAX_WAIT for attempt in beat.waiting)
         )
