@@ -52,7 +52,7 @@ def compose_agent(
 
 
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
-    """Create one boot of a scheduler. For `client` see above."""
+    """Create one boot of a scheduler. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.scheduler)
     orders = resources.bus.orders()
     leader = Leader(resources, orders)
@@ -68,7 +68,7 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
 
 
 def compose_manager(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
-    """Create one boot of a task-manager. For `client` see above."""
+    """Create one boot of a task-manager. `client` creates Redis clients and takes the options of `connect`."""
     resources = Resources(settings, client, settings.manager)
     store, name = resources.store(), resources.member
     services = [
@@ -81,7 +81,10 @@ def compose_manager(settings: Settings, client: Callable[..., Redis]) -> Registe
 
 
 def compose_api(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
-    """Create one boot of a task-api. For `client` see above; only a registry in Redis needs it."""
+    """Create one boot of a task-api.
+
+    `client` creates Redis clients, which it needs only if the registry is in Redis.
+    """
     # Imported here, because the other processes don't need Flask.
     from stage4_api.api.app import create_app
     from stage4_api.api.process import ApiProcess, why_not_ready

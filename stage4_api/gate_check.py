@@ -31,7 +31,7 @@ class GateCheck:
             lasting = self._clock.monotonic() - self._connected_at > self._grace_period
             registered = self._registered() if lasting or not tried else set()
             if registered.difference(tried):
-                # One has just started. The client learns its address in a moment.
+                # A task-manager has just started. The client learns its address in a moment.
                 return None
             return phrase("no-manager", "can't connect to a task-manager: {}", str(error)) if registered else ""
         self._connected_at = self._clock.monotonic()

@@ -1,4 +1,7 @@
-"""Stage 4 as `dts up 4` runs it: Redis, agents, schedulers, task-managers, task-apis; with `real` also the others."""
+"""Stage 4 as `dts up 4` runs it: Redis, agents, schedulers, task-managers and task-apis.
+
+The profile `real` adds ZooKeeper and Kafka.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING

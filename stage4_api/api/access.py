@@ -1,4 +1,4 @@
-"""Checks who may use the API: tokens, roles, rate limits and, without tokens, only this machine."""
+"""Checks who may use the API, by token, role and rate limit. An API without tokens serves only this machine."""
 
 import codecs
 import re
@@ -38,13 +38,13 @@ MAX_CALLERS = 10_000
 
 
 class StoredTokens(Protocol):
-    """Tokens in the store, which stage 5 provides. Lookups raise Unavailable if they can't be checked now."""
+    """The tokens in the store, which stage 5 provides. A lookup raises Unavailable if the store can't be reached."""
 
     def whose(self, secret: str) -> Token | None:
-        """Return the token with this secret."""
+        """Return the token with this secret, or None if there is none."""
 
     def named(self, name: str, matches: Callable[[Token], bool]) -> Token | None:
-        """Return the token with this name, if it matches."""
+        """Return the token with this name if `matches` accepts it, or else None."""
 
     def used(self, token: Token) -> None:
         """Record that a token was accepted. Does not block."""
@@ -54,7 +54,7 @@ class Logins(Protocol):
     """The sessions of people who have logged in, which stage 5 provides. A session works like a token."""
 
     def is_session(self, secret: str) -> bool:
-        """Return whether a secret has the form of a session's."""
+        """Return whether a secret has the form of a session's secret."""
 
     def whose(self, secret: str) -> Token | None:
         """Return the person and role of a session, or None if it has ended. Raises Unavailable."""
@@ -67,13 +67,13 @@ class Logins(Protocol):
 
 
 class RunnerRules(Protocol):
-    """What the role runner may do, which stage 5 provides. Without it, runners may do nothing."""
+    """The rules for the role runner, which stage 5 provides. Without these rules, runners may do nothing."""
 
     def allows(self, route: str) -> bool:
         """Return whether runners may use a route or page, like `GET /api/v1/tasks/{taskId}`."""
 
     def confine(self, context: Context, name: str, jobs: Sequence[str]) -> Context:
-        """Return the context for a runner's request: its service has only these jobs and their runs."""
+        """Return the context for a runner's request. Its service sees only the given jobs and their runs."""
 
 
 class AccessControl:
@@ -98,11 +98,14 @@ class AccessControl:
 
     @property
     def open(self) -> bool:
-        """Whether everybody may do everything. Only the settings decide that; stored tokens never close an API."""
+        """Whether everybody may do everything.
+
+        Only the settings decide that. Tokens in the store never make an open API require tokens.
+        """
         return not (self._required or self._tokens.asked_for or self.logins)
 
     def unread(self) -> str:
-        """Return why the file of tokens can't be read, in which case all requests are refused; '' if it can."""
+        """Return why the file of tokens can't be read, or '' if it can. While it can't, all requests are refused."""
         why = self._tokens.unread()
         return why and phrase("access.unread", "the API can't read its file of tokens: {}. Its log names the file", why)
 
@@ -111,9 +114,10 @@ class AccessControl:
         return self._tokens.roles() | (self.logins.roles() if self.logins else set())
 
     def check_caller(self, headers: Headers) -> None:
-        """Refuse requests that web pages of others send through a browser on this machine. Call it if `open`.
+        """Refuse requests that a foreign web page sends through a browser on this machine. Call it if the API is
+        `open`.
 
-        They have a foreign origin, or a foreign host name that points to this machine (DNS rebinding).
+        Such requests have a foreign origin, or a foreign host name that points to this machine (DNS rebinding).
         """
         if not is_local(_host_of(headers.get("Host", "localhost"))):
             raise self._refusal(
@@ -127,12 +131,15 @@ class AccessControl:
             )
 
     def admit(self, headers: Headers, role: Role, address: str) -> str:
-        """Return the name of the request's token; '' if none is needed."""
+        """Check a request like `token_of`, and return the name of its token; '' if the API needs no tokens."""
         token = self.token_of(headers, role, address)
         return token.name if token else ""
 
     def token_of(self, headers: Headers, role: Role, address: str, route: str = "") -> Token | None:
-        """Return the token of a request to this route, if `allow` accepts it; None if none is needed."""
+        """Return the token of a request to this route, or None if the API needs no tokens.
+
+        Raises Problem if the token is missing or invalid, or if `allow` refuses the request.
+        """
         if self.open:
             self._count(address, "")
             return None
@@ -157,12 +164,12 @@ class AccessControl:
         return self._holding(self._tokens.named(name))
 
     def stored(self, name: str, matches: Callable[[Token], bool]) -> Token:
-        """Like `named`, for a token in the store."""
+        """Like `named`, but for a token in the store, which `matches` must accept."""
         return self._holding(self._from_store(lambda stored: stored.named(name, matches)))
 
     def allow(self, token: Token, role: Role, route: str = "") -> None:
-        """Count a request with this token. Raises Problem if its rate or role does not allow it."""
-        # A stored token and one in the file can have the same name.
+        """Count a request with this token. Raises Problem if the token exceeds its rate limit or lacks the role."""
+        # Count stored tokens by their digest, because a token in the file can have the same name.
         self._count(token.digest if token.stored else token.name, token.name)
         if token.stored and self._stored:
             self._stored.used(token)
@@ -227,7 +234,7 @@ _RUNNER_RULES = Hook[Callable[[], RunnerRules]]("runner_rules")
 
 
 def create_access_control(service: TaskService, settings: Settings, clock: Clock, refused: _Refused) -> AccessControl:
-    """Create it with the stored tokens, runners and logins of stage 5. Raises BadSetting."""
+    """Create the AccessControl, with the stored tokens, runner rules and logins of stage 5. Raises BadSetting."""
     config = settings.oidc_config
     logins = _LOGINS.target(config, service, settings, clock, refused) if config else None
     stored = _STORED_TOKENS.target(service, clock)
@@ -235,7 +242,10 @@ def create_access_control(service: TaskService, settings: Settings, clock: Clock
 
 
 class RateLimiter:
-    """Limits the requests per second of each caller. They may come all at once. 0 means no limit."""
+    """Limits the requests per second of each caller.
+
+    A caller may send the requests of a whole second at once. A `rate` of 0 means no limit.
+    """
 
     def __init__(self, rate: float, clock: Clock) -> None:
         self._rate, self._clock = rate, clock
@@ -276,7 +286,10 @@ def _host_of(text: str) -> str:
 
 
 def listen_address(settings: Settings) -> tuple[str, int]:
-    """Return where the API listens. Raises BadSetting, also if other machines could use it without a token."""
+    """Return the host and port at which the API listens.
+
+    Raises BadSetting if the address is invalid, or if other machines could use the API without a token.
+    """
     text = settings.api_listen
     try:
         parts = urlsplit(f"//{text}")

@@ -33,7 +33,7 @@ from stage4_api.api.routes import Context, Request, Route, hides_urls, make_resp
 from stage4_api.api.task_watcher import HintedWatcher
 
 STREAMS_FOR_THREAD = 32
-"""How many requests may wait for each one that is handled. A waiting request only needs an idle thread."""
+"""How many requests may wait for each request that is being handled. A waiting request only needs an idle thread."""
 ROUTES: Sequence[Route] = [
     *tasks.ROUTES,
     *bulk.ROUTES,
@@ -70,7 +70,10 @@ RESPONSE_HEADERS = "Allow, ETag, Location, Preference-Applied, Retry-After, X-Re
 
 
 class _Rule(Rule):
-    """Compiles the code for `url_for` only if that is called. It would take most of the time to create an API."""
+    """A URL rule that compiles its code for `url_for` only when `url_for` needs it.
+
+    Compiling that code for all routes in advance would take most of the time to create the application.
+    """
 
     def _compile_builder(self, append_unknown: bool = True) -> Callable[..., tuple[str, str]]:
         builder: Callable[..., tuple[str, str]] | None = None
@@ -88,24 +91,26 @@ class _Stoppable(Protocol):
 
 
 class Api(Flask):
-    """The application."""
+    """The Flask application of the API, with the parts that its server needs."""
 
     url_rule_class = _Rule
     context: Context
     access: AccessControl
     refusals: DenialLog
-    """A service that has to run beside the server."""
+    """The service that writes refused requests to the audit log. It has to run beside the server."""
     followers: list[_Stoppable]
-    """What requests wait for. `stop` ends them."""
+    """The watchers on which requests wait. `stop` stops them."""
     more_threads = more_connections = 0
-    """What the server needs beyond its own, for requests that a later stage serves in front of this application."""
+    """How many extra threads and connections the server needs for requests that a later stage serves in front of this
+    application.
+    """
 
     def leave(self) -> None:
         """Report that this process is not ready any more. It still serves requests."""
         self.context.leaving.set()
 
     def stop(self) -> None:
-        """Answer all waiting requests, now and from now on. Returns when nothing polls any more."""
+        """Answer all waiting requests, and let no further request wait. Returns when the polling threads have ended."""
         self.context.stopping.set()
         for follower in self.followers:
             follower.stop()
@@ -137,7 +142,7 @@ def create_app(
         lambda: access.unread() or ready(),
         threading.BoundedSemaphore(settings.api_threads),
         threading.BoundedSemaphore(_most_waiting(settings)),
-        # Created on first use, because it takes longer than the rest of the start.
+        # The OpenAPI document is created on first use, because that takes longer than the rest of the start.
         cache(partial(openapi, routes, tokens=not access.open)),
     )
     app.followers = [app.context.follower]
@@ -150,7 +155,11 @@ def create_app(
 
 
 def _most_waiting(settings: Settings) -> int:
-    """Return how many requests may wait: they get a quarter of the open files at most. Raises that limit if allowed."""
+    """Return how many requests may wait at the same time.
+
+    Waiting requests may use at most a quarter of the process's limit of open files. If that limit is too low, this
+    function increases it as far as the system allows.
+    """
     wanted = settings.api_threads * STREAMS_FOR_THREAD
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY or soft >= 4 * wanted:
@@ -192,7 +201,10 @@ def _add(app: Api, route: Route, access: AccessControl, settings: Settings) -> N
 
 
 def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins: Collection[str]) -> None:
-    """Add it to the application. Web pages from `origins` may call the API."""
+    """Add request ids, the checks of caller and path, and the default headers to the application.
+
+    Web pages from `origins` may call the API.
+    """
 
     @app.before_request
     def begin() -> Response | None:
@@ -223,7 +235,7 @@ def add_middleware(app: Flask, access: AccessControl, ids: IdGenerator, origins:
 
     @app.teardown_request
     def forget(_: BaseException | None) -> None:
-        # This thread will handle other requests.
+        # Reset the context variables, because this thread will handle other requests.
         request_id.set("")
         caller.set(Caller())
         hides_urls.set(False)

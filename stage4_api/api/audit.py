@@ -28,7 +28,7 @@ class AuditListing(BaseModel):
     cursor: str = Field("", pattern=CURSOR, description="nextCursor of the previous page")
 
     def query(self) -> AuditQuery:
-        """Return it as a query for the service."""
+        """Return these parameters as a query for the service."""
         return AuditQuery(self.since or "", self.until or "", self.user, self.verb, self.id)
 
 

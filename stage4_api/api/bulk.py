@@ -63,7 +63,7 @@ def cancel_tasks(context: Context, request: Request) -> Reply:
         before = [task_id for task_id, answer in zip(ids, answers, strict=True) if answer is Answer.SAME]
         found = dict(zip(before, context.service.progress(before), strict=True)) if before else {}
         running = {task_id for task_id, progress in found.items() if progress and not progress.status.final}
-        # Repeating a cancel that is not done yet gives the same answer again.
+        # If a task was cancelled before and still runs, answer REQUESTED again, as for the first cancel.
         return [
             Answer.REQUESTED if task_id in running else answer for task_id, answer in zip(ids, answers, strict=True)
         ]
@@ -75,7 +75,8 @@ def retry_tasks(context: Context, request: Request) -> Reply:
     """Run many tasks again, by their ids or by a filter. 200: it waits to run again; 409: refused."""
 
     def retry(ids: Sequence[str]) -> Sequence[Answer]:
-        # A filter names no run, even if it finds only one (docs/security.md).
+        # Only a request with task ids counts as an admin's. A filter names no run, even if it matches only one
+        # (docs/security.md).
         with acting_as(admin=request.admin and "task_ids" in request.body.model_fields_set):
             answers = context.service.retry(ids, request.by)
         log_outcomes("retried", request, zip(answers, ids, strict=True))

@@ -15,9 +15,10 @@ WARN_BEFORE = timedelta(days=7)
 
 
 class ServerCertificate:
-    """Raises BadSetting if the files can't be read, don't belong together, or are not valid now.
+    """Loads the certificate and its key, which may be in the same file. Any thread may read `context`.
 
-    Both may be the same file. Errors begin with `setting`. Any thread may read `context`.
+    Raises BadSetting if the files can't be read, don't belong together, or are not valid now. The error's text begins
+    with the name in `setting`.
     """
 
     def __init__(self, certificate: Path, key: Path, setting: str = "DTS_API_CERTIFICATE") -> None:
@@ -35,7 +36,7 @@ class ServerCertificate:
         return None
 
     def reload(self) -> None:
-        """Use the files for new connections if they have changed. If they are invalid, keep the old ones."""
+        """If the files have changed, use them for new connections. If they are invalid, keep the old certificate."""
         try:
             content = self._read()
             if content != self._content:
@@ -63,7 +64,7 @@ class ServerCertificate:
             raise self._error(f"can't read {error.filename}: {error.strerror}; {advice}") from error
 
     def _load(self, chain: bytes, key: bytes) -> tuple[ssl.SSLContext, datetime]:
-        # Imported here, because an API without HTTPS doesn't need its memory.
+        # Imported here, so that an API without HTTPS doesn't spend memory on this library.
         from cryptography import x509
         from cryptography.exceptions import UnsupportedAlgorithm
         from cryptography.hazmat.primitives.serialization import load_pem_private_key

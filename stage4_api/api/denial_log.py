@@ -1,4 +1,4 @@
-"""DenialLog: puts requests with a wrong token, role or rate into the audit log, without letting them fill it."""
+"""DenialLog: writes requests that were refused for their token, role or rate to the audit log, without flooding it."""
 
 import contextlib
 import threading
@@ -13,14 +13,14 @@ from common.process.service import Service
 from common.service.tasks import TaskService
 
 PERIOD = 300.0
-"""Seconds in which equal refusals become one entry, after the first one."""
+"""After a refusal was written, equal refusals are collected for this many seconds and become one entry."""
 MOST = 100
-"""How many different refusals to tell apart in that time. Others are only counted, by their reason."""
+"""How many kinds of refusals to tell apart at a time. Further kinds are only counted by their problem code."""
 
 
 @dataclass(slots=True)
 class _Kind:
-    """Equal refusals: how many are not in the log yet, and from when on they may be written."""
+    """One kind of refusal: how many are not in the log yet, and the monotonic time from which they may be written."""
 
     count: int = 0
     due: float = field(default=float("-inf"))
@@ -30,8 +30,8 @@ class _Kind:
 class DenialLog(Service):
     """Collects refusals and writes them about once a second. Thread-safe.
 
-    The first of a kind is written at once, further ones as one entry with their number. So an attack that lasts for a
-    day adds at most 29,000 entries for each API.
+    The first refusal of a kind is written in the next step. Further ones are written every PERIOD seconds, as one entry
+    with their count. So an attack that lasts for a day adds at most 29,000 entries for each API.
     """
 
     name = "refusals"
@@ -45,7 +45,7 @@ class DenialLog(Service):
         """Note that the current request is refused. `token` is the name of its token, if that is known."""
         if not has_request_context():
             return
-        # The rule, not the path: what a stranger writes there does not belong into the log.
+        # Log the route's pattern, not the path: text that a stranger puts into the path does not belong in the log.
         tried = f"{request.method} {request.url_rule.rule if request.url_rule else '(unknown)'}"
         self.add(code, request.remote_addr or "", tried, token, g.get("request_id", ""))
 
@@ -65,12 +65,12 @@ class DenialLog(Service):
         return 1.0
 
     def close(self) -> None:
-        """Write the rest, if that is possible now."""
+        """Write the remaining refusals, unless the store is unavailable."""
         with contextlib.suppress(DtsError):
             self._write(float("inf"))
 
     def _write(self, now: float) -> None:
-        """Write what is due. Raises Unavailable and Unanswered; then the next call writes it."""
+        """Write the refusals that are due. If this raises Unavailable or Unanswered, the next call writes them."""
         with self._lock:
             self._kinds = {entry: kind for entry, kind in self._kinds.items() if kind.count or kind.due > now}
             due = {entry: kind.count for entry, kind in self._kinds.items() if kind.count and kind.due <= now}

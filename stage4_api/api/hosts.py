@@ -1,4 +1,4 @@
-"""Host names of this machine, for processes that don't load Flask, too. Internal."""
+"""Recognizes host names of this machine. Processes that don't load Flask can import this module too. Internal."""
 
 from dts_client.tls import is_loopback
 

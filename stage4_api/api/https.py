@@ -1,7 +1,7 @@
 """TlsConnection: TLS on top of a connection of the API.
 
-gunicorn's own TLS blocks a thread during the handshake, without a time limit. Here the handshake never waits, and
-requests keep the time limits of the connection below.
+gunicorn's own TLS blocks a thread during the handshake, without a time limit. Here the handshake never blocks a thread,
+and requests keep the time limits of the underlying connection.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ CHUNK = 65_536
 
 
 class TlsConnection:
-    """Has the methods of a socket that gunicorn uses. For one thread at a time."""
+    """A TLS connection with the methods of a socket that gunicorn uses. Only one thread may use it at a time."""
 
     def __init__(self, plain: socket.socket, context: ssl.SSLContext, handshake_within: float) -> None:
         self.plain = plain
@@ -32,9 +32,10 @@ class TlsConnection:
         self._begun = self._ended = False
 
     def poll(self) -> bool:
-        """Process what has arrived, without waiting for more. Returns whether `recv` has data, or the end.
+        """Process the bytes that have arrived, without waiting for more.
 
-        Raises ParseException if the client speaks plain HTTP, and OSError if TLS fails.
+        Returns whether `recv` now has data, or has reached the end of the stream. Raises ParseException if the client
+        speaks plain HTTP, and OSError if TLS fails.
         """
         if not self._tls.version() and time.monotonic() > self._handshake_until:
             raise TimeoutError("the handshake takes too long")
@@ -64,7 +65,7 @@ class TlsConnection:
     send = sendall
 
     def shutdown(self, how: int) -> None:
-        """Tell the client that the data is complete. From now on, what it sends is not decrypted."""
+        """Notify the client that the data is complete. Whatever the client sends afterwards is not decrypted."""
         if not self._ended:
             self._ended = True
             with contextlib.suppress(ssl.SSLError):
@@ -73,7 +74,7 @@ class TlsConnection:
         self.plain.shutdown(how)
 
     def _fill(self) -> None:
-        """Decrypt until there is unread data, or the client has ended. The first reads do the handshake."""
+        """Decrypt until there is unread data, or the client has closed its side. The first reads do the handshake."""
         while not self._unread:
             try:
                 self._unread = self._tls.read(CHUNK)

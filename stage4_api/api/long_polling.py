@@ -18,7 +18,10 @@ LATE = 2.0
 def awaited_task(
     context: Context, request: Request, task: Document, seconds: int, read: Callable[[], Document]
 ) -> Document:
-    """Internal. Wait up to `seconds` until the task has ended or changed, and return it. `read` reads it again."""
+    """Internal. Wait up to `seconds` until the task has ended or changed, and return the task.
+
+    `read` is a function that reads the task again.
+    """
     deadline = context.clock.monotonic() + seconds
     while not _is_awaited(request, task) and _wait(context, request, task, deadline):
         task = read()
@@ -53,7 +56,10 @@ def _with_output(context: Context, read: Callable[[], Document], task: Document)
 
 
 def _wait(context: Context, request: Request, task: Document, deadline: float) -> bool:
-    """Rest until there may be what the client waits for. Returns False if the request can't wait (any longer)."""
+    """Wait until the task may have ended or, with If-None-Match, changed.
+
+    Returns False if the request can't wait, because its time is over, the API is stopping, or too many requests wait.
+    """
     if "If-None-Match" not in request.headers:
         return context.wait_for_end(task["taskId"], deadline)
     left = deadline - context.clock.monotonic()
@@ -67,7 +73,7 @@ def _wait(context: Context, request: Request, task: Document, deadline: float) -
 
 
 def _is_awaited(request: Request, task: Document) -> bool:
-    """Return whether the client waits for this: a change, or the task's end."""
+    """Return whether the wait is over: with If-None-Match if the task has changed, and otherwise if it has ended."""
     if "If-None-Match" in request.headers:
         return not is_not_modified(request.headers, encode_json(task))
     return Status(task["status"]).final

@@ -30,7 +30,7 @@ class Submitted(ApiModel):
     task_id: TaskId
     status: Status
     warning: str | None = None
-    """Why no agent can run it now; left out if one can."""
+    """Why no agent can run the task now. The field is left out if an agent can."""
 
 
 class Cancelled(ApiModel):
@@ -63,8 +63,9 @@ ApprovalState = Literal["later", "waiting", "approved", "rejected", "expired", "
 
 
 class TaskApproval(ApiModel):
-    """The approval that a task of a job needs. It is asked for `later` while the task waits for others, and `withdrawn`
-    if the task has ended without a decision. One decision is for all tasks in its `scope`. `within` is in seconds.
+    """The approval that a task of a job needs. Its `state` is `later` while the task waits for other tasks, and
+    `withdrawn` if the task has ended without a decision. One decision applies to all tasks in its `scope`. `within` is
+    in seconds.
     """
 
     state: ApprovalState
@@ -104,9 +105,9 @@ class Raised(ApiModel):
 class TaskDocument(TaskSpec):
     """A task. Times are ISO 8601 in UTC; fields without a value are null.
 
-    `truncated` names the fields that are shortened. In lists that can be content, args, kwargs, env,
-    returned and result. For a single
-    task it can be `result`, which is the whole output up to 1 MiB, or its first KiB and its last three.
+    `truncated` names the fields that are shortened. In lists of tasks, these can be content, args, kwargs, env,
+    returned and result. For a single task, only `result` can be shortened: it is the whole output up to 1 MiB, and
+    otherwise the first KiB and the last three KiB.
     """
 
     task_id: TaskId
@@ -120,7 +121,7 @@ class TaskDocument(TaskSpec):
     request_id: str | None
     workflow: str | None = None
     traceparent: str | None = None
-    """The W3C trace context of the request that submitted it."""
+    """The W3C trace context of the request that submitted the task."""
     result: str | None
     exit_code: int | None
     reason: Reason | None
@@ -137,16 +138,16 @@ class TaskDocument(TaskSpec):
     wait_until: str | None = None
     unreachable_since: str | None = None
     late_at: str | None = None
-    """With `lateAfter`: when it is late unless it has ended."""
+    """With `lateAfter`: the time from which the task is late, unless it has ended."""
     late: bool = False
     warnings: list[RunWarning] = Field(default_factory=list)
     is_trusted: bool = Field(False, alias="trusted")
-    """Whether an admin submitted it, or wrote what it runs. Only the server decides that."""
+    """Whether an admin submitted the task, or wrote what it runs. Only the server decides that."""
     job: JobRun | None = None
     started_at: str | None
     finished_at: str | None
     waiting: str | None = None
-    """Why it waits, according to the leading scheduler."""
+    """Why the task waits, according to the leading scheduler."""
 
 
 class Task(TaskDocument):

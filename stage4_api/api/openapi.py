@@ -19,7 +19,7 @@ EVERYWHERE = (
     *(problems.BAD_REQUEST, problems.BAD_PATH, problems.BAD_QUERY, problems.FOREIGN_CALLER),
     *(problems.URI_TOO_LONG, problems.HEADERS_TOO_LARGE, problems.INTERNAL),
 )
-"""The problems of all requests."""
+"""The problems that any request can have."""
 WITH_BODY = (problems.NOT_JSON, problems.UNSUPPORTED_MEDIA_TYPE)
 WITH_ROLE = (
     *(problems.UNAUTHENTICATED, problems.FORBIDDEN, problems.RATE_LIMITED),
@@ -31,7 +31,7 @@ their `code`."""
 
 
 def openapi(routes: Sequence[Route], *, tokens: bool) -> dict[str, Any]:
-    """Return the document. `tokens`: whether requests need one."""
+    """Return the OpenAPI document for these routes. `tokens` says whether requests need a token."""
     definitions = _schemas(routes)
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
@@ -174,7 +174,7 @@ def _defined(wanted: Iterable[type], mode: JsonSchemaMode) -> dict[str, Any]:
 
 
 class _Schema(GenerateJsonSchema):
-    """Adds no titles that only repeat a field's name, and is as strict as the models."""
+    """A schema generator that is as strict as the models, and adds no titles that only repeat a field's name."""
 
     def field_title_should_be_set(self, schema: Any) -> bool:
         return False

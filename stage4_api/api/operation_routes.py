@@ -14,7 +14,7 @@ from stage4_api.api.routes import Body, Context, Handler, Reply, Request, Respon
 
 
 class RouteOptions(TypedDict, total=False):
-    """The other fields of a Route."""
+    """The optional fields of a Route that `route_for` and `plain_route` pass on."""
 
     problems: Sequence[ProblemType]
     query: type[BaseModel]
@@ -29,7 +29,7 @@ class RouteOptions(TypedDict, total=False):
 def route_for(
     method: Callable[..., Any], handler: Handler, answers: Mapping[int, ResponseSpec], **options: Unpack[RouteOptions]
 ) -> Route:
-    """Return the route of an operation, with a handler of your own. Raises TypeError if it declares none."""
+    """Return the route of an operation, with your own handler. Raises TypeError if the operation declares no route."""
     verb, _, path = operation_of(method).route.partition(" ")
     if not path:
         raise TypeError(f"{method.__name__} declares no route; add one like 'GET /api/v1/things' to its declaration")
@@ -44,9 +44,9 @@ def plain_route(
 ) -> Route:
     """Return the route of an operation that needs no handler of its own.
 
-    The id in the path is its first argument. The others are `by`, and the fields of the query and the body with the
-    names of its parameters. A change is repeated after a lost answer if it may be. The results None and NOT_FOUND are
-    answered with 404. `reply` turns any other result and the id into the document.
+    The id in the path is the operation's first argument. Its other parameters are filled by name, from the fields of
+    the query and the body, and from `by`. A repeatable change is sent once more if its answer is lost. The results None
+    and NOT_FOUND are answered with 404. `reply` turns any other result and the id into the response's document.
     """
     operation = operation_of(method)
 
@@ -69,5 +69,8 @@ def plain_route(
 
 
 def page_of(name: str) -> Callable[[tuple[list[Document], str], str], Document]:
-    """Return the `reply` for an operation that returns a page and the next cursor. `name` is that of the list."""
+    """Return the `reply` for an operation that returns a page and the next cursor.
+
+    `name` is the field of the response that holds the page's items.
+    """
     return lambda page, _: {name: page[0], "nextCursor": page[1] or None}

@@ -27,13 +27,13 @@ log = logging.getLogger("dts.api")
 
 PIECE = 65_536
 FIRST_REST, LONGEST_REST = 0.1, 1.0
-"""Seconds between two reads without hints, rising while there is no new output."""
+"""Seconds between two reads without hints. The pause grows from the first value to the second while no output comes."""
 WITH_HINTS = 5.0
 """Seconds between two reads while hints announce new output."""
 LATE = 10.0
 """How many seconds to wait for the last output of an attempt that has ended."""
 KEEPALIVE_EVERY = 10.0
-"""After so many seconds without output a comment is sent, to find out whether the client is still there."""
+"""After this many seconds without output, a stream sends a comment to find out whether the client is still there."""
 
 
 def read_log(context: Context, request: Request) -> Reply:
@@ -63,7 +63,7 @@ def read_log(context: Context, request: Request) -> Reply:
 
 
 def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, seconds: float) -> Progress:
-    """Return the task's progress when there is such output, when no more can follow, or after so many seconds."""
+    """Wait up to `seconds` until the wanted output exists, or no more can follow. Returns the task's progress."""
     deadline, rest = context.clock.monotonic() + seconds, FIRST_REST
     with context.follower.following(task_id) as watch:
         while True:
@@ -84,7 +84,10 @@ def _wait_for_output(context: Context, task_id: str, wanted: requests.ReadLog, s
 
 
 def _next_rest(rest: float, *, hinted: bool) -> float:
-    """Return the seconds until the next read if there is no new output. It rises, because hints can be lost."""
+    """Return the pause before the next read if there was no new output, in seconds.
+
+    The pause grows up to a limit. It is limited even with hints, because hints can be lost.
+    """
     return min(2 * rest, WITH_HINTS) if hinted else min(1.5 * rest, LONGEST_REST)
 
 
@@ -117,7 +120,8 @@ def stream_log(context: Context, request: Request, form: "Form | None" = None) -
     progress = context.progress(task_id)
     position = _position(request, progress)
     if progress.status.final and position.attempt:
-        # Once the stream has begun, it could only wait for output that can't be read, and not say why.
+        # Read once now, so that an unreadable log is answered with an error. A stream that has begun could only wait
+        # for the output, and could not report why.
         context.service.read_log(task_id, position.attempt, position.offset, 4)
     if not context.streams.acquire(blocking=False):
         raise Problem(TOO_MANY_STREAMS, "read the log in parts, or try again later")
@@ -130,7 +134,10 @@ def stream_log(context: Context, request: Request, form: "Form | None" = None) -
 
 
 def end_with_session(response: Response, logins: Logins | None, secret: str) -> Response:
-    """If the response is a stream for a person's session, let it end with that. A task can run for days."""
+    """If the response is a stream for a login session, make the stream end when the session ends.
+
+    A task can run for days, so its stream could otherwise outlast the session.
+    """
     if logins and logins.is_session(secret) and response.mimetype == "text/event-stream":
         response.response = _while_valid(response.iter_encoded(), logins, secret)
     return response
@@ -156,7 +163,10 @@ class Position:
 
 
 Form = Callable[[Position, LogPage], tuple[Position, Mapping[str, Any]]]
-"""Returns what to send for the output at a position, and where to continue after a lost connection."""
+"""A function that turns a page of output at a position into an event.
+
+It returns the position at which to continue after a lost connection, and the event's data.
+"""
 
 
 def _as_text(at: Position, page: LogPage) -> tuple[Position, Mapping[str, Any]]:
@@ -168,7 +178,7 @@ class _Stream:
         self._context, self._task_id, self._position = context, task_id, position
         self._encoding, self._form = encoding, form
         self._complete, self._late = True, 0.0
-        """Whether the attempt's output was complete at the last read; how long its end has been late."""
+        """Whether the attempt's output was complete at the last read, and for how many seconds its rest is overdue."""
         self._rest, self._silent, self._hinted = FIRST_REST, 0.0, False
 
     def events(self) -> Generator[bytes, None, None]:
@@ -187,7 +197,7 @@ class _Stream:
                     news = True
                     yield event
             except Unavailable as error:
-                # The client can only wait, too.
+                # Keep the stream open: the client could do nothing but wait either.
                 log.debug("a stream waits: %s", error)
                 yield from self._wait(watch, None, news=False)
                 continue
@@ -196,7 +206,7 @@ class _Stream:
                 return
             over = progress.status.final or progress.attempt > self._position.attempt
             if over and not self._complete and self._late < LATE:
-                # Its last output has not arrived in the store yet.
+                # The attempt has ended, but its last output has not arrived in the store yet.
                 self._late = 0.0 if news else self._late + FIRST_REST
                 self._context.clock.wait(self._context.stopping, FIRST_REST)
             elif progress.attempt > self._position.attempt:

@@ -34,7 +34,7 @@ class ProblemType:
 
     @property
     def type(self) -> str:
-        """The address of its description."""
+        """The address of this problem type's description."""
         return f"/docs#{self.code}"
 
 
@@ -150,7 +150,7 @@ REFUSED: Mapping[tuple[str, Answer], StoreProblem] = {
     ),
     ("retry", Answer.TERMINAL): StoreProblem(SUCCEEDED, "it succeeded; submit it again to repeat it"),
 }
-"""By operation and answer. The command line uses the same words."""
+"""The problem for each pair of operation and refusing answer. The command line uses the same texts."""
 
 
 _REFUSALS: Mapping[type[DtsError], ProblemType] = {

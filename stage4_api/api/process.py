@@ -14,7 +14,7 @@ log = logging.getLogger("dts.api")
 
 
 class ApiProcess(RegisteredProcess):
-    """A member that load balancers can leave before it stops; see running.Drainable."""
+    """A process that keeps serving while load balancers turn away from it; see running.Drainable."""
 
     def __init__(self, resources: Resources, server: ApiServer, *first: Service) -> None:
         """The services in `first` are started before the server and stopped after it."""
@@ -35,7 +35,10 @@ class ApiProcess(RegisteredProcess):
 
 
 def why_not_ready(service: TaskService) -> str:
-    """Return why requests can't be served now: no task-manager answers, or its store is away. '' if they can."""
+    """Return why requests can't be served now, or '' if they can.
+
+    The reason is that no task-manager answers, or that the store is unavailable.
+    """
     try:
         service.counts()
     except Unavailable as error:

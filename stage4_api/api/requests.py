@@ -33,7 +33,7 @@ from stage4_api.api.problems import Problem
 from stage4_api.api.routes import IN_PATH, ApiModel, Body
 
 GZIP = 16 + zlib.MAX_WBITS
-"""Tells zlib to accept gzip only."""
+"""The `wbits` argument with which zlib accepts only gzip."""
 LARGEST_PAGE = 1000
 LARGEST_BULK = 1000
 LARGEST_LOG = 1_048_576
@@ -49,7 +49,7 @@ def parse_path(values: Mapping[str, str], ids: Mapping[str, tuple[str, str]] = I
 
 
 def parse_query(model: type[BaseModel], given: MultiDict[str, str]) -> Any:
-    """Validate the query parameters: unknown, repeated and invalid ones are refused."""
+    """Validate the query parameters, and return them as a `model`. Unknown, repeated and invalid ones raise Problem."""
     known = _parameters(model)
     values: dict[str, str | tuple[str, ...]] = {}
     for name, texts in given.lists():
@@ -78,7 +78,7 @@ def read_body(request: flask.Request, largest: int, body: Body | None) -> bytes:
     """Read and decompress the body, up to `largest` bytes."""
     if (body is None or body.optional) and not request.content_length and "Transfer-Encoding" not in request.headers:
         return b"{}" if body else b""
-    # One byte more: otherwise a body without a Content-Length would silently be cut at the limit.
+    # Allow one byte more than the limit. Otherwise a body without a Content-Length would silently be cut at the limit.
     request.max_content_length = largest + 1
     as_sent = body is not None and body.raw
     if as_sent and request.headers.get("Content-Encoding", "identity").lower() != "identity":
@@ -99,10 +99,10 @@ def read_body(request: flask.Request, largest: int, body: Body | None) -> bytes:
 
 
 def parse_body(body: Body | None, raw: bytes) -> Any:
-    """Validate the body. Also raises InvalidTask and InvalidSchedule."""
+    """Parse and validate the body. Raises Problem, or an error of the body's model, such as InvalidTask."""
     raw = raw if body and body.raw else raw.removeprefix(BOM_UTF8)
     if body is None:
-        # Some clients always send JSON, if only an empty object.
+        # Accept an empty object, because some clients always send JSON.
         if raw.strip() not in (b"", b"{}"):
             raise Problem(problems.BODY_NOT_TAKEN, "send no body: it would be ignored")
         return None
@@ -133,7 +133,7 @@ def _parameters(model: type[BaseModel]) -> Mapping[str, bool]:
 
 
 def _decompressed(raw: bytes, encoding: str, largest: int) -> bytes:
-    """Decompress at most one byte more than `largest`: a few bytes can expand to gigabytes."""
+    """Decompress the body, but stop one byte after `largest`, because a few bytes can expand to gigabytes."""
     encoding = encoding.strip().lower()
     if encoding in ("", "identity"):
         return raw
@@ -155,7 +155,7 @@ def _too_large(largest: int) -> Problem:
 
 
 def _check_json(raw: bytes) -> None:
-    """Raise a Problem if the body is not JSON in UTF-8: that is the real reason why it is invalid."""
+    """Raise a Problem if the body is not JSON in UTF-8. That error explains more than a failed validation."""
     try:
         load_json(json_document(raw))
     except DuplicateKey:
@@ -210,7 +210,7 @@ class Listing(BaseModel):
     cursor: str = Field("", max_length=300, description="nextCursor of the previous page")
 
     def query(self) -> Query:
-        """Return it as a query for the service."""
+        """Return these parameters as a query for the service."""
         tags = dict(tag.split(":", 1) for tag in self.tag)
         since, until = (to_seconds(one) if one else None for one in (self.since, self.until))
         oldest = self.order == "oldest"
@@ -229,7 +229,7 @@ class Filter(ApiModel):
     tags: dict[str, str] = Field(default_factory=dict)
 
     def query(self) -> Query:
-        """Return it as a query for the service, oldest first, so that new tasks come last."""
+        """Return this filter as a query for the service, oldest first, so that new tasks come last."""
         return Query(tuple(self.status), tuple(self.type), self.name, tuple(self.agent), self.tags, oldest_first=True)
 
 
@@ -295,7 +295,10 @@ class Batch(ApiModel):
 
     @classmethod
     def parse(cls, raw: bytes) -> Self:
-        """Read untrusted JSON. Each task stays JSON text, to be read like a single one. Raises ValidationError."""
+        """Parse untrusted JSON. Raises ValidationError.
+
+        Each task stays JSON text, so that it can be parsed like the body of a single submission.
+        """
         try:
             cls.model_validate_json(raw)
         except ValidationError:
@@ -311,7 +314,7 @@ class Batch(ApiModel):
 
 
 def _only(given: str, missing: str) -> JsonDict:
-    """Return the schema of a body that has one field but not the other."""
+    """Return the schema of a body that has the field `given`, but not the field `missing`."""
     return {"required": [given], "properties": {given: {"not": {"type": "null"}}, missing: {"type": "null"}}}
 
 

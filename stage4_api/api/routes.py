@@ -66,7 +66,7 @@ class Context:
     described: Callable[[], dict[str, Any]]
     """Returns the OpenAPI document."""
     leaving: threading.Event = field(default_factory=threading.Event)
-    """Set when the process will stop soon. Clients should use another one."""
+    """Set when the process will stop soon. Clients should then use another task-api."""
     stopping: threading.Event = field(default_factory=threading.Event)
     placing: PlacementCheck = field(init=False)
 
@@ -81,7 +81,7 @@ class Context:
         return progress
 
     def warning(self, task: TaskSpec) -> str | None:
-        """Return why no agent can run the task now; None if one can, or if that is unknown."""
+        """Return why no agent can run the task now; None if an agent can, or if that is unknown."""
         try:
             return self.placing.warning(task) or None
         except DtsError:
@@ -102,7 +102,10 @@ class Context:
             self.streams.release()
 
     def wait_for_end(self, task_id: str, deadline: float) -> bool:
-        """Rest until the task has probably ended, or until the monotonic `deadline`. False if it can't wait (more)."""
+        """Wait until the task has probably ended, or until the monotonic time `deadline`.
+
+        Returns False without waiting if the deadline has passed, the API is stopping, or too many requests wait.
+        """
         left = deadline - self.clock.monotonic()
         if left <= 0 or self.stopping.is_set():
             return False
@@ -115,7 +118,7 @@ class Context:
 class ApiModel(BaseModel):
     """A JSON object in a request or response: camelCase names, no unknown fields, no conversions."""
 
-    # Most of them only describe answers for the OpenAPI document, so their validators are built at the first use.
+    # Most of these models only describe responses for the OpenAPI document, so validators are built at their first use.
     model_config = ConfigDict(
         strict=True, extra="forbid", frozen=True, alias_generator=to_camel, allow_inf_nan=False, defer_build=True
     )
@@ -142,7 +145,7 @@ class Request:
     jobs: Sequence[str] | None = None
     """The job patterns of the caller if it is a runner; otherwise None."""
     admin: bool = False
-    """Whether the caller has the role admin, as everybody has if the API needs no tokens."""
+    """Whether the caller has the role admin. If the API needs no tokens, every caller has that role."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +169,7 @@ class Body:
     largest: int | None = None
     """The largest size in bytes; None for DTS_API_BODY."""
     optional: bool = False
-    """Whether it can be left out, which means an empty object."""
+    """Whether the body can be left out. A missing body then counts as an empty object."""
     raw: bool = False
     """Whether `parse` gets the bytes exactly as they were sent, whatever their Content-Type."""
 
@@ -177,14 +180,16 @@ class ResponseSpec:
 
     about: str
     model: type | None = None
-    """A pydantic model or, if an operation returns the same object, its TypedDict (from typing_extensions)."""
+    """The model of the response's body: a pydantic model, or the TypedDict (from typing_extensions) that the operation
+    returns.
+    """
     content_type: str = "application/json"
     headers: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Route:
-    """One method of one path. With `role` None it needs no token."""
+    """One HTTP method of one path. If `role` is None, the route needs no token."""
 
     method: str
     path: str
@@ -196,12 +201,12 @@ class Route:
     query: type[BaseModel] = NoQuery
     body: Body | None = None
     headers: Mapping[str, str] = field(default_factory=dict)
-    """The request headers that it uses, with their descriptions."""
+    """The request headers that the route uses, with their descriptions."""
     named: str = ""
     about: str = ""
-    """Replaces the docstring of the handler."""
+    """The description for users. If it is empty, the docstring of the handler is used."""
     tag: str = ""
-    """Its group in the OpenAPI document, if that does not follow from the path."""
+    """The route's group in the OpenAPI document, if that does not follow from the path."""
     ids: Mapping[str, tuple[str, str]] = field(default_factory=lambda: IN_PATH)
     """Like IN_PATH, for a path with other parameters."""
 
@@ -226,14 +231,17 @@ class Route:
 
 
 hides_urls = ContextVar("hides_urls", default=False)
-"""Whether the caller of the current request is less than an operator. Here, so that no route can forget it."""
+"""Whether the caller of the current request has a lower role than operator.
+
+`encode_json` then hides the URLs of notification receivers, so that no route can forget to hide them.
+"""
 _HAS_RECEIVERS = re.compile(rb'"notify":[^n]')
 
 
 def encode_json(document: Any) -> bytes:
     """Encode a document as JSON. Invalid Unicode, which a task can print, is replaced.
 
-    In an answer to a viewer, the URLs of receivers are hidden.
+    In an answer to a caller with a lower role than operator, the URLs of notification receivers are hidden.
     """
     text = _as_json(document)
     if hides_urls.get() and _HAS_RECEIVERS.search(text):

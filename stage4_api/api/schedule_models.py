@@ -62,7 +62,7 @@ class ScheduleIds(ApiModel):
 
 
 class Pause(ApiModel):
-    """How long to pause; without `until`, until it is resumed."""
+    """How long to pause. Without `until`, the schedule stays paused until it is resumed."""
 
     until: Instant | None = None
 
@@ -90,7 +90,10 @@ class SkippedDays(ApiModel):
 
 
 class Previewed(ApiModel):
-    """The next times of a schedule. With a calendar also the days that it skips before them, and warnings."""
+    """The next times of a schedule.
+
+    With a calendar, also the days that are skipped before these times, and warnings.
+    """
 
     words: str
     next: list[NextTime]
@@ -164,7 +167,9 @@ class ScheduleWritten(ApiModel):
 
 
 class SchedulesWritten(ApiModel):
-    """The schedules that are stored. Unless `problem` is null, the next one was refused and the rest was not tried."""
+    """The schedules that are stored. If `problem` is not null, the next schedule was refused and the rest were not
+    tried.
+    """
 
     schedules: list[ScheduleWritten]
     problem: str | None

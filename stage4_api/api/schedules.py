@@ -79,7 +79,7 @@ def backfill_schedule(context: Context, request: Request) -> Reply:
 
 
 def _document(changed: ChangeResult, schedule_id: str) -> Document:
-    """Return the schedule after a change. Raises Problem if it was refused."""
+    """Return the schedule after a change. Raises Problem if the change was refused."""
     if changed.answer is Answer.NOT_FOUND or changed.document is None:
         raise _none(schedule_id)
     if not changed.answer.done:

@@ -38,13 +38,13 @@ from stage4_api.api.routes import encode_json
 log = logging.getLogger("dts.api")
 
 STOP_WITHIN = 5.0
-"""How many seconds running requests get at a stop. Waiting ones are answered at once."""
+"""How many seconds running requests get to finish when the server stops. Waiting requests are answered at once."""
 RECEIVE_WITHIN = 30.0
 """The time limit for a request to arrive, in seconds from its first byte."""
 SEND_WITHIN = 10.0
 """The time limit for a client to accept each part of an answer, in seconds."""
 LINGER = 0.02
-"""How many seconds a thread waits for the next request of its connection, which saves two changes of thread."""
+"""How many seconds a thread waits for the next request on its connection. That saves two switches between threads."""
 SMALL = 16_384
 """Answers of up to so many bytes are sent together with their headers, so that the client wakes up only once."""
 BACKLOG = 1024
@@ -54,7 +54,10 @@ REST_WHEN_FULL = 0.1
 
 
 class ApiServer(Service):
-    """Listens as soon as it is created, and serves requests from its first step on. Raises BadSetting."""
+    """Listens as soon as it is created, and serves requests from its first step on.
+
+    Its constructor raises BadSetting.
+    """
 
     name = "api"
 
@@ -70,12 +73,12 @@ class ApiServer(Service):
 
     @property
     def url(self) -> str:
-        """Its address on this machine."""
+        """The server's address on this machine."""
         host = f"[{self.host}]" if ":" in self.host else self.host
         return f"{'https' if self._certificate else 'http'}://{host}:{self.port}"
 
     def step(self) -> float:
-        """Start the worker, or restart it if it has ended. Use a changed certificate."""
+        """Start the worker, or restart it if it has ended. Also reload the certificate if its files have changed."""
         if self._certificate:
             self._certificate.reload()
         if self._thread is None or not self._thread.is_alive():
@@ -143,10 +146,12 @@ class Listener(socket.socket):
 
 
 class Connection(socket.socket):
-    """A connection. If the client is too slow, it looks as if the client had closed it.
+    """A connection with time limits. If the client is too slow, a call fails as if the client had closed the
+    connection.
 
-    The socket itself never blocks; this class waits only if there is no data. With a usual blocking socket, Python
-    checks before each call whether it is ready, and every such check can give the processor to another thread.
+    The socket itself never blocks; this class waits only if the socket is not ready. With a usual blocking socket,
+    Python checks before each call whether the socket is ready, and every such check can give the processor to another
+    thread.
     """
 
     _limit: float | None = 0.0
@@ -226,7 +231,8 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         config.set("threads", threads)
         config.set("worker_connections", max(CONNECTIONS, 2 * threads) + getattr(app, "more_connections", 0))
         config.set("keepalive", keepalive)
-        # gunicorn sets this for a moment, and so for all threads. Its default lets everybody write to new files.
+        # gunicorn sets this umask for a moment, which affects all threads. Its default would let everybody write to new
+        # files.
         config.set("umask", _umask())
         config.set("graceful_timeout", int(stop_within))
         super().__init__(0, os.getppid(), [listener], _Served(app), 0, config, _Logger(config))
@@ -244,7 +250,8 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         self.method_queue: Any = _NoLoop()
         with contextlib.suppress(queue.Empty):
             while True:
-                # The connection of a request that has just ended. It is closed, because the loop has ended too.
+                # Each callback handles the connection of a request that has just ended. It closes that connection,
+                # because the loop has ended too.
                 ended._queue.get_nowait()()  # noqa: SLF001  gunicorn has no public method for it
         for left in (*self.pending_conns, *self.keepalived_conns):
             left.close()
@@ -265,7 +272,7 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         """Do nothing: the process handles signals itself."""
 
     def notify(self) -> None:
-        """Do nothing: there is no arbiter."""
+        """Do nothing: gunicorn's master process, the arbiter, is not used."""
 
     def is_parent_alive(self) -> bool:
         return True
@@ -287,18 +294,22 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
             if keep_alive is not True or not self._sends_more(conn):
                 break
         if keep_alive is not _DEFER and not keep_alive:
-            # Not in the loop that all connections share, because the client can take long to close its side.
+            # Close it in this thread, and not in the loop that all connections share, because the client can take long
+            # to close its side.
             util.close_graceful(conn.sock)
         return keep_alive
 
     def _sends_more(self, conn: Any) -> bool:
-        """Wait a moment for the next request, unless another connection may need this thread."""
+        """Wait a moment for the connection's next request, and return whether it has come.
+
+        Returns False at once if another connection may need this thread.
+        """
         if not self.alive or self.nr_conns >= self.cfg.threads or conn.parser.unreader.buf.getvalue():
             return False
         return _is_ready(conn.sock, select.POLLIN, LINGER)
 
     def _handle_https(self, conn: Any, certificate: ServerCertificate) -> Any:
-        """Serve the requests that have arrived. Until there is one, the connection waits without a thread."""
+        """Serve the requests that have arrived. Until a request arrives, the connection waits without a thread."""
         if not isinstance(conn.sock, TlsConnection):
             conn.sock, conn.data_ready = TlsConnection(conn.sock, certificate.context, RECEIVE_WITHIN), True
         try:
@@ -334,7 +345,9 @@ def _status_of(error: Exception) -> int:
 
 
 class _NoLoop:
-    """Closes the connections of requests that end after the loop did."""
+    """Replaces the worker's queue of callbacks after its loop has ended, and closes the connections of late
+    requests.
+    """
 
     def defer(self, _callback: Any, *args: Any) -> None:
         for connection in args[:1]:

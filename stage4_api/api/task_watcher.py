@@ -1,4 +1,8 @@
-"""Lets requests wait for tasks. A hint wakes them; one thread also polls for all of them, in case a hint is lost."""
+"""Lets requests wait for tasks.
+
+A hint from the store wakes a request when its task changes. One thread also polls all awaited tasks, in case a hint is
+lost.
+"""
 
 import logging
 import threading
@@ -25,10 +29,12 @@ BATCH_SIZE = 1000
 
 
 class Waiter(Generic[T]):
-    """One waiting thread. Each has its own event, so that the change of a task wakes no others."""
+    """One waiting thread. Each waiter has its own event, so that a change of one task doesn't wake the waiters of
+    others.
+    """
 
     def __init__(self, known: T, is_news: Callable[[T], bool] | None = None) -> None:
-        """`is_news` says which progress wakes it; by default any other than `known`."""
+        """`is_news` returns whether a progress wakes the thread. By default, any progress other than `known` does."""
         self.known = self.newest = known
         self.is_news = is_news or (lambda progress: progress != self.known)
         self.woken = threading.Event()
@@ -38,7 +44,7 @@ class TaskWatcher(Generic[T]):
     """Lets threads wait until a task changes. One background thread polls all these tasks. Thread-safe."""
 
     def __init__(self, read: Callable[[Sequence[str]], list[T]], clock: Clock, every: float = EVERY) -> None:
-        """`every`: seconds between two checks."""
+        """`read` returns the progress of each given task. `every` is the pause between two checks, in seconds."""
         self._read, self._clock, self._every = read, clock, every
         self._changed = threading.Condition()
         self._waiting: dict[str, set[Waiter[T]]] = {}
@@ -46,10 +52,10 @@ class TaskWatcher(Generic[T]):
         self._thread: threading.Thread | None = None
 
     def wait(self, task_id: str, known: T, seconds: float) -> T:
-        """Return when the task's progress differs from `known`, after `seconds`, or at `stop`.
+        """Block until the task's progress differs from `known`, until `seconds` have passed, or until `stop`.
 
-        Returns the newest progress that was read. It can be older than `known`. So read the task afterwards, and wait
-        again if it has not changed.
+        Returns the newest progress that the poll has read, which can be older than `known`. So read the task
+        afterwards, and wait again if it has not changed.
         """
         with self._polling(task_id, Waiter(known)) as waiter:
             waiter.woken.wait(seconds)
@@ -75,7 +81,7 @@ class TaskWatcher(Generic[T]):
             if self._stopped.is_set():
                 waiter.woken.set()
             elif self._thread is None:
-                # Started late, because a process that forks after its start would lose the thread.
+                # Start the thread only now, because a process that forks after its start would lose the thread.
                 self._thread = threading.Thread(target=self._run, name="follower", daemon=True)
                 self._thread.start()
         try:
@@ -87,7 +93,7 @@ class TaskWatcher(Generic[T]):
                     del self._waiting[task_id]
 
     def _rest(self) -> float:
-        """Return the seconds between two checks. It is asked again during a rest."""
+        """Return the seconds between two checks. The polling thread also calls this during a pause, to end it early."""
         return self._every
 
     def _run(self) -> None:
@@ -124,7 +130,7 @@ class TaskWatcher(Generic[T]):
 
 
 class HintedWatcher(TaskWatcher[Progress | None]):
-    """A TaskWatcher that hints wake at once. It polls less often while they work."""
+    """A TaskWatcher whose waiters are woken at once by hints. It polls less often while hints work."""
 
     def __init__(self, service: TaskService, clock: Clock) -> None:
         super().__init__(service.progress, clock)
@@ -134,7 +140,7 @@ class HintedWatcher(TaskWatcher[Progress | None]):
         return self._wait(task_id, CHANGE, Waiter(known), seconds)
 
     def wait_for_end(self, task_id: str, seconds: float) -> None:
-        """Return when the task has probably ended or is gone, after `seconds`, or at `stop`."""
+        """Block until the task has probably ended or is gone, until `seconds` have passed, or until `stop`."""
         self._wait(task_id, END, Waiter(None, lambda progress: progress is None or progress.status.final), seconds)
 
     @contextmanager
@@ -146,7 +152,7 @@ class HintedWatcher(TaskWatcher[Progress | None]):
 
     def _wait(self, task_id: str, kind: str, waiter: Waiter[Progress | None], seconds: float) -> Progress | None:
         with self._polling(task_id, waiter), self.hints.listening(task_id, kind, waiter.woken):
-            # The task may have changed since the caller read it. No hint comes for that.
+            # The task may have changed since the caller read it, and no hint would come for that change.
             progress = self.hints.watch(task_id, kind)
             if progress and waiter.is_news(progress):
                 return progress
@@ -158,7 +164,11 @@ class HintedWatcher(TaskWatcher[Progress | None]):
 
 
 class OutputWatch:
-    """For one thread, which repeats: `renew`, read the task and its log, `wait`. So it misses nothing in between."""
+    """Lets one thread wait for a task's changes and output.
+
+    The thread repeats three steps: call `renew`, read the task and its log, call `wait`. In that order it misses no
+    change.
+    """
 
     def __init__(
         self, task_id: str, waiter: Waiter[Progress | None], hints: HintListener, stopped: threading.Event
@@ -166,13 +176,16 @@ class OutputWatch:
         self._task_id, self._waiter, self._hints, self._stopped = task_id, waiter, hints, stopped
 
     def renew(self) -> bool:
-        """Ask for the next hint. Returns whether one can be expected."""
+        """Ask for the next hint. Returns whether a hint can be expected."""
         self._waiter.woken.clear()
         self._waiter.known = self._hints.watch(self._task_id, CHANGE)
         return self._waiter.known is not None
 
     def wait(self, known: Progress, seconds: float) -> None:
-        """Return at a hint, if the progress differs from `known`, or after `seconds`. Nobody else polls the log."""
+        """Block until a hint arrives, until the progress differs from `known`, or until `seconds` have passed.
+
+        The polling thread does not check the log, so the caller must read the log after each wait.
+        """
         self._waiter.known = known
         if not self._stopped.is_set():
             self._waiter.woken.wait(seconds)

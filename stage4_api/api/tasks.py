@@ -1,4 +1,4 @@
-"""Routes for tasks: submit, read, cancel, retry and list. bulk.py has those for many tasks in one request.
+"""Routes for tasks: submit, read, cancel, retry and list. The routes for many tasks in one request are in bulk.py.
 
 `submit_task` and `get_task` are `submit` and `get` of tiny/api.py. Each call of `context.service` is an RPC call.
 """

@@ -15,7 +15,7 @@ LARGEST_PAGE = 200
 
 
 class WorkflowListing(BaseModel):
-    """Which part of the list."""
+    """Selects a page of the list of workflows."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
@@ -75,7 +75,7 @@ class WorkflowSubmitted(ApiModel):
 
 
 class WorkflowTask(ApiModel):
-    """How a task of a workflow stands."""
+    """The state of a task of a workflow."""
 
     name: str
     task_id: TaskId
@@ -89,28 +89,30 @@ class WorkflowTask(ApiModel):
     error: str | None
     skipped: bool
     waits_for: str | None
-    """The name of a task that it needs and that has not ended."""
+    """The name of a task that this task needs, and that has not ended."""
     approval: ApprovalState | None = None
     warnings: list[RunWarning] = Field(default_factory=list)
     title: str | None = None
-    """Its machine, or the beginning of its item."""
+    """The task's machine, or the beginning of its item."""
     silent: bool = False
-    """Of a task with a title: it succeeded without output, so there is no log to read."""
+    """Whether a task with a title succeeded without output, so that there is no log to read."""
     held: bool = False
-    """Whether it waits only because of `atOnce`."""
+    """Whether the task waits only because of `atOnce`."""
     child: str | None = None
-    """The id of the workflow that it started."""
+    """The id of the workflow that the task started."""
     value: str | None = None
-    """With `values`: the beginning of what it returned, as JSON text."""
+    """With `values`: the beginning of the value that the task returned, as JSON text."""
 
 
 class WorkflowStep(WorkflowTask):
-    """A task, or all tasks of a fan-out. The `taskId` of a fan-out is one to approve, to wait for, or that failed."""
+    """A task, or all tasks of a fan-out. For a fan-out, `taskId` names a task that needs approval, is still awaited, or
+    has failed.
+    """
 
     counts: dict[str, int] | None = None
     """The tasks of a fan-out by state: failed, running, cancelled, succeeded, waiting, skipped."""
     tasks: list[WorkflowTask] | None = None
-    """One page of them, in that order."""
+    """One page of the fan-out's tasks, ordered by state as in `counts`."""
     page: int | None = None
     pages: int | None = None
 
@@ -127,13 +129,13 @@ class WorkflowSummary(ApiModel):
     started_at: str | None
     finished_at: str | None
     late_at: str | None = None
-    """With `lateAfter`: when it is late unless it has ended."""
+    """With `lateAfter`: the time from which the workflow is late, unless it has ended."""
     late: bool = False
     warnings: list[RunWarning] = Field(default_factory=list)
     waits_for_approval: bool = False
     counts: dict[Status, int]
     parent: str | None = None
-    """The id of the task that started it as a step of another workflow."""
+    """The id of the task that started this workflow as a step of another workflow."""
 
 
 class WorkflowShown(WorkflowSummary):

@@ -42,7 +42,7 @@ def submit_workflow(context: Context, request: Request) -> Reply:
         raise Problem(ID_TAKEN, f"there is a {kind} {submitted.task_id!r} that says something else")
     if not submitted.answer.done:
         raise REFUSED["submit", submitted.answer].problem()
-    # An id that was made here was never answered before, so the workflow is new to the client.
+    # If the id was created in this request, the workflow is new to the client, even if the store answers SAME.
     new = submitted.answer is Answer.OK or workflow.workflow_id is None
     document: Document = {"workflowId": workflow_id, "status": Status.PENDING}
     if not new or any(task.on_each for task in workflow.tasks.values()):
@@ -58,9 +58,9 @@ def submit_workflow(context: Context, request: Request) -> Reply:
 
 
 def get_workflow(context: Context, request: Request) -> Reply:
-    """Get a workflow: its status, and how each of its tasks stands. With `Prefer: wait=N` the answer waits up to N
-    seconds until the workflow has ended. With `Prefer: return=minimal`, `tasks` is empty while it runs, and if there
-    are more than 1,000.
+    """Get a workflow: its status, and the state of each of its tasks. With `Prefer: wait=N` the answer waits up to N
+    seconds until the workflow has ended. With `Prefer: return=minimal`, `tasks` is empty while the workflow runs, and
+    also if it has more than 1,000 tasks.
     """
     workflow_id, waited = request.path["workflowId"], preferred_wait(request)
     headers = {"Preference-Applied": f"wait={waited}"} if waited else {}
@@ -79,15 +79,16 @@ def get_workflow_steps(context: Context, request: Request) -> Reply:
 
 
 def read_steps(context: Context, workflow_id: str, wanted: models.StepListing, task: str = "") -> Document:
-    """Return the workflow with its steps. Raises Problem if it or the wanted step does not exist. Internal.
+    """Return the workflow with its steps. Internal.
 
-    With the name of a `task`, its step has the page that lists it.
+    If `task` names a task of a fan-out, that step shows the page with this task. Raises Problem if the workflow or the
+    wanted step does not exist.
     """
     part = (task or wanted.step, wanted.page, wanted.since)
     try:
         found = context.service.workflow_steps(workflow_id, *part, wanted.values == "true")
     except UnknownMethod:
-        # Task-managers before 0.7.0.
+        # Task-managers before 0.7.0 lack this operation, so the steps are computed here.
         found = with_steps(_shown(context, workflow_id), *part)
     if found is None:
         raise _none(workflow_id)
@@ -97,14 +98,14 @@ def read_steps(context: Context, workflow_id: str, wanted: models.StepListing, t
 
 
 def wait_for_workflow(context: Context, workflow_id: str, seconds: float) -> Document:
-    """Return the workflow when it has ended, or after so many seconds. Raises Problem if it does not exist."""
+    """Wait up to `seconds` until the workflow has ended, and return it. Raises Problem if it does not exist."""
     if seconds:
         wait_for_steps(context, workflow_id, seconds)
     return _shown(context, workflow_id)
 
 
 def wait_for_steps(context: Context, workflow_id: str, seconds: float) -> Document:
-    """Like `wait_for_workflow`, but returns its steps instead of all tasks. Internal."""
+    """Like `wait_for_workflow`, but return the workflow with its steps instead of all its tasks. Internal."""
     deadline = context.clock.monotonic() + seconds
     while True:
         workflow = read_steps(context, workflow_id, models.StepListing())
@@ -118,7 +119,7 @@ def cancel_workflow(context: Context, request: Request) -> Reply:
     run; cancelling again ends those too. In the answer, `tasks` is empty if there are more than 1,000.
     """
     workflow_id, always = request.path["workflowId"], request.query.always
-    # Decided once: if the request to the store is repeated, it must not count as cancelling again.
+    # Decide this once, before the call: a repeated call to the store must not count as a second cancel.
     everything = _summary(context, workflow_id)["cancelled"] if always is None else always == "true"
     spared = "" if everything else "always"
     answer = retry_once(lambda: context.service.cancel_workflow(workflow_id, request.by, spared))
@@ -130,8 +131,9 @@ def cancel_workflow(context: Context, request: Request) -> Reply:
 
 
 def retry_workflow(context: Context, request: Request) -> Reply:
-    """Run again what failed or was cancelled, and what was skipped because of that. Tasks that need these with
-    `when: always` or `when: failure` are judged again. With `all`, submit the same workflow again under a new id.
+    """Run again what failed or was cancelled, and what was skipped because of that. For tasks that need these tasks
+    with `when: always` or `when: failure`, the condition is checked again. With `all`, submit the same workflow again
+    under a new id.
     """
     workflow_id = request.path["workflowId"]
     if request.body.all:
@@ -158,7 +160,7 @@ def retry_workflow(context: Context, request: Request) -> Reply:
 
 
 def _summary(context: Context, workflow_id: str) -> Document:
-    """Unlike `_shown`, this is quick with 10,000 items."""
+    """Return the workflow without its tasks. Unlike `_shown`, this is quick even with 10,000 items."""
     return _without_tasks(read_steps(context, workflow_id, models.StepListing()))
 
 

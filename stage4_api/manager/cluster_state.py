@@ -26,7 +26,7 @@ MAX_AGE = 2.0
 LETTERS = 100
 """How many dead letters to show."""
 LONGEST = 2000
-"""How many characters of each to show."""
+"""How many characters of each dead letter to show."""
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,7 @@ class Sources:
     """Opens the dead-letter lists. They are closed after each read."""
     settings: Settings
     more_heartbeats: Callable[[], Mapping[str, tuple[Heartbeat, float]]] = dict
-    """Reads those that don't come over the bus, with their ages."""
+    """Reads the heartbeats that don't come over the bus, each with its age in seconds."""
 
     @property
     def kinds(self) -> Mapping[str, str]:
@@ -49,7 +49,10 @@ class Sources:
 
 
 class ClusterState:
-    """Reads each source in its own thread, so that one that fails does not delay the others. Run its `pollers`."""
+    """Reads each source in its own thread, so that a failing source does not delay the others.
+
+    The caller must run the services in `pollers`.
+    """
 
     def __init__(self, sources: Sources, clock: Clock) -> None:
         self._sources = sources
@@ -61,7 +64,7 @@ class ClusterState:
 
     @property
     def pollers(self) -> Sequence[Service]:
-        """Services that read only while the state is asked for."""
+        """The services that read the sources. They read only while somebody asks for the state."""
         return self._registry, self._bus, self._loads, self._letters
 
     def latest(self) -> Cluster:
@@ -71,7 +74,10 @@ class ClusterState:
         return cluster
 
     def vitals(self) -> Cluster:
-        """Like `latest`, for rare checks: never an old state, and without dead letters or a bus that is the store."""
+        """Like `latest`, but for callers that ask rarely: a state older than MAX_AGE seconds is read again first.
+
+        The result has no dead letters. It includes the bus only if the bus is Kafka.
+        """
         return self._state(MAX_AGE, with_bus=bool(self._sources.settings.kafka))
 
     def _state(self, max_age: float, *, with_bus: bool) -> Cluster:

@@ -20,7 +20,7 @@ REST = 0.5
 
 
 class Poller(Service, Generic[T]):
-    """Calls `read` as long as the value is asked for. Thread-safe."""
+    """Calls `read` repeatedly, as long as callers ask for the value. Thread-safe."""
 
     def __init__(
         self, name: str, read: Callable[[], T], clock: Clock, every: float = REST, first: float = FIRST
@@ -38,7 +38,8 @@ class Poller(Service, Generic[T]):
         self._took = 0.0
 
     def step(self) -> float:
-        # First, so that a caller either sees this, or is seen here.
+        # Set this before checking `_wanted`. Then either a caller sees `_resting` and wakes the service, or this step
+        # sees the caller's request.
         self._resting = True
         if not self._wanted.is_set():
             return DEMAND_CHECK_INTERVAL
@@ -56,9 +57,10 @@ class Poller(Service, Generic[T]):
         return self._every
 
     def latest(self, max_age: float = inf) -> tuple[T | None, Health]:
-        """Return the latest value, None if it can't be read, and the source's health.
+        """Return the latest value, or None if it can't be read, together with the source's health.
 
-        Blocks for a moment before the first value is there, or if nobody has asked for `max_age` seconds.
+        Blocks for up to `first` seconds if there is no value yet, or if the poller was resting and its value is older
+        than `max_age` seconds.
         """
         outdated = self._at if self._resting and self._clock.monotonic() - self._at > max_age else None
         self._wanted.set()

@@ -25,7 +25,10 @@ from common.service.tasks import ServiceProxy, TaskService
 __all__ = ["CallSpec", "Codec", "ManagerClient", "RemoteService", "methods"]
 
 EXACT = "exact"
-"""Callers that can read all fields of a LogPage send this argument. Those of version 0.1.0 read the first three."""
+"""The argument that callers send if they can read all fields of a LogPage.
+
+Callers of version 0.1.0 read only the first three fields.
+"""
 
 
 class ManagerClient(RpcClient):
@@ -41,7 +44,10 @@ class ManagerClient(RpcClient):
         super().__init__(self._found, dial, within, clock, encrypted=tls is not None)
 
     def sibling(self) -> RpcClient:
-        """Return a client with its own connections, which shares the watch on the registry. Close it first."""
+        """Return a client with its own connections, which shares this client's watch on the registry.
+
+        Close the new client before this one.
+        """
         return RpcClient(self._found, self._dial, self._within, self._clock, encrypted=self._encrypted)
 
     def close(self) -> None:
@@ -50,7 +56,7 @@ class ManagerClient(RpcClient):
 
 
 def methods(service: TaskService) -> Methods:
-    """Return what a task-manager serves."""
+    """Return the RPC methods that a task-manager serves, by name."""
 
     def serve(method: Callable[..., Any], call: CallSpec, parameters: Parameters, payload: Mapping[str, Any]) -> Any:
         value = call.result.write(method(*(form.read(payload[name]) for name, form in parameters)))
@@ -63,7 +69,10 @@ def methods(service: TaskService) -> Methods:
 
 
 class RemoteService(ServiceProxy):
-    """TaskService on any task-manager. Thread-safe; raises its errors, and Unavailable if none can be reached."""
+    """A TaskService that calls any task-manager. Thread-safe.
+
+    It raises the errors that the task-manager reports, and Unavailable if no task-manager can be reached.
+    """
 
     def __init__(self, caller: RpcClient) -> None:
         self._caller = caller

@@ -1,4 +1,4 @@
-"""The services with which a task-manager answers calls, runs plug-ins, and records figures for the console."""
+"""The services with which a task-manager answers calls, runs plug-ins, and records metrics for the console."""
 
 import os
 import socket
@@ -13,7 +13,7 @@ from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 
 EVERY = 10.0
-"""Seconds between two checks whether the figures of the last minute are stored."""
+"""Seconds between two checks whether the metrics of the last minute are stored."""
 
 
 def rpc_services(resources: Resources, methods: Methods) -> Sequence[Service]:
@@ -21,7 +21,7 @@ def rpc_services(resources: Resources, methods: Methods) -> Sequence[Service]:
     settings, files = resources.settings, resources.settings.tls("rpc")
     tls = files.server() if files else None
     server = RpcServer(settings.rpc_listen, settings.rpc_secret, TASK_MANAGER, methods, resources.clock, tls=tls)
-    # In this order, callers find the task-manager only while it answers.
+    # The services start in this order and stop in reverse, so callers find the task-manager only while it answers.
     return server, ProviderRegistration(
         resources.registry, TASK_MANAGER, settings.rpc_advertise or server.address, resources.member, resources.boot
     )
@@ -33,7 +33,7 @@ def plugin_services(resources: Resources, store: TaskStore) -> Sequence[Service]
 
 
 class ProviderRegistration(Service):
-    """Registers `address` for `service`. Start it after the RPC server; then it is also stopped first."""
+    """Registers `address` for `service`. Start it after the RPC server, so that it is stopped before that server."""
 
     name = "provider"
 
@@ -53,7 +53,10 @@ class ProviderRegistration(Service):
 
 
 class MetricsRecorder(Service):
-    """All managers run it, and the first one in each minute stores its figures."""
+    """Stores the metrics of each minute.
+
+    All task-managers run this service, and the first one in a minute stores them.
+    """
 
     name = "recorder"
 
