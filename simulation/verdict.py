@@ -1,9 +1,12 @@
 """Checks the records of a run with the checker of `dts doctor --history`."""
 
+import json
 import math
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from common.domain.schedules.timing import parse_time
 from common.domain.status import Status
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker
 from dts_tools.doctor.history.client_log import ClientLog
@@ -14,9 +17,9 @@ from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.records import ClientCall, JournalLine
 from dts_tools.doctor.history.schedule_times import read_schedules
 from simulation.cluster import SETTINGS, Cluster
+from simulation.plan import GOES_ON_WITHIN
 from simulation.redis.client import DirectRedisClient
 from simulation.threads import WALL
-from simulation.wrong_clock import check_wrong_clock
 
 CANCEL_WITHIN = 30.0
 WAIT_BOUND = 30.0
@@ -98,6 +101,21 @@ def check_run(cluster: Cluster, calls: Sequence[ClientCall], broken: Sequence[tu
     return SimulationResult(
         cluster.plan.seed, checker.looked, starts, len(cluster.plan.faults), cluster.loop.now, found
     )
+
+
+def check_wrong_clock(cluster: Cluster) -> Iterator[str]:
+    """Find times of the schedule that ran twice, runs that were deleted, and a schedule that did not go on."""
+    store, keys = cluster.servers["redis"], cluster.keys
+    history = [json.loads(text) for text in store.call("LRANGE", keys.schedule_history("every"), 0, -1)]
+    fired = [entry for entry in history if entry.get("outcome") == "fired"]
+    for run, count in Counter(entry["taskId"] for entry in fired).items():
+        if count > 1:
+            yield f"clock {run}: it was started {count} times"
+        if not store.call("EXISTS", keys.task(run)):
+            yield f"clock {run}: it was deleted"
+    end = WALL + store.skew + cluster.plan.healed
+    if not any(end - GOES_ON_WITHIN / 2 < parse_time(entry["time"]) <= end for entry in fired):
+        yield f"clock: the schedule has not gone on within {GOES_ON_WITHIN:.0f} s"
 
 
 def _forgotten(cluster: Cluster, redis: DirectRedisClient) -> Iterator[str]:

@@ -1046,7 +1046,10 @@ RENAMED = {
     "stage5_ops.monitoring.command": {"Unwatched": "NothingToMonitor"},
     "stage5_ops.monitoring.configuration": {"Site": "MonitoringAddresses", "hurried": "speed_up"},
     "stage5_ops.monitoring.dashboards.panels": {"Board": "Dashboard"},
-    "stage5_ops.monitoring.programs": {"program": "find_program"},
     "stage5_ops.monitoring.receiver": {"Receiver": "AlertReceiver"},
-    "stage5_ops.monitoring.servers": {"Watch": "MonitoringServers", "watching": "run_monitoring"},
+    "stage5_ops.monitoring.servers": {
+        "Watch": "MonitoringServers",
+        "watching": "run_monitoring",
+        "program": "find_program",
+    },
 }

@@ -13,12 +13,12 @@ import psutil
 
 from common.domain.errors import BadSetting, DtsError
 from common.executors.context import ExecutorContext
+from common.executors.launch.launcher import CantLaunch, expected_launcher
 from common.executors.lookup import load_executors
 from common.process.linux import is_linux
 from common.process.release import DISTRIBUTION
 from common.process.settings import Settings
 from dts_tools.doctor.cgroups import check_cgroups
-from dts_tools.doctor.launch import check_launch
 from dts_tools.doctor.proc import check_proc
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, warn
 
@@ -113,6 +113,15 @@ def _own_threads() -> int:
 
 def _limit(number: int) -> str:
     return "unlimited" if number == resource.RLIM_INFINITY else str(number)
+
+
+def check_launch() -> CheckResult:
+    """Check whether agents start programs inside their control groups. That is optional, and saves processor time."""
+    name = "start of programs"
+    try:
+        return ok(name, f"in their control groups, by {expected_launcher()}")
+    except CantLaunch as error:
+        return ok(name, f"moved into their control groups after the start: {error}")
 
 
 def _ports(ports: Callable[[], Iterator[int]]) -> CheckResult:

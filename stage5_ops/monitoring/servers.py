@@ -11,16 +11,22 @@ from pathlib import Path
 from urllib.error import URLError
 
 from dts_tools.lab.cluster.launch import log_tail
-from dts_tools.lab.errors import StartFailed
+from dts_tools.lab.errors import MissingServer, StartFailed
 from dts_tools.lab.http import open_url
 from dts_tools.lab.ports import LOOPBACK, free_ports, is_free
 from dts_tools.lab.until import WaitTimeout, until
 from stage5_ops.monitoring.configuration import ALERTMANAGER, PROMETHEUS, MonitoringAddresses, write
-from stage5_ops.monitoring.programs import find_program
 from stage5_ops.monitoring.receiver import AlertReceiver, OnAlert
 
 READY_WITHIN = 60.0
 ENDS_WITHIN = 10.0
+PROGRAMS = {
+    "prometheus": ("prometheus", ("prometheus",)),
+    "promtool": ("prometheus", ("promtool",)),
+    "alertmanager": ("prometheus-alertmanager", ("alertmanager", "prometheus-alertmanager")),
+    "amtool": ("prometheus-alertmanager", ("amtool",)),
+}
+"""For each program: the Debian package, and its possible names on PATH."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,3 +140,14 @@ def _ready(process: "subprocess.Popen[bytes]", port: int) -> bool:
     except WaitTimeout:
         return False
     return process.poll() is None
+
+
+def find_program(name: str) -> Path:
+    """Return the path of a program. Raises MissingServer, which says what to install."""
+    package, names = PROGRAMS[name]
+    for one in names:
+        if found := shutil.which(one):
+            return Path(found)
+    raise MissingServer(
+        f"{name} is not on PATH: apt-get install {package}, or download it from https://prometheus.io/download/"
+    )

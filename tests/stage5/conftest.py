@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.errors import MissingServer
-from stage5_ops.monitoring.programs import find_program
+from stage5_ops.monitoring.servers import find_program
 from tests.conftest import skip_or_fail
 
 ProgramOf = Callable[[str], Path]

@@ -23,7 +23,7 @@ from dts_tools.output.exit_codes import ExitCode
 from stage4_api.api.app import create_app
 from stage4_api.api.server import ApiServer
 from stage5_ops.monitoring.configuration import MonitoringAddresses, speed_up, write
-from stage5_ops.monitoring.programs import PROGRAMS, find_program
+from stage5_ops.monitoring.servers import PROGRAMS, find_program
 from tests.support.servers import FakeRedisServer
 
 SITE = MonitoringAddresses("http://api.internal:8000", "t0k3n", "127.0.0.1:1111", "127.0.0.1:2222", hurry=10)

@@ -3,8 +3,10 @@
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import date
-from functools import cached_property, lru_cache
+from difflib import get_close_matches
+from functools import cache, cached_property, lru_cache
 from typing import Annotated, Any, Literal, Self
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from pydantic import (
     AfterValidator,
@@ -33,7 +35,6 @@ from common.domain.schedules.timing import (
     parse_time,
     stored_span,
 )
-from common.domain.schedules.zones import zone_name
 from common.domain.task import TaskSpec
 
 MOST_EXPRESSIONS, MOST_EXCEPTIONS = 20, 400
@@ -252,6 +253,34 @@ class Timetable(BaseModel):
 def to_utc(text: str) -> str:
     """Convert a time with a time zone to UTC. Raises InvalidSchedule."""
     return READER.checked(Timetable, lambda: TypeAdapter[str](Instant).validate_python(text))
+
+
+def zone_name(name: str) -> str:
+    """Return the name as the time zone database spells it: Europe/Berlin for europe/berlin. Raises ValueError."""
+    try:
+        return ZoneInfo(name).key
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        wanted = name.strip().lower().replace(" ", "_")[:64]
+    names = _zones_by_lower_case()
+    if wanted in names:
+        return names[wanted]
+    # Offsets are not suggested, because their sign is reversed: Etc/GMT+2 is two hours behind UTC.
+    places = [one for one in names if "/" in one and not one.startswith("etc/")]
+    near = [one for one in places if one.endswith(f"/{wanted}")] or get_close_matches(wanted, places, 1, 0.8)
+    example = names[near[0]] if near else "Europe/Berlin"
+    raise ValueError(
+        Phrase(
+            f"timezone: {name[:64]!r} is not a time zone that this machine knows; write a name like {example}",
+            "schedule.zone",
+            name[:64],
+            example,
+        )
+    )
+
+
+@cache
+def _zones_by_lower_case() -> dict[str, str]:
+    return {name.lower(): name for name in sorted(available_timezones())}
 
 
 def load_zone(name: str) -> Zone:

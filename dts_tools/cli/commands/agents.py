@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from dts_tools.cli.groups import ExtensibleGroup
+from common.process.plugins import plugin_modules
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import on_terminal, print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
@@ -18,7 +18,24 @@ BY = "cli"
 COLUMNS = ("agent", "state", "holds", "slots", "host", "pid", "boot", "version")
 
 
-@click.group(cls=ExtensibleGroup, short_help="Show agents; drain one before maintenance.")
+class _ExtensibleGroup(click.Group):
+    """Also has the commands in `SUBCOMMANDS[name of the group]` of each plug-in's commands.py.
+
+    Plug-ins are loaded only for the help, and for a command that the group itself does not have.
+    """
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return sorted({*self.commands, *self._added()})
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        return self.commands.get(cmd_name) or self._added().get(cmd_name)
+
+    def _added(self) -> dict[str, click.Command]:
+        groups = (getattr(module, "SUBCOMMANDS", {}) for module in plugin_modules("commands"))
+        return {command.name: command for added in groups for command in added.get(self.name, ())}
+
+
+@click.group(cls=_ExtensibleGroup, short_help="Show agents; drain one before maintenance.")
 def agent() -> None:
     """Show agents, stop giving them new tasks (drain), or start again (resume).
 

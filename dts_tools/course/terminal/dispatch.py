@@ -12,12 +12,14 @@ from rich.console import Console
 
 from dts_tools.course.course import STAGES, Lesson, NoSuchStep, lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
+from dts_tools.course.grading import StepResult
 from dts_tools.course.servers import Servers
+from dts_tools.course.stage5.broken import NoPendingQuestion
 from dts_tools.course.starters import begin, languages
 from dts_tools.course.step_starters import copy_starters
-from dts_tools.course.terminal.answers import answer
+from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.terminal.course import CourseSession
-from dts_tools.course.terminal.page import prose
+from dts_tools.course.terminal.page import StepPage, headline, prose
 from dts_tools.course.terminal.report import record, report
 from dts_tools.demo.engine.texts import Texts, load
 from dts_tools.demo.terminal.keyboard import at_keyboard, keyboard
@@ -63,6 +65,24 @@ def run(wanted: LearnOptions) -> ExitCode:
         return _learn(word, texts, wanted)
     except BadFolder as error:
         raise error.translated(wanted.language) from error
+
+
+def answer(lesson: Lesson, words: Sequence[str], language: str) -> ExitCode:
+    """Print whether a person's answer to step 5.1 is right, or a clue.
+
+    Raises NoPendingQuestion unless `dts learn` waits for the answer in another terminal.
+    """
+    page, texts = StepPage(page_console(), lesson, language), lesson.texts(language)
+    try:
+        if lesson.step.answer:
+            lesson.step.answer(words)
+    except NoPendingQuestion:
+        raise NoPendingQuestion(texts("usage.answer", number=lesson)) from None
+    except CheckFailed as wrong:
+        page.prose(headline(StepResult(lesson, 0, 0.0, wrong), texts), sign=("✗ ", "bold red"), style="red")
+        return ExitCode.FAILED
+    page.prose(texts("step.right"), sign=("✓ ", "bold green"))
+    return ExitCode.OK
 
 
 def _report(folders: Sequence[Path], wanted: LearnOptions) -> ExitCode:

@@ -1,6 +1,7 @@
 """StepPage: prints one step of the course: its assignment, what was checked, and what went wrong."""
 
-from collections.abc import Mapping, Sequence
+import textwrap
+from collections.abc import Iterator, Mapping, Sequence
 
 from rich.console import Console
 from rich.rule import Rule
@@ -10,10 +11,11 @@ from rich.text import Text
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.grading import StepResult
 from dts_tools.course.source import excerpt
-from dts_tools.course.terminal.diagram import diagram
+from dts_tools.course.trace import CHECK, KAFKA, REDIS, SHELL, ZOOKEEPER, Event
 from dts_tools.demo.engine.texts import Texts
 from dts_tools.demo.terminal.wrapping import paragraphs
 from dts_tools.output.console import one_line
+from dts_tools.output.lanes import Lanes
 from dts_tools.output.values import aligned
 
 MARGIN = 4
@@ -21,6 +23,8 @@ LAST = 3
 """How many of the last things that were done are shown with a mistake."""
 PRINTED = 12
 """How many lines of all programs together are shown, but at least two of each."""
+NARROWEST = 24
+"""The least width of the texts beside the arrows of a diagram."""
 
 
 class StepPage:
@@ -196,3 +200,26 @@ def prose(console: Console, text: str, sign: tuple[str, str] = ("", ""), style: 
         for line in part.splitlines() if code else paragraphs(part, console.width - margin):
             console.print(Text.assemble(lead, (line, "bold" if code else style)), soft_wrap=True)
             lead = (" " * margin, "")
+
+
+def diagram(events: Sequence[Event], width: int, lost: str) -> Iterator[str]:
+    """Yield the lines that draw what a student's programs did before a mistake. Internal.
+
+    There are none if no program has sent or run anything. `lost` is the remark for a lost answer.
+    """
+    if not any(event.source == SHELL or (event.target and event.source != CHECK) for event in events):
+        return
+    used = {name for event in events for name in (event.source, event.target) if name}
+    first = [name for name in (CHECK, REDIS, ZOOKEEPER, KAFKA) if name in used]
+    lanes = Lanes([*first, *sorted(used - {*first, SHELL}), *(used & {SHELL})], 4)
+    room = max(NARROWEST, width - len(lanes.head) - 1)
+    yield lanes.head.rstrip()
+    for event in events:
+        remarks = [f"{event.count} ×" if event.count > 1 else "", f"({lost})" if event.lost else ""]
+        text = " ".join(filter(None, [*remarks, one_line(event.text)]))
+        row = lanes.row(event.source, event.target, dashed=event.lost)
+        for line in textwrap.wrap(
+            text, room, subsequent_indent="  ", max_lines=2, placeholder=" …", break_on_hyphens=False
+        ):
+            yield f"{row} {line}"
+            row = lanes.row()

@@ -1,12 +1,21 @@
 """PointsTable: the points of a class as a table, CSV or JSON. A passed step is one point. Internal."""
 
-from collections.abc import Mapping, Sequence
+import csv
+import io
+import re
+from collections.abc import Iterable, Mapping, Sequence
+
+import click
 
 from dts_tools.course.course import lessons
 from dts_tools.course.student_result import StudentResult
 from dts_tools.demo.engine.texts import Texts
-from dts_tools.output.console import print_table
-from dts_tools.output.spreadsheet import as_name, print_csv
+from dts_tools.output.console import one_line, print_table
+
+# In some countries, a spreadsheet begins a new cell at each semicolon.
+_FORMULA = re.compile(r'(^|;)(?=[\s"]*[-+=@－＋＝＠])')
+_MONTH = "jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec"
+_VALUE = re.compile(rf"\W*\d|(true|false)$|({_MONTH})[a-z]*\W*\d", re.IGNORECASE)
 
 
 class PointsTable:
@@ -45,8 +54,8 @@ class PointsTable:
         for student in students:
             numbers = [self._total(student), self._possible, *self._points(student).values(), len(student.recorded)]
             cells: Sequence[str | int] = [""] * len(numbers) if student.error else numbers
-            rows.append([as_name(str(student.folder)), *cells, self._remark(student)])
-        print_csv(rows)
+            rows.append([_as_name(str(student.folder)), *cells, self._remark(student)])
+        _print_rows(rows)
 
     def _points(self, student: StudentResult) -> Mapping[str, int]:
         return {stage: len(steps.intersection(student.passed)) for stage, steps in self._steps.items()}
@@ -57,3 +66,18 @@ class PointsTable:
     def _remark(self, student: StudentResult) -> str:
         remark = self._texts("report.error", why=student.error) if student.error else student.mistake
         return " ".join(remark.split())
+
+
+def _as_name(text: str) -> str:
+    """Put an apostrophe before a name that would become a number, a date or a truth value, like 007 or may-2."""
+    return f"'{text}" if _VALUE.match(text) else text
+
+
+def _print_rows(rows: Iterable[Sequence[str | int]]) -> None:
+    """Print CSV. A text that a spreadsheet would run as a formula gets an apostrophe."""
+    text = io.StringIO()
+    csv.writer(text, quoting=csv.QUOTE_NONNUMERIC).writerows(
+        [_FORMULA.sub(r"\1'", one_line(cell)) if isinstance(cell, str) else cell for cell in row] for row in rows
+    )
+    # Excel reads UTF-8 only after a byte order mark.
+    click.echo(text.getvalue().encode("utf-8-sig", errors="backslashreplace"), nl=False)

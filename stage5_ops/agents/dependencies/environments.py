@@ -15,6 +15,7 @@ writes nowhere that a task can change. The finished `venv` of a project is read-
 
 import ctypes
 import fcntl
+import hashlib
 import logging
 import os
 import secrets
@@ -26,7 +27,6 @@ from pathlib import Path
 
 from common.executors.directory import remove_directory
 from common.executors.user import TaskUser
-from stage5_ops.agents.dependencies.fingerprint import fingerprint
 from stage5_ops.agents.dependencies.locks import locked
 
 log = logging.getLogger("dts.dependencies")
@@ -69,7 +69,7 @@ class Environments:
             last, now = self._verified_at.get(key), time.monotonic()
             if read_only and (last is None or now - last >= verified_within):
                 self._verified_at.pop(key, None)
-                if fingerprint(venv) != venv.with_name(_FINGERPRINT).read_bytes():
+                if _fingerprint(venv) != venv.with_name(_FINGERPRINT).read_bytes():
                     return None
                 self._verified_at[key] = now
         except OSError:
@@ -118,7 +118,7 @@ class Environments:
     def _seal(self, venv: Path) -> None:
         self._make_read_only(venv)
         venv.chmod(0o550 if self._user else 0o500)
-        venv.with_name(_FINGERPRINT).write_bytes(fingerprint(venv))
+        venv.with_name(_FINGERPRINT).write_bytes(_fingerprint(venv))
 
     def _make_read_only(self, path: Path) -> None:
         # A directory comes before its entries, so that no task can replace one by a link meanwhile.
@@ -181,3 +181,25 @@ def _flush(directory: Path) -> None:
         ctypes.CDLL(None).syncfs(handle)
     finally:
         os.close(handle)
+
+
+def _fingerprint(venv: Path) -> bytes:
+    """Return a value that changes when a file is added, removed or written. Reads no contents. Raises OSError.
+
+    File modes don't protect a finished environment from root, or from a task of the agent's own user.
+    """
+    return hashlib.sha256(b"\0".join(sorted(_files(os.fsencode(venv))))).digest()
+
+
+def _files(root: bytes) -> Iterator[bytes]:
+    folders = [root]
+    while folders:
+        with os.scandir(folders.pop()) as entries:
+            for entry in entries:
+                if not entry.is_dir(follow_symlinks=False):
+                    # Unlike the time of modification, programs can't set this one.
+                    seen = entry.stat(follow_symlinks=False)
+                    yield b"%d %d %b" % (seen.st_ctime_ns, seen.st_size, entry.path)
+                # As root, `python -O`, pytest and numba write there in ordinary runs.
+                elif entry.name != b"__pycache__":
+                    folders.append(entry.path)

@@ -6,12 +6,13 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from hashlib import sha256
 from typing import Any
 
 from common.domain.errors import CorruptTask, InvalidSchedule
 from common.domain.ids import IdGenerator
 from common.domain.notify import Notify, NotifyValue, secret_of
-from common.domain.stage5.run_warnings import Warnings, task_warnings
+from common.domain.stage5.run_warnings import LEFT_OUT, Warnings, task_warnings
 from common.domain.status import Answer, Status
 from common.domain.timestamps import to_seconds
 from common.domain.workflows.dependencies import workflow_status
@@ -34,7 +35,6 @@ from stage5_ops.automation.notifications.store import (
     notification,
 )
 from stage5_ops.automation.notifications.streaks import FailureStreak, update_streak, webhook_body
-from stage5_ops.automation.notifications.warning_rows import WARNED, receiver_mark, update_row, warning_receivers
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.history.runs.reader import RunReader
@@ -51,6 +51,8 @@ FIELD, NOTICED = "failing", "noticed"
 LAST = 100
 """How many entries of a schedule's history are searched for a missed time."""
 PAYLOAD_FIELDS = ("taskId", "name", "workflow", "status", "attempt", "agent", "reason", "exitCode", "error")
+WARNED = "warned"
+"""The field of a schedule or job with the losses that were reported in this row of runs with warnings."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,14 +138,14 @@ class NotificationPlanner(Service):
         if end.status is not Status.CANCELLED and (schedule or (end.job and not workflow_id)):
             owner = keys.schedule(schedule) if schedule else JobKeys(keys).job(end.job)
             where = FailureCounter(owner, counter.field.replace(FIELD, WARNED, 1))
-            row, new = update_row(self._notifications.counted(where), end.warnings)
+            row, new = _update_row(self._notifications.counted(where), end.warnings)
             marks.append(where._replace(value=row))
-        receivers = warning_receivers(end.receivers) if new else []
+        receivers = _warning_receivers(end.receivers) if new else []
         if receivers and workflow_id and (stored := self._store.workflows([workflow_id])[0]):
             # The receivers of the workflow get one message at its end, and the others one from its first such task.
-            later = {receiver.url for receiver in warning_receivers(self._of_workflow(stored))}
-            receivers = [one for one in receivers if one.url not in later and receiver_mark(one) not in stored.fields]
-            marks += [FailureCounter(keys.workflow(workflow_id), receiver_mark(one), "1") for one in receivers]
+            later = {receiver.url for receiver in _warning_receivers(self._of_workflow(stored))}
+            receivers = [one for one in receivers if one.url not in later and _receiver_mark(one) not in stored.fields]
+            marks += [FailureCounter(keys.workflow(workflow_id), _receiver_mark(one), "1") for one in receivers]
         return marks, receivers
 
     def _missed(self, payload: Mapping[str, Any]) -> Outcome:
@@ -257,3 +259,28 @@ class NotificationPlanner(Service):
         if (run := RUN.fullmatch(end.run)) and self._store.schedules([run[1]])[0]:
             return FailureCounter(keys.schedule(run[1]), f"{FIELD}{run[3] or ''}"), run[1]
         return FailureCounter(end.ref.key(keys), FIELD), ""
+
+
+def _warning_receivers(receivers: Sequence[Notify]) -> list[Notify]:
+    """Return those that get warnings. Who wants to know of failures wants to know of these too."""
+    return [receiver for receiver in receivers if "warning" in receiver.on or "failed" in receiver.on]
+
+
+def _update_row(row: str | None, warnings: Warnings) -> tuple[str, bool]:
+    """Return the field WARNED after one more run, and whether that run has a new loss.
+
+    A run without warnings ends the row. Another machine is a new loss. Another file is not, because the names of
+    files often contain the date.
+    """
+    known = set((row or "").split())
+    losses = {_digest(warning.message if warning.kind == LEFT_OUT else warning.kind) for warning in warnings}
+    return " ".join(sorted(known | losses)) if losses else "", not losses <= known
+
+
+def _receiver_mark(receiver: Notify) -> str:
+    """Return the field of a workflow which says that one of its tasks has warned this receiver."""
+    return f"{WARNED}:{_digest(receiver.url)}"
+
+
+def _digest(text: str) -> str:
+    return sha256(text.encode(errors="replace")).hexdigest()[:12]

@@ -44,7 +44,6 @@ from stage5_ops.hosting.server.local_agent.enrollment import enroll
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.parts import roles, run_agent, run_watchdog
 from stage5_ops.hosting.server.shared_keys import SharedKeys
-from stage5_ops.hosting.server.succession import end_own_term
 from stage5_ops.hosting.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
 
 log = logging.getLogger("dts.server")
@@ -53,6 +52,9 @@ STOP_WITHIN = 15.0
 """How many seconds a part gets to stop, beyond the time that its settings let it wait."""
 RENEW_INTERVAL = 3600.0
 FIRST_COMMANDS = ("dts submit --wait 'echo hello'", "dts schedule add hello --every 1h 'echo hello'")
+_END_TERM = """
+if redis.call('HGET', KEYS[1], 'candidate') == ARGV[1] then redis.call('HSET', KEYS[1], 'until', 0) end
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +159,7 @@ class Server:
 
     def _register(self, store: TaskStore) -> None:
         """Store what agents need to join, and enroll the local one."""
-        end_own_term(store, self._settings)
+        _end_own_term(store, self._settings)
         JoinTokens(store.redis, store.keys).announce(self._endpoint.url, self._endpoint.fingerprint)
         if self._options.agent:
             shares_user = self._runs_agent and os.geteuid() != 0
@@ -278,6 +280,17 @@ class Server:
 
     def _change(self, **values: Any) -> None:
         self._settings = self._settings.model_copy(update=values)
+
+
+def _end_own_term(store: TaskStore, settings: Settings) -> None:
+    """End the term of this server's last scheduler. Call it under the directory's lock. Raises Unavailable.
+
+    A server that was killed then leads again at once, instead of after its old session. That scheduler is dead,
+    because the lock was free. If another one has the same name, the next epoch keeps it out.
+    """
+    if not settings.zookeeper:
+        with redis_errors():
+            store.redis.eval(_END_TERM, 1, store.keys.office("scheduler"), settings.scheduler)
 
 
 def _is_root(user: str) -> bool:

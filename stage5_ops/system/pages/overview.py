@@ -1,11 +1,13 @@
 """The start page: whether all is well, what failed, what waits for the user, and what runs when and where."""
 
 from contextlib import suppress
+from dataclasses import dataclass
 from urllib.parse import urlencode
 
 from flask import Response, request
 
 from common.domain.errors import DtsError, Rejected
+from common.domain.schedules.timing import format_time
 from common.service.operations import Document, role_of
 from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage5_ops.automation.approvals.operations import StoreApprovals
@@ -16,10 +18,43 @@ from stage5_ops.console.page_request import PageRequest, PageRoute, redirect_to
 from stage5_ops.console.task_summary import last_line
 from stage5_ops.history.runs.day import FAILURES_SHOWN, ROWS, Day
 from stage5_ops.history.runs.operations import StoreRuns
-from stage5_ops.system.pages.timeline import Scale
 
 _OF_THE_LIST = {"name", "search", "failing", "cursor"}
 """The list of jobs was at this address, and its links still work."""
+HOUR, HOURS = 3600, 49
+"""The timeline spans the present hour, and 24 on each side. console.css has as many columns."""
+NARROWEST = 0.6
+"""The least width of a bar, in percent."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Scale:
+    """Converts seconds since 1970 to lengths in the SVG of the timeline."""
+
+    now: float
+
+    @property
+    def start(self) -> int:
+        return (int(self.now) // HOUR - 24) * HOUR
+
+    @property
+    def hours(self) -> list[int]:
+        """The time of each column that has a label, and 0 for the others."""
+        return [self.start + hour * HOUR if hour % 6 == 3 else 0 for hour in range(HOURS)]
+
+    def x(self, time: float) -> str:
+        return f"{self._percent(time):.1f}%"
+
+    def bar(self, start: float, end: float) -> dict[str, str]:
+        """Return `x` and `width` of a run. A short one is widened to the left, so that it stays in the past."""
+        right = max(NARROWEST, self._percent(end or self.now))
+        left = min(self._percent(start), right - NARROWEST)
+        return {"x": f"{left:.1f}%", "width": f"{right - left:.1f}%"}
+
+    stamp = staticmethod(format_time)
+
+    def _percent(self, time: float) -> float:
+        return max(0.0, 100 * (time - self.start) / (HOURS * HOUR))
 
 
 def overview(visit: PageRequest) -> Response:
@@ -44,7 +79,7 @@ def overview(visit: PageRequest) -> Response:
         approvals=approvals,
         page=int(page),
         page_size=ROWS,
-        scale=Scale(visit.context.clock.time()),
+        scale=_Scale(visit.context.clock.time()),
         last_line=last_line,
     )
     if approvals["total"]:

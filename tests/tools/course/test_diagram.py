@@ -11,8 +11,7 @@ from rich.console import Console
 
 from dts_tools.course.servers import Servers
 from dts_tools.course.tasks import JournaledTask
-from dts_tools.course.terminal.diagram import diagram
-from dts_tools.course.terminal.page import StepPage
+from dts_tools.course.terminal.page import StepPage, diagram
 from dts_tools.course.trace import REDIS, Trace
 from dts_tools.course.zookeeper_proxy import ZooKeeperProxy
 from tests.tools.course.parallel import Check

@@ -1,9 +1,10 @@
 """Internal. Provider: discovery, the requests of a login, and the check of ID tokens."""
 
+import base64
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 from authlib.common.errors import AuthlibBaseError
 from authlib.oauth2.rfc6749.parameters import prepare_grant_uri
@@ -17,7 +18,6 @@ from joserfc.jws import JWSRegistry
 from common.clock import Clock
 from stage5_ops.access.login.config import LoginConfig, is_private_url
 from stage5_ops.access.login.errors import LoginRefused, ProviderRefused, ProviderUnavailable, printable
-from stage5_ops.access.login.oidc.credentials import credentials_to_try
 from stage5_ops.access.login.oidc.http import MAX_ANSWER, JsonClient
 
 ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512")
@@ -97,7 +97,7 @@ class Provider:
         """Send a form as this client, and return the answer. Raises ProviderRefused if it is an error of OAuth."""
         url, begins = self.endpoint(endpoint), endpoint == "device_authorization_endpoint"
         methods, refusals = self.metadata().get("token_endpoint_auth_methods_supported"), []
-        for credentials in credentials_to_try(self.config.client_id, self._secret, methods, begins_device_flow=begins):
+        for credentials in _credentials_to_try(self.config.client_id, self._secret, methods, begins_device_flow=begins):
             headers = {"Content-Type": "application/x-www-form-urlencoded", **credentials.headers}
             try:
                 return self._http.request(url, headers, urlencode({**form, **credentials.form}))
@@ -151,3 +151,39 @@ class Provider:
             return {}
         claims = self._http.request(self.endpoint("userinfo_endpoint"), {"Authorization": f"Bearer {token}"})
         return claims if claims.get("sub") == subject else {}
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class _Credentials:
+    """What to add to one request. It never has the secret in both places (RFC 6749, section 2.3)."""
+
+    headers: Mapping[str, str]
+    form: Mapping[str, str]
+
+
+def _credentials_to_try(
+    client_id: str, secret: str, methods: object, *, begins_device_flow: bool
+) -> list[_Credentials]:
+    """Return the ways to send a client's id and secret: at least one, the best first.
+
+    A provider may allow only one of them for a client, and its discovery document does not say which. `methods` is
+    its token_endpoint_auth_methods_supported.
+    """
+    named = {"client_id": client_id}
+    if not secret:
+        return [_Credentials({}, named)]
+    offered = methods if isinstance(methods, list) else ["client_secret_basic"]
+    in_form = _Credentials({}, named | {"client_secret": secret})
+    if "client_secret_basic" not in offered:
+        return [in_form]
+    # The standard escapes both parts, but not every provider decodes them.
+    pairs = dict.fromkeys([f"{quote(client_id, safe='')}:{quote(secret, safe='')}", f"{client_id}:{secret}"])
+    in_header = [_Credentials(_basic(pair), named if begins_device_flow else {}) for pair in pairs]
+    if "client_secret_post" not in offered:
+        return in_header
+    # There Dex ignores the header, and misses the secret only after the person has logged in.
+    return [in_form, *in_header] if begins_device_flow else [*in_header, in_form]
+
+
+def _basic(pair: str) -> dict[str, str]:
+    return {"Authorization": f"Basic {base64.b64encode(pair.encode()).decode()}"}
