@@ -1,7 +1,7 @@
 """Internal. Opens the archive that the settings name. Importing this module does not import SQLAlchemy."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Self
 
 from common.process.settings import Settings
 from stage5_ops.history.archive.objects import ObjectStore, open_objects
@@ -11,11 +11,25 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
+class ArtifactLimits:
+    """How many bytes and files an archive keeps of one attempt, and for how many seconds it waits for their upload."""
+
+    size: int
+    files: int
+    wait: float
+
+    @classmethod
+    def of(cls, settings: Settings) -> Self:
+        return cls(int(settings.artifacts_size), settings.artifacts_files, settings.artifacts_wait)
+
+
+@dataclass(frozen=True, slots=True)
 class Archive:
     """The rows in SQL, and the objects that they name. Threads may share it."""
 
     tables: "ArchiveDatabase"
     objects: ObjectStore
+    artifact_limits: ArtifactLimits
 
     def close(self) -> None:
         self.tables.close()
@@ -32,4 +46,4 @@ def open_archive(settings: Settings) -> Archive | None:
     from stage5_ops.history.archive.sql.database import ArchiveDatabase
 
     objects = open_objects(settings)
-    return Archive(ArchiveDatabase(settings.archive_url), objects)
+    return Archive(ArchiveDatabase(settings.archive_url), objects, ArtifactLimits.of(settings))

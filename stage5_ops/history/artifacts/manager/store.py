@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
-from weakref import WeakKeyDictionary
 
 from common.domain.batches import batches
 from common.domain.errors import CorruptTask
@@ -24,12 +23,13 @@ from common.store.writing import BATCH
 from stage5_ops.base.agent_api.artifact_protocol import PIECE, FileList, Limits, State
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.objects import DamagedObject, ObjectStore, task_prefix
+from stage5_ops.history.archive.opening import ArtifactLimits
 from stage5_ops.history.archive.reading.guard import Guard
 from stage5_ops.history.archive.reading.store import ArchivedStore
 
 FIELD = "artifacts:"
-SETTINGS: WeakKeyDictionary[TaskStore, Settings] = WeakKeyDictionary()
-"""The settings of the task-manager that uses a store, because operations get only the store."""
+NO_FILES = ArtifactLimits(size=0, files=0, wait=Settings.model_fields["artifacts_wait"].default)
+"""The limits of a system without an archive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,9 +74,8 @@ class ArtifactStore:
     def __init__(self, store: TaskStore) -> None:
         self._store, self._archive = store, archive_of(store)
         self._scripts = Scripts(store.redis, store.keys, "stage5_ops.history.artifacts.scripts")
-        settings = SETTINGS.get(store) or Settings.model_construct()
-        size, files = (int(settings.artifacts_size), settings.artifacts_files) if self._archive else (0, 0)
-        self.limits, self.wait = Limits(size=size, files=files), settings.artifacts_wait
+        limits = self._archive.artifact_limits if self._archive else NO_FILES
+        self.limits, self.wait = Limits(size=limits.size, files=limits.files), limits.wait
         # Requests of people wait for lists, so a slow object store must not hold them for long.
         self._guard = Guard("the archive's object store")
         self._cached_list = lru_cache(32)(self._read_list)

@@ -33,9 +33,8 @@ from stage5_ops.agents.artifacts.spool import ArtifactSpool
 from stage5_ops.agents.artifacts.uploader import Uploader
 from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.base.agent_api.protocol import A, Call, Q
-from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.opening import Archive, ArtifactLimits
 from stage5_ops.history.archive.reading.store import ArchivedStore
-from stage5_ops.history.artifacts.manager.store import SETTINGS
 from stage5_ops.system.pages.blueprint import add_to
 from tests.stage5.agents.gateway.rig import Agent, Document, Rig
 
@@ -59,8 +58,10 @@ class System(Rig):
         super().__init__(redis)
         self.home, self.stack, self.archive = home, stack, archive
         self.settings = Settings.load({}, api_listen="127.0.0.1:0", rpc_secret="s", **settings)
-        self.store = ArchivedStore(redis, archive=archive) if archive else self.store
-        SETTINGS[self.store] = self.settings
+        if archive:
+            self.store = ArchivedStore(
+                redis, archive=replace(archive, artifact_limits=ArtifactLimits.of(self.settings))
+            )
         self.service = StoreService(self.store, self.ids)
         self.endpoints = Endpoints(self.service, 30)
 
