@@ -105,7 +105,8 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
     """Create one boot of a scheduler. For `client` see above."""
     if settings.ping_url:
         # Imported here, because other processes and schedulers need no client for webhooks.
-        from stage5_ops.system.problems.outside.ping import Ping
+        pass
+    from stage5_ops.system.problems.outside.ping import Ping
 
     resources = Resources(settings, client, settings.scheduler)
     metrics, first = process_metrics(resources, "scheduler")
@@ -139,6 +140,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
     from stage5_ops.automation.webhooks.metrics import HookMetrics
     from stage5_ops.system.metrics.manager import MeteredQueue, RpcMetrics, SystemCollector
     from stage5_ops.system.problems.finding.finder import ProblemFinder
+    from stage5_ops.system.problems.operations import StoreProblems
     from stage5_ops.system.problems.outside.watchdog import StoreWatchdog
     from stage5_ops.system.problems.scan import ProblemScan
 
@@ -157,7 +159,8 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
     problems = ProblemScan(store, ProblemFinder(store, settings, vitals).find, settings, resources.clock, name)
-    service = StoreService(store, resources.ids, problems.added_to(state), name, letters)
+    groups = [partial(StoreProblems, current=problems.current)]
+    service = StoreService(store, resources.ids, problems.added_to(state), name, letters, groups=groups)
     services = [
         *first,
         MetricsRecorder(store),

@@ -313,7 +313,7 @@ def matching_schedules(
     stored = store.schedules(ids)
     found = [record for record in stored if record and _matches(record, search)]
     results = store.last_results([record.fields for record in found])
-    stuck = store.stuck_ids("schedules")
+    stuck = stage5.STUCK_IDS.target(store, "schedules")
     bad = [record for record, result in zip(found, results, strict=True) if _is_failing(record, result, stuck)]
     return found, bad
 

@@ -3,10 +3,10 @@
 A learner can skip this module, and each call like `stage5.admission(…)`. Stage 5 is imported when it is first needed.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
 from functools import cache
-from typing import Any, Protocol, TypeVar
+from typing import Any, Literal, Protocol, TypeVar
 
 from redis import Redis
 
@@ -63,6 +63,8 @@ _JOBS = Hook[Callable[[TaskStore], Jobs]]("jobs")
 _READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]]("read_calendar")
 EXPIRING_CALENDARS = Hook[Callable[[TaskStore], list[ExpiringCalendar]]]("expiring_calendars")
 UNREACHABLE_AGENTS = Hook[Callable[[Redis, Keys], list[UnreachableAgent]]]("unreachable_agents")
+STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]]("stuck_ids")
+"""Returns the jobs or schedules whose runs can't go on, according to the last scan for problems."""
 BUNDLES = Hook[Any]("bundles")
 """The operations on bundles, for commands that work without an API."""
 _Warn = Callable[[str], object]

@@ -59,16 +59,21 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
         cluster: Callable[[], Cluster] | None = None,
         manager: str = "",
         letters: Callable[[], Sequence[DeadLetters]] = tuple,
+        *,
+        groups: Sequence[Callable[[TaskStore, AuditRecorder], Operations]] = (),
     ) -> None:
         """`cluster` returns the parts of an overview that are not in the store.
 
         `letters` opens the lists of dead letters. They are closed after each use.
+
+        `groups` is internal. It creates those groups of plug-ins that take more arguments than the usual two.
         """
         self._audit = AuditRecorder(store, SystemClock())
         super().__init__(store, self._audit)
         self._ids, self._cluster, self._manager, self._letters = ids, cluster, manager, letters
         self._handled: deque[str] = deque(maxlen=10 * LETTERS)
         """The newest dead letters that were handled here. `cluster` may still list them for a moment."""
+        self._groups = {type(group): group for group in (create(store, self._audit) for create in groups)}
 
     if not TYPE_CHECKING:
         # Hidden from mypy, which would otherwise accept any name. `Operations.on` gives these calls their types.
@@ -76,7 +81,8 @@ class StoreService(StoreTaskOperations, StoreWorkflows, StoreSchedules, AllOpera
             """Return an operation of a plug-in."""
             for group in () if name.startswith("_") else _plugin_groups():
                 if name in group._operation_names:  # noqa: SLF001
-                    setattr(self, name, getattr(group(self._store, self._audit), name))
+                    operations = self._groups.get(group) or group(self._store, self._audit)
+                    setattr(self, name, getattr(operations, name))
                     return getattr(self, name)
             raise AttributeError(f"{type(self).__name__} has no operation {name!r}")
 

@@ -1,8 +1,5 @@
 """TaskStore: stores tasks in Redis. Each change is atomic and fenced, and runs in one Lua script."""
 
-from collections.abc import Callable, Collection
-from typing import Literal
-
 from redis import Redis
 
 from common.moved import moved_members
@@ -31,9 +28,6 @@ class TaskStore(
     Thread-safe. Raises Unavailable if nothing was done, and Unanswered if it may have been done. Every call except
     `claim` can be repeated safely. `by` is the caller's name in the history.
     """
-
-    stuck_ids: Callable[[Literal["jobs", "schedules"]], Collection[str]] = staticmethod(lambda _: ())
-    """Returns those whose runs can't go on. A task-manager of stage 5 sets it. Internal."""
 
     @property
     def redis(self) -> Redis:

@@ -11,6 +11,7 @@ from common.domain.status import Answer
 from common.domain.tracing import acting_as
 from common.domain.work import Way
 from common.process.tokens import Role
+from common.service import stage5
 from common.service.audit import Audited, AuditRecorder
 from common.service.codecs import ANSWER, CHANGED, Codec
 from common.service.operations import Document, Operations, changes, reads
@@ -70,7 +71,7 @@ class StoreJobs(Operations):
         ids = [one for one in self._jobs.ids() if patterns is None or matches(patterns, one)]
         if words := search.casefold().split():
             ids = [one.job_id for one in self._jobs.summaries(ids) if _has_words(one, words)]
-        bad = self._runs.failing(ids)
+        bad = self._runs.failing(ids, stage5.STUCK_IDS.target(self._store, "jobs"))
         rest = [one for one in (bad if failing else ids) if one > cursor]
         page = self._jobs.summaries(rest[:limit])
         runs = self._runs.newest([one.job_id for one in page], whole=False)

@@ -1,7 +1,7 @@
 """RunReader: reads runs by their job or by reference, from Redis and the archive. Internal."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -62,12 +62,15 @@ class RunReader:
         pages = self._of_jobs(job_ids, RunQuery("whole" if whole else "brief", RUNS_SHOWN))
         return [pages[job_id].runs for job_id in job_ids]
 
-    def failing(self, job_ids: Sequence[str]) -> list[str]:
-        """Return those jobs whose newest ended run failed, whose newest is stuck, or whose schedule started none."""
+    def failing(self, job_ids: Sequence[str], stuck: Collection[str]) -> list[str]:
+        """Return those jobs whose newest ended run failed, whose newest is stuck, or whose schedule started none.
+
+        `stuck` has the jobs that a problem holds up.
+        """
         pages = self._of_jobs(self._suspects(job_ids), RunQuery("ended", RUNS_SHOWN)).items()
         failed = {job for job, page in pages if page.trouble or any(run.status is Status.FAILED for run in page.runs)}
         failed.update(job for job, page in pages if page.still_missed)
-        if held_up := list(set(job_ids).intersection(self._store.stuck_ids("jobs"))):
+        if held_up := list(set(job_ids).intersection(stuck)):
             newest = zip(held_up, self.newest(held_up, whole=False), strict=True)
             failed.update(job for job, runs in newest if runs and not runs[0].finished_at)
         return [job for job in job_ids if job in failed]

@@ -6,8 +6,7 @@ from prometheus_client import CollectorRegistry, Gauge
 
 from common.store.tasks import TaskStore
 from stage5_ops.base.problems import ProblemKind
-from stage5_ops.system.problems.operations import ABANDONED
-from stage5_ops.system.problems.store import ProblemStore
+from stage5_ops.system.problems.store import ABANDONED, ProblemStore
 
 
 class ProblemMetrics:

@@ -1,6 +1,7 @@
 """The operations on problems. Internal."""
 
 import threading
+from collections.abc import Callable
 from dataclasses import replace
 
 from common.clock import SystemClock
@@ -8,21 +9,28 @@ from common.domain.errors import Rejected
 from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.process.tokens import Role
+from common.service.audit import AuditRecorder
 from common.service.codecs import ANSWER, Codec
 from common.service.operations import Operations, changes, reads
+from common.store.tasks import TaskStore
 from stage5_ops.base.problems import LONGEST_SILENCE, Problem, ProblemKind, ProblemList
-from stage5_ops.system.problems.store import ProblemStore
+from stage5_ops.system.problems.store import ABANDONED, ProblemStore
 
 RECENT = 2.0
 """A stored list is used if it is at most so many seconds old."""
-ABANDONED = 60.0
-"""If it is older than this, no task-manager scans, and nobody waits for one."""
 WAIT = 10.0
 """How many seconds a command waits for a new scan."""
 
 
 class StoreProblems(Operations):
     """The operations on problems."""
+
+    def __init__(
+        self, store: TaskStore, recorder: AuditRecorder | None = None, current: Callable[[], ProblemList] | None = None
+    ) -> None:
+        """A task-manager passes `current`, which finds the problems itself and so need not wait for a scan."""
+        super().__init__(store, recorder)
+        self._current = current
 
     @reads(Role.VIEWER, "GET /api/v1/problems", fresh=0.4, result=Codec(ProblemList.document, ProblemList.of))
     def problems(self) -> ProblemList:
@@ -31,11 +39,7 @@ class StoreProblems(Operations):
         If that can't be checked, the list has a problem of the kind `check-failing`. Outside a task-manager, this
         blocks for some seconds, until one has scanned.
         """
-        # Imported here, because a task-api needs only the declarations.
-        from stage5_ops.system.problems.scan import scan_of
-
-        scan = scan_of(self._store)
-        return scan.current() if scan else self._from_next_scan()
+        return self._current() if self._current else self._from_next_scan()
 
     @reads(Role.VIEWER, result=Codec(ProblemList.document, ProblemList.of))
     def stored_problems(self) -> ProblemList:

@@ -6,12 +6,10 @@ the clock makes a short trouble look long.
 
 import logging
 import threading
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
 from time import thread_time
-from typing import Literal
-from weakref import WeakValueDictionary
 
 from common.clock import Clock
 from common.domain.errors import DtsError
@@ -23,7 +21,6 @@ from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
-from dts_client.problems import why_stuck
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind, ProblemList
@@ -53,12 +50,6 @@ LOCAL = frozenset(
 """Problems that perhaps only one of the task-managers can find."""
 Find = Callable[[Sequence[Problem]], Sequence[Problem]]
 """Returns the problems that exist now, given the stored ones."""
-_SCANS: "WeakValueDictionary[int, ProblemScan]" = WeakValueDictionary()
-
-
-def scan_of(store: TaskStore) -> "ProblemScan | None":
-    """Return the scan of the task-manager with this store; None in other processes."""
-    return _SCANS.get(id(store))
 
 
 class ProblemScan(Service):
@@ -79,8 +70,6 @@ class ProblemScan(Service):
         """The processor time of the last two searches. The lower counts, because one may have filled caches."""
         self._unstored = ""
         """Why the last scan could not be stored."""
-        _SCANS[id(store)] = self
-        store.stuck_ids = self._stuck_ids
 
     def step(self) -> float:
         left = self._scanned_at + self._every - self._clock.monotonic()
@@ -117,9 +106,6 @@ class ProblemScan(Service):
     def added_to(self, state: Callable[[], FullCluster]) -> Callable[[], FullCluster]:
         """Return a function that adds `problems` to a task-manager's state."""
         return lambda: state() | {"problems": self.current().document()}
-
-    def _stuck_ids(self, what: Literal["jobs", "schedules"]) -> Collection[str]:
-        return why_stuck(map(Problem.document, self._found), what)
 
     def _search(self, before: Scan, max_age: float) -> Sequence[Problem]:
         if not self._lock.acquire(timeout=HANGS_AFTER):

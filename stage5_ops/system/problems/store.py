@@ -2,10 +2,10 @@
 
 import json
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from itertools import chain
-from typing import Any, Self
+from typing import Any, Literal, Self
 
 from common.domain.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from common.domain.status import Answer
@@ -14,6 +14,7 @@ from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.writing import milliseconds
 from common.transports.redis.client import redis_errors
+from dts_client.problems import why_stuck
 from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.store import RETENTION
 from stage5_ops.base.problems import Problem, ProblemKind, ProblemList
@@ -23,6 +24,8 @@ log = logging.getLogger("dts.problems")
 
 SILENCE = "silence:"
 KINDS = list(ProblemKind)
+ABANDONED = 60.0
+"""If the last scan is older than so many seconds, no task-manager is scanning."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,3 +142,10 @@ class ProblemStore:
     def scan_requested(self) -> bool:
         with redis_errors():
             return bool(self._redis.exists(self._keys.wanted))
+
+
+def stuck_ids(store: TaskStore, what: Literal["jobs", "schedules"]) -> Collection[str]:
+    """Return the jobs or schedules that a problem of the last scan holds up; none if no task-manager is scanning."""
+    scan = ProblemStore(store).read()
+    stuck = why_stuck(map(Problem.document, scan.listed().problems), what)
+    return stuck if stuck and store.now() - scan.at <= ABANDONED else ()

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, cast
 
 import pytest
@@ -30,8 +31,10 @@ from common.store.tasks import TaskStore
 from stage4_api.api.app import Api, create_app
 from stage4_api.api.server import ApiServer
 from stage5_ops.base.overview import FullCluster
+from stage5_ops.base.problems import ProblemList
 from stage5_ops.system.pages.blueprint import add_to
 from stage5_ops.system.problems.finding.finder import ProblemFinder
+from stage5_ops.system.problems.operations import StoreProblems
 from stage5_ops.system.problems.scan import ProblemScan
 from tests.support.servers import FakeRedisServer
 
@@ -114,7 +117,7 @@ class StubOverviewService(StoreService):
     def __init__(
         self, store: TaskStore, ids: IdGenerator, letters: Callable[[], Sequence[DeadLetters]] = tuple
     ) -> None:
-        super().__init__(store, ids, letters=letters)
+        super().__init__(store, ids, letters=letters, groups=[partial(StoreProblems, current=self._current_problems)])
         self.away, self.around = "", dict[str, Any]()
         self.scan: ProblemScan | None = None
 
@@ -124,6 +127,9 @@ class StubOverviewService(StoreService):
         finder = ProblemFinder(store, known, lambda: cast(FullCluster, CALM | self.around))
         self.scan = ProblemScan(store, finder.find, known, SystemClock(), "manager-1")
         return self.scan
+
+    def _current_problems(self) -> ProblemList:
+        return self.scan.current() if self.scan else StoreProblems(self._store).problems()
 
     def overview(self) -> dict[str, Any]:
         if self.away:

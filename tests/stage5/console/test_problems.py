@@ -23,6 +23,12 @@ from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.test_alarms import banner
 
 
+@pytest.fixture(autouse=True)
+def _recent_scans(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let commands use the stored scan, because no task-manager would answer their request for a new one."""
+    monkeypatch.setattr("stage5_ops.system.problems.operations.RECENT", 600.0)
+
+
 @pytest.fixture
 def no_leader(backend: ConsoleBackend) -> ProblemScan:
     backend.service.around = {"leader": None}

@@ -5,26 +5,32 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 from typing import Any, cast
 
 import fakeredis.commands_mixins.server_mixin as fake_server
 import pytest
 
-from common.clock import Clock
+from common.clock import Clock, SystemClock
 from common.domain.audit import AuditQuery
 from common.domain.errors import Rejected, Unanswered
+from common.domain.ids import IdGenerator
 from common.domain.notify import check_notify
 from common.domain.phrases import phrase
+from common.domain.schedules.schedule import Schedule
 from common.domain.status import Answer
 from common.domain.versions import NOTIFY_0_6, features_used
 from common.process.catalogue import read_catalogue
 from common.process.settings import Settings
+from common.service.store_service import StoreService
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.notifications.delivery.formats import FORMATS, message_lines, render_body, with_link
 from stage5_ops.automation.notifications.streaks import webhook_body
-from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.base.problems import Problem, ProblemKind, ProblemList
 from stage5_ops.base.runs import RunRef
 from stage5_ops.system.problems import operations, scan
 from stage5_ops.system.problems.messages import problem_body
@@ -47,11 +53,16 @@ class System(LateHarness):
         self.receiver, self.settings = receiver, {"notify_url": receiver.url} | settings
         self.set(**self.settings)
         self.managers = [self.manager("manager-1")]
-        self.operations = StoreProblems.on(self.service)
+        groups = [partial(StoreProblems, current=self._current)]
+        self.operations = StoreProblems.on(StoreService(self.store, IdGenerator(SystemClock()), groups=groups))
 
     def manager(self, name: str, find: scan.Find | None = None) -> scan.ProblemScan:
         clock = cast(Clock, SimpleNamespace(time=lambda: self.now, monotonic=lambda: self.now))
-        return scan.ProblemScan(self.store, find or self._find, Settings.load({}, **self.settings), clock, name)
+        self._newest = scan.ProblemScan(self.store, find or self._find, Settings.load({}, **self.settings), clock, name)
+        return self._newest
+
+    def _current(self) -> ProblemList:
+        return self._newest.current()
 
     def _find(self, _known: Sequence[Problem]) -> Sequence[Problem]:
         if isinstance(self.found, Exception):
@@ -194,6 +205,23 @@ def test_a_failing_search_resolves_nothing_and_is_reported(system: System) -> No
     system.scans(DELAY + MINUTE)
     assert system.shown() == [sent["about"] for sent in system.sent()] == [LOST.id, "check-failing:manager-1"]
     assert "hunter2" not in str(system.sent())
+
+
+def test_a_process_without_a_scan_finds_the_same_jobs_and_schedules_stuck(system: System) -> None:
+    def failing(store: TaskStore) -> tuple[int, int]:
+        service = StoreService(store, IdGenerator(SystemClock()))
+        return StoreJobs.on(service).jobs(10)["failing"], service.find_schedules("", False, 10)["failing"]
+
+    StoreJobs(system.store).put_job("backup", Job.of({"task": {"content": "true"}}), "ann")
+    StoreJobs(system.store).run_job("backup", {}, "ann")
+    system.service.put_schedule("nightly", Schedule.of({"cron": "0 0 * * *", "task": {"content": "date"}}), "ann")
+    stores = [system.store, TaskStore(system.redis)]
+    assert list(map(failing, stores)) == [(0, 0), (0, 0)]
+    system.has(replace(LOST, jobs=["backup"], schedules=["nightly"]), lasting=30)
+    assert list(map(failing, stores)) == [(1, 1), (1, 1)]
+    # No task-manager scans any more.
+    system.now += 2 * MINUTE
+    assert list(map(failing, stores)) == [(0, 0), (0, 0)]
 
 
 def test_a_command_on_redis_gets_a_new_scan_or_learns_that_nobody_scans(
