@@ -21,7 +21,7 @@ class AgentReader:
         self._redis = redis
 
     def leases(self, agent_ids: Iterable[str]) -> dict[str, dict[str, str]]:
-        """Return the info in each agent's lease; empty if the lease has expired."""
+        """Return the fields of each agent's lease, by agent id. They are empty if the lease has expired."""
         names = sorted(set(agent_ids))
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for name in names:
@@ -44,16 +44,16 @@ class AgentReader:
         return {str(agent): json.loads(text) for agent, text in found.items()}
 
     def led(self) -> bool:
-        """Return whether a scheduler has ever led here, as from stage 2 on."""
+        """Return whether a scheduler has ever led in this store. Schedulers exist from stage 2 on."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for key in (self.keys.epoch, self.keys.current_epoch, self.keys.hold):
                 pipe.exists(key)
             fenced, current, held = pipe.execute()
-        # A hold sets the first key, too.
+        # A hold also sets `leader:epoch`, so during a hold only `leader:epoch:current` proves that a scheduler has led.
         return bool(current if held else fenced)
 
     def hold(self) -> Hold | None:
-        """Return the hold of a restored system, which starts nothing; None for all others."""
+        """Return the hold that keeps a restored system from starting tasks; None if the system is not on hold."""
         return read_hold(self._redis, self.keys)
 
     def holders(self) -> list[str]:
@@ -79,7 +79,9 @@ class AgentReader:
         return shut | {str(agent): "drained" for agent in drained}
 
     def last_applied(self) -> dict[str, tuple[str, int]]:
-        """Return the boot and number of each agent's newest status update that was applied."""
+        """Return, for each agent, the boot and the number of its newest status update that a task-manager has
+        stored.
+        """
         with redis_errors():
             found = self._redis.hgetall(self.keys.applied)
         parsed = {str(agent): str(text).partition(" ") for agent, text in found.items()}

@@ -19,9 +19,10 @@ _CONTINUATION = bytes(range(0x80, 0xC0))
 
 
 def full_output(read: Callable[[int], LogPage], encoding: str = "") -> str | None:
-    """Return the whole output of an attempt as text, or None if it exceeds LARGEST_RESULT, was cut or is incomplete.
+    """Return the whole output of an attempt as text.
 
-    `read` returns the part from an offset. An empty `encoding` means the task's `output_encoding`, or UTF-8.
+    Returns None if the output exceeds LARGEST_RESULT, was cut, or is incomplete. `read` returns the page that begins at
+    a byte offset. An empty `encoding` means the task's `output_encoding`, or UTF-8.
     """
     data = bytearray()
     while len(data) <= LARGEST_RESULT:
@@ -82,7 +83,7 @@ class _RedisLog:
 
 def read_page(log: Log, attempt: int, offset: int, limit: int) -> LogPage:
     """See TaskReader.read_log."""
-    # At least the longest character, so that every page makes progress.
+    # Read at least the four bytes of the longest character, so that every page makes progress.
     limit, tail = max(limit, 4), offset < 0
     offset = max(0, log.size() + offset) if tail else offset
     state, raw = log.read(offset, offset + limit)
@@ -100,7 +101,7 @@ def read_page(log: Log, attempt: int, offset: int, limit: int) -> LogPage:
 
 
 def _length(log: Log, attempt: int, state: Sequence[str | None]) -> int | None:
-    """Return the least length of the attempt's complete log; None if the attempt has not ended."""
+    """Return the length in bytes from which the attempt's log is complete; None if the attempt has not ended."""
     status, latest, length, *_ = state
     if not (latest and str(latest).isdecimal()):
         return 0
@@ -115,6 +116,9 @@ def _length(log: Log, attempt: int, state: Sequence[str | None]) -> int | None:
 
 
 def _lost(log: Log, limit: int) -> int:
-    """Return how many bytes were cut. Only a cut log is longer than its limit, because of the mark at the cut."""
+    """Return how many bytes were cut from the log.
+
+    Only a cut log is longer than its limit, because of the mark at the cut.
+    """
     place = marker_offset(limit)
     return truncated_bytes(log.read(place, place + MARK_WITHIN + 1)[1]) if log.size() > limit else 0

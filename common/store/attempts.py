@@ -1,4 +1,7 @@
-"""The verbs from a waiting task to its result: a leader assigns it, an agent starts it and reports, or loses it."""
+"""The operations between a waiting task and its result.
+
+A leader assigns the task. An agent starts it and reports its result, or the agent is lost and the task is taken back.
+"""
 
 import json
 import logging
@@ -32,14 +35,17 @@ from dts_client.status import warning_documents
 log = logging.getLogger(__name__)
 
 OUTPUT, ALL_OUTPUT = 65_536, 1_048_576
-"""How many bytes of output `Task.needed` has from one needed task, and from all together.
+"""How many bytes of output `Task.needed` has from one needed task, and from all needed tasks together.
 
-Agents of version 0.2.0 write these to $TASK_NEEDS. Newer ones read the whole output (common.store.needed).
+Agents of version 0.2.0 write this output to $TASK_NEEDS. Newer agents read the whole output (common.store.needed).
 """
 MAX_BATCH_BYTES = 64 * 1_048_576
-"""How many bytes tasks get that start with one call."""
+"""How many bytes of output from needed tasks are added, in total, to the tasks that one call starts."""
 VALUES_AT_ONCE = 2 * 1_048_576
-"""After so many bytes of steps with values, the start gate answers FULL, and the agent asks again for the rest."""
+"""How many bytes of workflow steps with values one answer of the start gate may hold.
+
+For further attempts the gate answers FULL, and the agent asks for them again.
+"""
 EVICTED_FOR = 86_400
 """Seconds for which an evicted boot is remembered. No process should be suspended for longer."""
 Grant = tuple[Answer, dict[str, str]]
@@ -50,7 +56,7 @@ Grant = tuple[Answer, dict[str, str]]
 class Assignment:
     """The decision to run a task on an agent's boot. `why` explains it, as JSON.
 
-    `why` can be a Phrase, whose values are the messages in the JSON. So can that of a Deferral.
+    `why` can be a Phrase, whose values are the messages in the JSON. The same is true for `why` of a Deferral.
     """
 
     task_id: str
@@ -71,19 +77,22 @@ class Deferral:
 
 
 class LeaderOperations(TaskWriter):
-    """The verbs of the leading scheduler, and of operators who drain agents."""
+    """The operations of the leading scheduler, and of operators who drain agents."""
 
     def ready(self, limit: int = BATCH) -> list[Task]:
         """Return up to `limit` ready tasks in the order of the queue, without their content.
 
-        The queue is only a hint: `assign` checks whether they still wait. A task with invalid data is returned with
-        default values, so that an agent gets it and reports the error. Otherwise it would block the queue.
+        The queue is only a hint: `assign` checks whether the tasks still wait. A task with invalid data is returned
+        with default values, so that an agent gets it and reports the error. Otherwise it would block the queue.
         """
         answers = self._scripts.call("ready", "", [self.keys.pending, self.keys.task_prefix], [limit, *BRIEF])
         return [decode_brief(task_id, values) for task_id, *values in answers]
 
     def assign(self, assignments: Sequence[Assignment], by: str, epoch: int) -> list[tuple[Answer, int]]:
-        """Leader: PENDING -> SCHEDULED. Returns the number of the current attempt too."""
+        """Give tasks to agents: PENDING -> SCHEDULED. Only the leader calls this.
+
+        Returns the answer and the number of the current attempt for each task.
+        """
 
         def item(a: Assignment) -> tuple[list[str], list[Any]]:
             agent = [self.keys.agent(a.agent), self.keys.held_tasks(a.agent)]
@@ -100,7 +109,10 @@ class LeaderOperations(TaskWriter):
         return [(ANSWERS[answer], int(attempt)) for answer, attempt in answers]
 
     def defer(self, waiting: Sequence[Deferral], by: str, epoch: int) -> Answer:
-        """Leader: store why these ready tasks wait. Those that left the queue return with `promote`. OK or FENCED."""
+        """Store why these ready tasks wait. Only the leader calls this. Returns OK or FENCED.
+
+        A task with `aside` leaves the queue for that many seconds, and `promote` puts it back afterwards.
+        """
         keys = [
             self.keys.epoch,
             self.keys.pending,
@@ -116,18 +128,21 @@ class LeaderOperations(TaskWriter):
         return Answer(self._scripts.call("defer", by, keys, [encode_epoch(epoch), *args]))
 
     def abandon(self, tasks: Sequence[tuple[str, str]], by: str, epoch: int) -> list[Answer]:
-        """Leader: PENDING -> FAILED for tasks, each with the lost agent that alone could run it."""
+        """Fail tasks that only a lost agent could run: PENDING -> FAILED. Only the leader calls this.
+
+        `tasks` are pairs of a task id and the id of that agent.
+        """
         items = ((self.keys.own(task_id), [task_id, agent]) for task_id, agent in tasks)
         shared = [self.keys.epoch, self.keys.pending, self.keys.delayed]
         return decode_answers(self._batch("abandon", by, shared, [encode_epoch(epoch)], items))
 
     def dispatched(self, attempts: Sequence[Attempt], by: str, epoch: int) -> list[Answer]:
-        """Leader: SCHEDULED -> DISPATCHED, after the message was published."""
+        """Record that the orders for these attempts were sent: SCHEDULED -> DISPATCHED. Only the leader calls this."""
         items = ((self.keys.own(a.task_id), [a.task_id, a.attempt]) for a in attempts)
         return decode_answers(self._batch("dispatched", by, [self.keys.epoch], [encode_epoch(epoch)], items))
 
     def still_scheduled(self, attempts: Sequence[Attempt]) -> list[Attempt]:
-        """Return those whose tasks are SCHEDULED. This costs much less than `dispatched`."""
+        """Return the attempts whose tasks are still SCHEDULED. This check costs much less than `dispatched`."""
         if not attempts:
             return []
         with redis_errors():
@@ -135,7 +150,10 @@ class LeaderOperations(TaskWriter):
         return [one for one, since in zip(attempts, found, strict=True) if since is not None]
 
     def evict(self, agent: str, boot: str, by: str, epoch: int) -> Answer:
-        """Leader: end a boot's lease for good, so that it can't run tasks any more. OK, SAME or FENCED."""
+        """End a boot's lease for good, so that the boot can't run tasks any more.
+
+        Only the leader calls this. Returns OK, SAME or FENCED.
+        """
         keys = [self.keys.epoch, self.keys.agent(agent), self.keys.evicted]
         return Answer(self._scripts.call("evict", by, keys, [encode_epoch(epoch), boot, EVICTED_FOR * 1000]))
 
@@ -148,7 +166,7 @@ class LeaderOperations(TaskWriter):
         return self._block_agent(agent, by, "resume")
 
     def quarantine(self, agent: str, seconds: float, by: str) -> Answer:
-        """Give the agent no new tasks for so many seconds."""
+        """Give the agent no new tasks for the next `seconds`."""
         return self._block_agent(agent, by, "quarantine", int(seconds * 1000))
 
     def _block_agent(self, agent: str, by: str, how: str, *args: int) -> Answer:
@@ -158,17 +176,22 @@ class LeaderOperations(TaskWriter):
 
 
 class AttemptOperations(TaskWriter):
-    """The verbs with which agents start tasks and report on them, and those that take tasks back. Thread-safe."""
+    """The operations with which agents start tasks and report on them, and which take tasks back. Thread-safe."""
 
     secret_gate: Callable[[Sequence[Attempt], Sequence[Grant]], list[Grant]] | None = None
-    """Task-managers of stage 5 set it. It adds the values of secrets to grants, or fails their attempts."""
+    """A function that adds the values of secrets to grants, or fails their attempts.
+
+    Task-managers of stage 5 set it.
+    """
 
     def claim(self, agent: str, boot: str, limit: int, *, wait: float = 0.0) -> list[Task] | None:
-        """Stage 1: take up to `limit` ready tasks for this boot and set them to RUNNING. None if it has no valid lease.
+        """Take up to `limit` ready tasks for this boot and set them to RUNNING, as the agent of stage 1 does.
 
-        With `wait`, Redis first waits for the bell, up to about so many seconds, two at most. Use a blocking client.
-        A task whose data is invalid is FAILED at once, with the reason, because no agent could run it.
-        After Unanswered the tasks may have been granted; `running` finds them.
+        Returns None if the boot has no valid lease. With `wait`, Redis first waits for the bell, for up to about `wait`
+        seconds and at most two. Use a blocking client.
+
+        A task whose data is invalid is FAILED at once, with the reason, because no agent could run it. If this raises
+        Unanswered, the tasks may have been granted; `with_agent` finds them.
         """
         bell = ("BRPOP", self.keys.bell, min(wait, LONGEST_BLOCK)) if wait else ()
         return self._claimed(self._scripts.call("claim", agent, *self._claim(agent, boot, limit), bell), agent, boot)
@@ -176,7 +199,7 @@ class AttemptOperations(TaskWriter):
     def exchange(
         self, ends: Sequence[FinishedAttempt], agent: str, boot: str, limit: int
     ) -> tuple[list[tuple[Answer, Status | None]], list[Task] | None]:
-        """Stage 1: `report`, then `claim`, in one script. Returns the answers of both. Use a blocking client."""
+        """Do `report` and then `claim` in one script (stage 1). Returns the answers of both. Use a blocking client."""
         keys, args = self._for_report()
         for more_keys, more_args in [*(self._end(end, "") for end in ends), self._claim(agent, boot, limit)]:
             keys += more_keys
@@ -200,16 +223,20 @@ class AttemptOperations(TaskWriter):
         return [task for task in granted if task]
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, Task | None]]:
-        """Ask the start gate: SCHEDULED or DISPATCHED -> RUNNING. OK and SAME come with the task to run.
+        """Ask the start gate whether these attempts may start: SCHEDULED or DISPATCHED -> RUNNING.
 
-        A task whose data is invalid is FAILED at once, as with `claim`, and the answer is TERMINAL.
+        The answers OK and SAME come with the task to run. A task whose data is invalid is FAILED at once, as with
+        `claim`, and its answer is TERMINAL.
         """
         return self._with_tasks(attempts, self.grants(attempts, agent, boot), agent, boot)
 
     def report_and_start(
         self, ends: Sequence[FinishedAttempt], attempts: Sequence[Attempt], agent: str, boot: str
     ) -> tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]:
-        """Internal. `report`, then `start`, in one script, for up to BATCH of each. Returns the answers of both."""
+        """Internal. Do `report` and then `start` in one script. Returns the answers of both.
+
+        Pass at most BATCH results and at most BATCH attempts.
+        """
         keys, args = self._for_report()
         gate = [self._for_gate(agent, boot, VALUES_AT_ONCE), *map(self._to_start, attempts)]
         for more_keys, more_args in [*(self._end(end, "") for end in ends), *gate]:
@@ -234,7 +261,10 @@ class AttemptOperations(TaskWriter):
         ]
 
     def grants(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Grant]:
-        """Like `start`, but returns the fields of the task's hash (codec.decode_task), to be forwarded."""
+        """Like `start`, but return the fields of each task's hash, so that they can be sent to an agent.
+
+        codec.decode_task converts the fields to a Task.
+        """
         granted: list[Grant] = []
         for batch in batches(attempts, BATCH):
             full = any(answer is Answer.FULL for answer, _ in granted[-BATCH:])
@@ -242,7 +272,7 @@ class AttemptOperations(TaskWriter):
         return self._completed(attempts, granted, agent, boot)
 
     def _completed(self, attempts: Sequence[Attempt], granted: list[Grant], agent: str, boot: str) -> list[Grant]:
-        """Add the results of needed tasks, and secrets."""
+        """Add the results of needed tasks, and the values of secrets, to the grants."""
         self.add_ended(fields for _, fields in granted)
         for one, (_, fields) in zip(attempts, granted, strict=True):
             if traceparent := fields.get("traceparent"):
@@ -252,7 +282,10 @@ class AttemptOperations(TaskWriter):
         return granted
 
     def confirm(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[Answer]:
-        """Ask the start gate again for attempts that run already. They need neither their tasks nor their secrets."""
+        """Ask the start gate again for attempts that already run.
+
+        Returns only the answers, without tasks or secrets.
+        """
         return [answer for answer, _ in self._ask_gate(attempts, agent, boot)]
 
     def _ask_gate(self, attempts: Sequence[Attempt], agent: str, boot: str, room: int | str = "") -> list[Grant]:
@@ -265,9 +298,10 @@ class AttemptOperations(TaskWriter):
         return self.keys.own(attempt.task_id), [attempt.task_id, attempt.attempt]
 
     def _read_back(self, granted: Iterable[tuple[str, dict[str, str]]], agent: str, boot: str) -> list[Task | None]:
-        """Read granted tasks from their fields; None for a task without fields.
+        """Convert the fields of granted tasks to Task objects.
 
-        Also None for a task whose data is invalid: it is FAILED at once, with the reason.
+        The result has None for a task without fields, and for a task whose data is invalid. An invalid task is FAILED
+        at once, with the reason.
         """
         tasks: list[Task | None] = []
         corrupt: list[FinishedAttempt] = []
@@ -282,14 +316,20 @@ class AttemptOperations(TaskWriter):
         return tasks
 
     def add_ended(self, hashes: Iterable[dict[str, str]]) -> None:
-        """Add to the hashes of tasks that start how the tasks ended that they need."""
+        """Add the results of needed tasks to the hashes of tasks that are about to start.
+
+        This changes only the given dicts, which get the field ENDED, and not the store.
+        """
         needing = [fields for fields in hashes if fields.get("needs")]
         for fields in needing:
             share = min(ALL_OUTPUT, MAX_BATCH_BYTES // len(needing))
             fields[ENDED] = encode_dependency_results(self._ended(fields, share))
 
     def _ended(self, needing: Mapping[str, str], share: int) -> Iterable[DependencyResult]:
-        """Return how the needs of a task ended, with at most `share` bytes of output. Deleted ones are left out."""
+        """Yield the result of each task that this task needs. Deleted tasks are left out.
+
+        Together the results have about `share` bytes of output at most.
+        """
         task_ids, workflow_id = json.loads(needing["needs"]), needing.get("workflow", "")
         most = min(OUTPUT, share // max(1, len(task_ids)))
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
@@ -309,9 +349,9 @@ class AttemptOperations(TaskWriter):
                 yield DependencyResult(name_of(task_id, workflow_id), Status(status), code, output)
 
     def begun(self, attempts: Sequence[tuple[Task | Attempt, float]], by: str) -> list[Answer]:
-        """Store the starts of attempts that did not use the start gate, so many seconds ago.
+        """Store the starts of attempts that did not use the start gate: SCHEDULED or DISPATCHED -> RUNNING.
 
-        SCHEDULED, DISPATCHED -> RUNNING.
+        Each attempt comes with the number of seconds since its start.
         """
 
         def item(task: Task | Attempt, seconds: float) -> tuple[list[str], list[Any]]:
@@ -333,9 +373,10 @@ class AttemptOperations(TaskWriter):
     def report(
         self, ends: Sequence[FinishedAttempt], by: str, *, ungated: bool = False
     ) -> list[tuple[Answer, Status | None]]:
-        """Store the result of attempts: RUNNING -> final, or PENDING if a retry is left. Returns the new status too.
+        """Store the results of attempts: RUNNING -> a final status, or PENDING if a retry is left.
 
-        `ungated`: agents start without the start gate, so a result also means that the attempt has started.
+        Returns the answer and the new status for each attempt. `ungated` says that agents start without the start gate,
+        so that a result also means that the attempt has started.
         """
         items = (self._end(end, milliseconds(end.seconds) if ungated else "") for end in ends)
         return _reported(self._batch("report", by, *self._for_report(), items))
@@ -348,12 +389,15 @@ class AttemptOperations(TaskWriter):
     def requeue(
         self, tasks: Sequence[Task], reason: str, by: str, epoch: int = 0
     ) -> list[tuple[Answer, Status | None]]:
-        """Take tasks back from their agents, if they are still as the caller saw them.
+        """Take tasks back from their agents, if the tasks are still as the caller saw them.
 
-        With `reason` AGENT_LOST only if the boot's lease has expired; with STUCK, HANDED_BACK and MOVED always. After
-        the last two, a task that was never started keeps its place in the queue. A leading scheduler
-        gives its epoch. An agent has none, and can only return its own tasks. Whatever the reason, a RUNNING attempt
-        with `onAgentLost: wait` is only taken back when it has certainly ended (scripts/stage5/wait.lua).
+        Returns the answer and the new status for each task. With the `reason` AGENT_LOST, a task is taken back only if
+        its boot's lease has expired. With STUCK, HANDED_BACK and MOVED, the lease does not matter. After HANDED_BACK
+        and MOVED, a task that was never started keeps its place in the queue.
+
+        A leading scheduler passes its epoch. An agent has no epoch, and may return only its own tasks. Whatever the
+        reason, a RUNNING attempt with `onAgentLost: wait` is only taken back when it has certainly ended
+        (scripts/stage5/wait.lua).
         """
         keys, limits = self.keys, self._limits
 
@@ -368,7 +412,7 @@ class AttemptOperations(TaskWriter):
         return [(Answer(answer), Status(status) if status else None) for answer, status in answers]
 
     def hand_back(self, attempts: Sequence[Task | Attempt], by: str) -> list[tuple[Task, Answer, Status | None]]:
-        """Return attempts that their agent did not start to PENDING. Tasks that changed meanwhile are left out."""
+        """Make tasks PENDING again whose agent gives them back unstarted. Tasks that changed meanwhile are left out."""
         wanted = {Attempt(one.task_id, one.attempt, one.agent, one.boot) for one in attempts}
         found = decode_valid_tasks(self._hashes([one.task_id for one in attempts])) if attempts else []
         left = [task for task in found if Attempt.of(task) in wanted and task.status in IN_PROGRESS - {Status.RUNNING}]
@@ -430,7 +474,7 @@ def _fields(flat: list[str]) -> dict[str, str]:
 
 
 def _budget(result: Result) -> str:
-    """Return the budget that this result uses up, or '' for a final result."""
+    """Return the budget that this result uses up: "retries", "lost" or "none"; '' if the result is final."""
     if result.charged:
         return "retries"
     if result.reason in ("AGENT_ERROR", "AGENT_LOST"):

@@ -51,9 +51,10 @@ class AuditLog(ClockOperations):
         return found, last[1:]
 
     def trim_audit(self) -> int:
-        """Delete a part of the entries that are too old or too many. Returns how many.
+        """Delete entries that exceed the log's retention or size. Returns how many were deleted.
 
-        With an archive it deletes nothing: the archiver does, once it has them.
+        One call may delete only some of them. With an archive, this deletes nothing: the archiver deletes entries once
+        it has archived them.
         """
         with redis_errors():
             if self._limits.archived or self._redis.exists(self.keys.archive_id):
@@ -64,7 +65,10 @@ class AuditLog(ClockOperations):
 
 
 def _fields(entry: AuditEntry) -> dict[Any, Any]:
-    """The fields of an entry in the stream. Changes all have the same, so that Redis stores their names only once."""
+    """Return the fields of an entry in the stream.
+
+    All entries for changes have the same fields, so that Redis stores their names only once.
+    """
     usual = {
         "verb": entry.verb,
         "ids": " ".join(entry.ids),
@@ -113,7 +117,7 @@ def bound_ms(stamp: str) -> int:
 
 
 def checked_cursor(cursor: str) -> str:
-    """Return a cursor, which is the id of an entry, if it is valid. Raises InvalidTask. Internal."""
+    """Return the cursor, which is the id of an entry. Raises InvalidTask if it is invalid. Internal."""
     time, _, number = cursor.partition("-")
     if not (cursor.isascii() and time.isdigit() and number.isdigit() and len(cursor) < 40):
         raise InvalidTask(phrase("filter.cursor", "{} is not a cursor of the audit log", repr(cursor[:50])))

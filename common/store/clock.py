@@ -7,20 +7,20 @@ from common.store.writing import TaskWriter, milliseconds
 from common.transports.redis.client import redis_errors
 
 SMALL_STEP = 60.0
-"""A change of the clock by up to so many seconds is not a jump."""
+"""A change of the clock by up to this many seconds does not count as a jump."""
 DAY = 86_400.0
 
 
 @dataclass(frozen=True, slots=True)
 class ClockJump:
-    """Times are seconds since 1970."""
+    """A jump of the store's clock, from `before` to `after`. Times are seconds since 1970."""
 
     kind: Literal["ahead", "back", "gap"]
-    """In a gap no process was running, so the clock may be right."""
+    """The direction of the jump. "gap" means that no process was running in between, so the clock may be right."""
     before: float
     after: float
     keep_until: float = 0.0
-    """Until when deletion waits."""
+    """The time until which no old data is deleted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,14 +32,24 @@ class ClockReading:
 
 
 class ClockOperations(TaskWriter):
-    """Thread-safe; raises Unavailable and Unanswered. Repeating a call is safe."""
+    """The operations that handle jumps of the store's clock.
+
+    Thread-safe; raises Unavailable and Unanswered. Repeating a call is safe.
+    """
 
     def retention_time(self) -> float:
-        """Return the store's time for deleting old data. It is 0 while the clock may be wrong, so nothing is old."""
+        """Return the store's time for deciding which data is old enough to delete, in seconds since 1970.
+
+        It is 0 while the clock may be wrong, so that no data counts as old.
+        """
         return int(self._scripts.call("retention_time", "", [], [])) / 1000
 
     def do_clock_chores(self, measured: ClockJump | None = None) -> bool:
-        """Store a jump ahead, reset some timers after a step back, or delete expired keys. Returns whether to go on."""
+        """Do the next piece of work that depends on the clock. Returns whether more work is left.
+
+        The script stores `measured`, a jump ahead that the caller has measured. It then resets some timers if the clock
+        went back, and otherwise deletes expired keys.
+        """
         times: list[str | int] = [milliseconds(measured.before), milliseconds(measured.after)] if measured else ["", ""]
         return bool(self._scripts.call("clock_chores", "", [], times))
 

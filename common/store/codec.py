@@ -71,19 +71,19 @@ def encode_submission(submission: Submission) -> list[str]:
         # `argv` distinguishes a list from a text that looks like one.
         flat += ["content", compact_json(submission.content), "argv", "1"]
     if submission.limits or submission.notify:
-        # When it leaves its agent, others may start, or somebody is notified (scripts/dependencies.lua).
+        # When the task leaves its agent, other tasks may start, or somebody is notified (scripts/dependencies.lua).
         flat += ["linked", "1"]
     if stage_5_fields_used(submission):
-        # The agent of stage 1 must not claim it.
+        # The agent of stage 1 must not claim this task.
         flat += ["stage5", "1"]
     if traceparent := caller.get().traceparent:
-        # Not a field of the request: one that is repeated in another trace is still the same.
+        # The trace is not a field of the request, so a request that is repeated in another trace is still the same.
         flat += ["traceparent", traceparent]
         if tracestate := caller.get().tracestate:
             flat += ["tracestate", tracestate]
     flat += (submission.trust or callers_trust()).task_fields(needs=bool(submission.needs))
     if run := submission.job_run:
-        # First, so that scripts find them without a search.
+        # Put the job's fields first, so that scripts find them without a search.
         flat[:0] = encode_job(run)
     values = _optional(submission.__dict__)
     return flat if values == _USUAL else flat + _unusual(values)
@@ -129,7 +129,7 @@ def decode_task(fields: dict[str, str]) -> Task:
         if traceparent:
             remember_trace(task_id, trace_id_of(traceparent))
         running = status is Status.RUNNING
-        # In the order of Task's fields. With their names, the call would take twice as long.
+        # The arguments are in the order of Task's fields. With keyword arguments, the call would take twice as long.
         return Task(
             task_id,
             _spec(fields),
@@ -170,7 +170,7 @@ def decode_task(fields: dict[str, str]) -> Task:
 
 
 _EXCERPTED = {f"truncated:{name}": name for name in ("content", "args", "kwargs", "env", "returned")}
-"""Fields that lists of tasks shorten, by the field that says so (see summaries.lua)."""
+"""The fields that lists of tasks shorten, by the name of the field that marks them as shortened (summaries.lua)."""
 
 
 def _is_json(name: str, fields: dict[str, str]) -> bool:
@@ -186,7 +186,7 @@ def _excerpt(text: str, *, is_json: bool) -> str:
 
 
 def _waiting_reason(fields: dict[str, str]) -> str:
-    """Return why a task waits: what it needs, its approval, its limit, or the leading scheduler's reason."""
+    """Return why a task waits: for a task that it needs, an approval or a limit, or for the leader's reason."""
     if "waitsFor" in fields:
         return needs_text(fields["waitsFor"], fields.get("workflow", ""))
     if (phase := fields.get(UNRESOLVED, "")) == VALUES or (phase == OPEN and "waiting" not in fields):
@@ -216,7 +216,7 @@ BRIEF = (
 def decode_brief(task_id: str, values: Sequence[str]) -> Task:
     """Create a task without content from its BRIEF fields. If they are invalid, default values are used.
 
-    Tasks that ask for the same share their `spec`, because creating it takes longer than all else.
+    Tasks with the same requirements share one `spec`, because creating a spec takes longer than everything else here.
     """
     status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = values[:8]
     trusted, withheld, *requirements = values[8:]
@@ -267,7 +267,7 @@ _KINDS: dict[str, Callable[[str], object]] = {
 
 
 def _invalid_fields(fields: dict[str, str], error: Exception) -> str:
-    """Name the invalid fields, for the person who repairs them."""
+    """Return a text that names the missing and invalid fields, for the person who repairs them."""
     missing = [f"{name} is missing" for name in _NEEDED if name not in fields]
     kinds = {**_KINDS, **({"content": json.loads} if "argv" in fields else {})}
     odd = [f"{name} is {fields[name][:50]!r}" for name, read in kinds.items() if not _reads(read, fields.get(name, ""))]
@@ -292,7 +292,7 @@ def _spec(fields: dict[str, str]) -> TaskSpec:
     for name in fields.keys() & _OPTIONAL.keys():
         if text := fields[name]:
             values[_OPTIONAL[name][0]] = _KINDS.get(name, str)(text)
-    # Not validated again: that would take longer than the rest of `take`, and `submit` did it.
+    # Don't validate the values again: `submit` has done that, and it would take longer than the rest of `take`.
     return TaskSpec.trusted(values)
 
 
@@ -301,7 +301,7 @@ _always_stored = itemgetter("type", "timeout", "retries", "retryDelay", "outputL
 
 @lru_cache(256)
 def _usual_values(stored: tuple[str, ...]) -> dict[str, Any]:
-    """Return the values of a TaskSpec that most tasks have in common. Don't change them."""
+    """Return the values of a TaskSpec that most tasks have in common. The dict is cached, so don't change it."""
     type_, timeout, retries, delay, limit, on_lost = stored
     return _DEFAULTS | {
         "type": type_,
@@ -315,7 +315,7 @@ def _usual_values(stored: tuple[str, ...]) -> dict[str, Any]:
 
 def _result(fields: dict[str, str], status: Status) -> Result:
     size = int(fields.get("outputBytes") or 0)
-    # After a cancel or a lost agent, it is that of an earlier attempt.
+    # After a cancel or a lost agent, the stored exception belongs to an earlier attempt, and is ignored.
     raised = fields.get("exception") if fields.get("reason") == Reason.EXIT_CODE else None
     return Result(
         # A task that waits for its next attempt shows the result of the last one.
@@ -346,6 +346,6 @@ _WRITERS: dict[str, Callable[[Any], str]] = {
 }
 _DEFAULTS = {name: field.get_default(call_default_factory=True) for name, field in TaskSpec.model_fields.items()}
 _OPTIONAL = {to_camel(name): (name, _DEFAULTS[name], written) for name, written in _WRITERS.items()}
-"""Field of the hash -> attribute, default value (not stored), and how to write other values."""
+"""Maps a field of the hash to its attribute, its default value (not stored), and the function that writes others."""
 _optional = itemgetter(*(attribute for attribute, _, _ in _OPTIONAL.values()))
 _USUAL = tuple(usual for _, usual, _ in _OPTIONAL.values())

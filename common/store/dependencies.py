@@ -1,6 +1,6 @@
-"""How the tasks ended that another task needs: an agent gets this together with the permission to start.
+"""The results of the tasks that another task needs. An agent gets them together with the permission to start.
 
-It travels as one more field of the task's hash, which is never stored.
+They are sent as one more field of the task's hash. That field is never stored.
 """
 
 import json
@@ -14,11 +14,14 @@ from common.domain.task import DependencyResult
 from common.domain.workflows.expansion import name_of
 
 ENDED = "ended:needs"
-"""The name of that field."""
+"""The name of the field with the results of needed tasks."""
 
 
 def marked_end(end: bytes, size: int) -> bytes:
-    """Return the end of an output of `size` bytes. If it is not all, a mark takes the place of its first, cut line."""
+    """Return `end`, the last bytes of an output of `size` bytes, with a mark if it is not the whole output.
+
+    The mark replaces the first line, which may be cut, and says how many bytes are missing.
+    """
     if len(end) >= size:
         return end
     lines = end.partition(b"\n")[2] or end
@@ -26,7 +29,7 @@ def marked_end(end: bytes, size: int) -> bytes:
 
 
 def encode_dependency_results(ended: Iterable[DependencyResult]) -> str:
-    """Convert it to JSON, which may go to another process."""
+    """Convert the results of needed tasks to JSON, which can be sent to another process."""
     return json.dumps([[one.name, one.status, one.exit_code, b64encode(one.output).decode()] for one in ended])
 
 
@@ -39,12 +42,15 @@ def decode_dependency_results(text: str) -> list[DependencyResult]:
 
 
 def needs_text(task_id: str, workflow_id: str) -> str:
-    """Return the reason why a task waits that needs another one. Without an id, it waits for a place in its group."""
+    """Return the reason to show for a task that waits for the task `task_id`.
+
+    If `task_id` is empty, the task waits for a place in its group.
+    """
     if not task_id:
         return phrase("at-once", "waits for its turn among the tasks of its step (atOnce)")
     return phrase("needs", "needs {}", name_of(task_id, workflow_id))
 
 
 def limit_text(key: str) -> str:
-    """Return the reason why a task waits that has no place under a limit."""
+    """Return the reason to show for a task that waits for a place under the limit `key`."""
     return phrase("limit", "waits for the limit {}", key)

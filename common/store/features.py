@@ -1,4 +1,4 @@
-"""Features that all schedulers and task-managers must have, because each runs its own scripts. Internal."""
+"""Tracks features that all schedulers and task-managers must have, because each runs its own scripts. Internal."""
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
@@ -33,12 +33,16 @@ def is_only_checking() -> bool:
 
 
 class Features(ClockOperations):
-    """A feature is refused until all processes have it. Its first use keeps out those that lack it. Thread-safe."""
+    """Refuses a feature until all processes have it. Thread-safe.
+
+    Once a feature has been used, processes that lack it are kept out.
+    """
 
     def announce(self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float) -> set[str]:
-        """Store the features of a process for so many seconds. Returns the features that are in use.
+        """Store the features of a process for the next `seconds`. Returns the features that are in use.
 
-        `silent` are the running processes that announce nothing, like those of 0.2.0; None if that is unknown.
+        `silent` names the running processes that announce nothing, like those of 0.2.0. It is None if the caller does
+        not know them.
         """
         args = _announcement(features, silent, seconds)
         return set(self._scripts.call("announce", process, self._feature_keys(), args))
@@ -46,13 +50,16 @@ class Features(ClockOperations):
     def announce_and_watch_clock(
         self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float
     ) -> tuple[set[str], ClockReading]:
-        """Like `announce`. The same call notices jumps of the store's clock, so an idle system needs no other."""
+        """Like `announce`, but also check the store's clock for jumps, so that an idle system needs no extra call."""
         args = [*_announcement(features, silent, seconds), "1"]
         now, chores, *used = self._scripts.call("announce", process, self._feature_keys(), args)
         return set(used), ClockReading(int(now) / 1000, bool(chores))
 
     def require(self, features: Iterable[str], refusal: type[Rejected]) -> None:
-        """Mark features as used, before anything that needs them is stored. Raises `refusal` if a process lacks one."""
+        """Mark features as used. Call this before storing anything that needs them.
+
+        Raises `refusal` if a process lacks one of the features.
+        """
         for feature in features:
             of_stage_5 = feature in STAGE_5_FEATURES
             args: list[str | int] = [feature, int(of_stage_5), int(_marking.get())]

@@ -16,7 +16,7 @@ from common.transports.redis.client import redis_errors
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """Times are ISO 8601 text."""
+    """The hold of a restored system. Times are ISO 8601 text."""
 
     since: str
     backup_at: str

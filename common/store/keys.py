@@ -113,7 +113,10 @@ class Keys:
         self.notable = f"{namespace}notifications:ended"
         self.audit = f"{namespace}audit"
         self.archive_id = f"{namespace}archive:id"
-        """Exists if stage 5 archives ended tasks (stage5_ops.history.archive.keys). Only it deletes them then."""
+        """The key that exists if stage 5 archives ended tasks (stage5_ops.history.archive.keys).
+
+        Only the archiver deletes tasks then.
+        """
         self.hold = f"{namespace}restore:hold"
         self.past_holds = f"{namespace}restore:holds"
         self.clock = f"{namespace}clock"

@@ -29,7 +29,10 @@ class Leases:
         return self._ask("lease", agent, [boot, int(seconds * 1000), "new", *members])
 
     def renew(self, agent: str, boot: str, seconds: float) -> bool:
-        """Extend the lease to `seconds` from now. False if it expired or another boot has it: then stop all tasks."""
+        """Extend the lease to `seconds` from now.
+
+        Returns False if the lease has expired or another boot has it. The caller must then stop all tasks.
+        """
         return self._ask("lease", agent, [boot, int(seconds * 1000), "renew"])
 
     def release(self, agent: str, boot: str) -> None:
@@ -37,7 +40,10 @@ class Leases:
         self._ask("release", agent, [boot])
 
     def set_unready(self, agent: str, boot: str, reason: str) -> None:
-        """Store why this boot can't start tasks, if it holds the lease; '' if it can."""
+        """Store in the lease why this boot can't start tasks. An empty `reason` says that it can.
+
+        Does nothing if the boot does not hold the lease.
+        """
         self._ask("unready", agent, [boot, reason, encode_phrases([reason])])
 
     def server(self) -> str:

@@ -1,4 +1,4 @@
-"""Finds the machines that a workflow with `onEach` was meant for and does not reach. Internal."""
+"""Finds the machines that a workflow with `onEach` was meant for, but does not reach. Internal."""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
@@ -14,13 +14,16 @@ from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 
 EXPECTED_FOR = 7 * 86_400
-"""For how many seconds an agent that has not joined is expected back. Containers leave for good without notice."""
+"""For how many seconds an absent agent is expected back, unless it is a joined agent.
+
+The time is limited, because containers leave for good without notice.
+"""
 
 
 def left_out_warnings(redis: Redis, keys: Keys, workflow: Workflow, each: Mapping[str, AgentSelection]) -> str:
     """Return the field `warnings` of a new workflow. Raises Unavailable."""
     away = {name: why for one in each.values() for name, why in one.left_out.items() if why in ("gone", "quarantined")}
-    # A run that succeeds skips the tasks for failures on all machines.
+    # Ignore tasks with `when: failure`, because a run that succeeds skips them on all machines.
     tasks = {name: task for name, task in workflow.tasks.items() if task.on_each is True and task.when != "failure"}
     trust, records = workflow.trust or callers_trust(), []
     for agent in _expected(redis, keys, list(away)) if away else ():
@@ -47,7 +50,7 @@ def agent_of(name: str, lease: Mapping[str, str], shut: str = "") -> Agent:
 
 
 def _expected(redis: Redis, keys: Keys, names: Sequence[str]) -> Iterator[Agent]:
-    """Yield those agents that nobody has drained or revoked, as they were last seen."""
+    """Yield the named agents that are expected back, as they were last seen. Drained and revoked agents are not."""
     with redis_errors(), redis.pipeline(transaction=False) as pipe:
         pipe.time()
         pipe.smembers(keys.drained)

@@ -5,7 +5,10 @@ from common.process.settings import Settings
 from common.store.writing import Limits
 
 MIN_RETENTION = 86_400.0
-"""Without an archive, a repeated submission is recognized only as long as Redis has the task."""
+"""The shortest retention without an archive, in seconds.
+
+A repeated submission is recognized only as long as Redis has the task.
+"""
 
 
 def limits_of(settings: Settings) -> Limits:
@@ -23,7 +26,7 @@ def limits_of(settings: Settings) -> Limits:
 
 
 def check_retention(settings: Settings) -> None:
-    """Raise BadSetting if DTS_RETENTION is too short. Only for processes that delete tasks; others don't use it."""
+    """Raise BadSetting if DTS_RETENTION is too short. Call this only in processes that delete tasks."""
     if settings.retention < MIN_RETENTION and not settings.archive_url:
         raise BadSetting(
             f"DTS_RETENTION: must be at least {MIN_RETENTION:g}, unless there is an archive. "

@@ -1,4 +1,4 @@
-"""The verbs of periodic maintenance: due tasks, deadlines, lost queue entries, old tasks."""
+"""The operations of periodic maintenance: for due tasks, start deadlines, lost queue entries and old tasks."""
 
 from collections.abc import Iterator, Sequence
 
@@ -10,22 +10,23 @@ from common.transports.redis.client import redis_errors
 MAX_KEYS_PER_CALL = 5000
 """The most keys that one script call deletes, because Redis serves no other client meanwhile."""
 MOST_ATTEMPTS = 1_000_000
-"""A higher number of attempts was not written by dts."""
+"""The most attempts of one task whose logs are deleted. A higher number of attempts was not written by dts."""
 
 
 class MaintenanceOperations(ClockOperations):
-    """The verbs of periodic scans."""
+    """The operations that periodic scans call."""
 
     def promote(self, by: str, limit: int = BATCH) -> int:
-        """Move delayed tasks and retries that are due to the queue, and judge tasks whose needs have ended.
+        """Move delayed tasks and retries that are due to the queue of ready tasks.
 
-        Returns how many were due, and `limit` if there is more to do.
+        A task whose needed tasks have ended is also made ready here, or is skipped. Returns how many tasks were due, or
+        `limit` if there is more to do.
         """
         keys = [*self._queues(), self.keys.expiring, self.keys.ended]
         return int(self._scripts.call("promote", by, keys, [limit]))
 
     def expire(self, by: str, limit: int = BATCH) -> tuple[int, int]:
-        """PENDING -> FAILED for up to `limit` tasks that missed their start deadline.
+        """Fail up to `limit` tasks that missed their start deadline: PENDING -> FAILED.
 
         Returns how many failed, and how many were checked. Tasks that are with an agent are checked again later.
         """
@@ -34,28 +35,31 @@ class MaintenanceOperations(ClockOperations):
         return int(ended), int(looked)
 
     def enqueue(self, by: str, first: int = 0, limit: int = BATCH) -> tuple[int, int]:
-        """Put PENDING tasks that are missing from the queues back; checks `limit` tasks from rank `first` on.
+        """Put PENDING tasks that are in no queue back into their queue.
 
-        Returns how many were put back, and how many were checked.
+        Checks `limit` tasks of the PENDING index, from rank `first` on. Returns how many tasks were put back, and how
+        many were checked.
         """
         back, looked = self._scripts.call("enqueue", by, self._queues(), [first, limit])
         return int(back), int(looked)
 
     def tidy(self, agent: str, task_ids: Sequence[str], by: str) -> int:
-        """Remove tasks from the agent's list that do not belong to it. Returns how many."""
+        """Remove each given task from the agent's list unless it is assigned to that agent. Returns how many were
+        removed.
+        """
         keys = [self.keys.held_tasks(agent), *map(self.keys.task, task_ids)]
         return int(self._scripts.call("prune_agent_tasks", by, keys, [agent, *task_ids])) if task_ids else 0
 
     def free_places(self, limit: str, task_ids: Sequence[str], by: str) -> int:
-        """Take back places under a limit from tasks that are not with an agent. Returns how many."""
+        """Free the places under `limit` of the given tasks that no agent has. Returns how many places were freed."""
         keys = [self.keys.limit(limit), *map(self.keys.task, task_ids)]
         return int(self._scripts.call("release_limit", by, keys, list(task_ids))) if task_ids else 0
 
     def purge(self, by: str, limit: int = BATCH) -> int:
         """Delete up to `limit` ended tasks of each status that are older than the retention. Returns how many.
 
-        A system on hold keeps them, so that an old backup can be inspected. With an archive, the archiver
-        removes them instead.
+        A system on hold keeps its tasks, so that an old backup can be inspected. With an archive, this deletes nothing,
+        because the archiver removes the tasks.
         """
         with redis_errors():
             if self._limits.archived or self._redis.exists(self.keys.hold, self.keys.archive_id):
@@ -81,7 +85,7 @@ class MaintenanceOperations(ClockOperations):
         return int(self._scripts.call("purge", by, [self.keys.all, self.keys.expiring, *keys], args)) if keys else 0
 
     def _keys_of_task(self, task_ids: list[str]) -> Iterator[tuple[str, list[str], bool]]:
-        """Yield the keys of each task, in groups of about MAX_KEYS_PER_CALL, and whether the group is its last.
+        """Yield (task id, keys, whether these are its last keys), with about MAX_KEYS_PER_CALL keys at most each time.
 
         Tasks with invalid data must be deleted too, so the number of attempts and the requestId are used only if valid.
         """

@@ -9,14 +9,14 @@ from common.transports.redis.client import redis_errors
 
 MINUTE = 60
 RETENTION = 86_400
-"""For how many seconds to keep the figures."""
+"""For how many seconds to keep the metrics."""
 
 
 class MetricsHistory(ClockOperations):
-    """Records and reads the figures. Thread-safe; raises Unavailable."""
+    """Records and reads the metrics of each minute. Thread-safe; raises Unavailable."""
 
     def record_minute(self) -> None:
-        """Store the figures of the last full minute. Repeated calls, also from other processes, change nothing."""
+        """Store the metrics of the last full minute. Repeated calls, also from other processes, change nothing."""
         with redis_errors():
             seconds, _ = self._redis.time()
             minute = seconds // MINUTE * MINUTE
@@ -31,19 +31,19 @@ class MetricsHistory(ClockOperations):
                         pipe.zcard(self.keys.index(status))
                 counts = dict(zip(Status, pipe.execute(), strict=True))
             self._redis.hsetnx(self.keys.figures, str(minute), json.dumps(counts))
-            # Later minutes are those of a wrong clock.
+            # Delete minutes that are too old, and minutes in the future, which a wrong clock has written.
             old = [str(one) for one in known if one <= minute - RETENTION or one > minute + 10 * MINUTE]
             if old and (len(old) == 1 or self.retention_time()):
                 self._redis.hdel(self.keys.figures, *old)
 
     def minutes(self) -> list[Minute]:
-        """Return the figures of the last day, oldest first."""
+        """Return the metrics of the last day, oldest first."""
         with redis_errors():
             found = self._redis.hgetall(self.keys.figures)
         return [{"at": at, **json.loads(text)} for at, text in sorted((int(one), text) for one, text in found.items())]
 
     def failed_lately(self, within: int = 3600) -> int:
-        """Return how many tasks failed in the last hour, and were not retried since."""
+        """Return how many tasks failed in the last `within` seconds, and were not retried since."""
         with redis_errors():
             seconds, _ = self._redis.time()
             return int(self._redis.zcount(self.keys.index(Status.FAILED), (seconds - within) * 1000, "+inf"))

@@ -19,22 +19,26 @@ from common.transports.redis.client import redis_errors
 PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
 AT_ONCE = 50
-"""How many tasks to read with one request. Each may have returned 64 KiB."""
+"""How many tasks to read with one request. Each task may have returned a value of 64 KiB."""
 _FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes")
 
 
 class NeededResults:
-    """Thread-safe; raises Unavailable."""
+    """Reads the results of the tasks that a task needs. Thread-safe; raises Unavailable."""
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
         self._redis, self._keys, self._logs = redis, keys, LogReader(redis, keys)
 
     def of(self, task: Task) -> list[NeededResult]:
-        """Return a result for each need of the task. No output is read yet."""
+        """Return the result of each task that `task` needs. The output of these tasks is not read yet."""
         return self.by_id(task.spec.needs, task.workflow, task.trust.input)
 
     def by_id(self, needs: Sequence[str], workflow_id: str, wanted: str) -> list[NeededResult]:
-        """Like `of`, for some of the needs of a task in this workflow, or in none. `wanted` is its `input`."""
+        """Like `of`, but for the needed tasks with the ids in `needs`.
+
+        `workflow_id` is the workflow of the task that needs them, or ''. `wanted` is that task's `input`, which decides
+        whether it gets their output and values.
+        """
         results: list[NeededResult] = []
         for task_ids in batches(needs, AT_ONCE):
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
@@ -47,7 +51,9 @@ class NeededResults:
         return results
 
     def _values(self, sizes: dict[str, int]) -> list[str | None]:
-        """Return the value of each task as JSON: '' if it has none, and None if it is large."""
+        """Return the value that each task returned, as JSON: '' if there is none, and None if it exceeds
+        LARGEST_VALUE.
+        """
         values = {task_id: None if size > LARGEST_VALUE else "" for task_id, size in sizes.items()}
         if small := [task_id for task_id, size in sizes.items() if 0 < size <= LARGEST_VALUE]:
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
@@ -61,7 +67,7 @@ class NeededResults:
     ) -> NeededResult:
         status, exit_code, attempt, reason, stub, trusted, printed, late = fields
         name = name_of(task_id, workflow_id)
-        # What the archive still has was brought back before the task became ready.
+        # A stub counts as deleted: whatever the archive still has was brought back before the task became ready.
         if not status or stub:
             return NeededResult(name, None)
         code = int(exit_code) if exit_code else None
@@ -69,7 +75,8 @@ class NeededResults:
             return NeededResult(name, Status(status), code)
         # A task that was skipped after a retry still has the log of its earlier run.
         ran = Status(status).final and reason != Reason.SKIPPED
-        # Each of 10,000 items would ask for the empty output of their listing.
+        # Offer no reader for empty output. Otherwise each of 10,000 items would request the empty output of the task
+        # that listed them.
         with redis_errors():
             silent = printed == "0" and not late and not self._redis.exists(self._keys.log(task_id, int(attempt or 0)))
         read = partial(self._logs.read, task_id, int(attempt or 0), limit=PAGE) if ran and not silent else None

@@ -35,7 +35,7 @@ __all__ = ["LogPage", "Page", "Progress", "TaskReader", "decode_valid_tasks"]
 LISTED = 1000
 """How many bytes of content, arguments and environment are read for lists of tasks."""
 SEEN_WITHIN = 25
-"""How often, in seconds, the leading scheduler checks tasks again that no agent can run."""
+"""Within how many seconds the leading scheduler checks a task again that no agent can run."""
 Hash = dict[str, str] | Exception
 """A task's fields (empty if it does not exist), or the error from reading them."""
 
@@ -58,7 +58,10 @@ class TaskReader(AgentReader):
         self._log_reader = LogReader(redis, self.keys)
 
     def await_replicas(self) -> None:
-        """Wait until the replicas have all changes so far, before a read that confirms one. Raises Unanswered."""
+        """Wait until the replicas have all changes so far. Raises Unanswered.
+
+        Call this before a read whose answer confirms a change to the caller.
+        """
         await_replicas(self._redis, self.keys.all)
 
     def get(self, task_id: str) -> Task | None:
@@ -70,7 +73,10 @@ class TaskReader(AgentReader):
         return [decode_hash(fields) for fields in self._hashes(task_ids)]
 
     def with_cancel_request(self, task_ids: Sequence[str]) -> list[str]:
-        """Return those of these tasks that somebody has cancelled. Other fields are not read, and may be invalid."""
+        """Return the ids of the given tasks that have a cancel request.
+
+        Other fields are not read, and may be invalid.
+        """
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for task_id in task_ids:
                 pipe.hget(self.keys.task(task_id), "cancelRequested")
@@ -97,16 +103,18 @@ class TaskReader(AgentReader):
         """Return up to `limit` tasks that match the query, in its order.
 
         `cursor` is the `next_cursor` of the previous page. No task is missed if others are added or deleted between
-        pages. A page can have fewer tasks than `limit`, or none, and still be followed by others, because each call
-        reads a limited number of tasks. Raises InvalidTask if the cursor is invalid. Long content, arguments and
-        environments are shortened; `truncated` of each task names these fields. A `finder` can read other indexes.
+        pages. A page can have fewer tasks than `limit`, or none, and still be followed by other pages, because each
+        call reads a limited number of tasks. Raises InvalidTask if the cursor is invalid.
+
+        Long content, arguments and environments are shortened; `truncated` of each task names these fields. Pass a
+        `finder` to search other indexes than the usual ones.
         """
         found = (finder or self._finder).find(query, limit, cursor)
         tasks = self.summaries(found.task_ids)
         return Page([task for task in tasks if matches_query(query, task)], found.next_cursor)
 
     def summaries(self, task_ids: Sequence[str]) -> list[Task]:
-        """Return those of these tasks that exist and are valid, shortened as by `find`. Internal."""
+        """Return the given tasks, shortened as by `find`. Missing and invalid tasks are left out. Internal."""
         return decode_valid_tasks(self._listed(task_ids)) if task_ids else []
 
     def returned_texts(self, task_ids: Sequence[str]) -> list[str]:
@@ -153,13 +161,16 @@ class TaskReader(AgentReader):
             (task_id, turn), *_ = scored_members(found)
             priority = self._redis.hget(self.keys.task(task_id), "priority")
             seconds, micros = self._redis.time()
-        # Its score is the time since which it is ready, minus a minute per level of priority (see ready in
-        # prelude.lua).
+        # The task's score is the time since which it is ready, minus a minute per level of priority above 4 (see
+        # `ready` in prelude.lua).
         since = turn / 1000 + (int(priority or 4) - 4) * 60
         return max(0.0, seconds + micros / 1_000_000 - since)
 
     def unplaceable(self, limit: int = 1000) -> list[Task]:
-        """Up to `limit` waiting tasks, oldest first, that no agent can run due to their type, labels or a drain."""
+        """Return up to `limit` waiting tasks that no agent can run, oldest first.
+
+        The cause may be a task's type or labels, or a drained agent.
+        """
         with redis_errors():
             seconds, _ = self._redis.time()
             since = (seconds - SEEN_WITHIN) * 1000
@@ -213,9 +224,10 @@ class TaskReader(AgentReader):
         return [task for task in found if task.status is Status.RUNNING and task.cancel_requested]
 
     def waiting(self, task_id: str) -> str:
-        """Return why this task waits, as JSON: the scheduler's reason, or until when. '' if unknown.
+        """Return why this task waits, as JSON; '' if that is unknown.
 
-        The result is a Phrase, whose values are the messages in the JSON.
+        The JSON has the reason in `because` and, for a delayed task, the time in `until`. The result is a Phrase, whose
+        values are the messages in the JSON.
         """
         with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
             pipe.hmget(
@@ -246,7 +258,7 @@ class TaskReader(AgentReader):
         return _decision({"because": because, "until": until})
 
     def _limited_by(self, key: str) -> dict[str, Any]:
-        """Return which tasks have the places under a limit."""
+        """Return the reason for a task that waits under this limit, with the tasks that hold the limit's places."""
         with redis_errors():
             held = sorted(map(str, self._redis.smembers(self.keys.limit(key))))
         others = f" and {len(held) - 10} more" if len(held) > 10 else ""
@@ -255,7 +267,7 @@ class TaskReader(AgentReader):
     def with_agent(self, agent_id: str, limit: int = 10_000, *, but: Container[str] = ()) -> list[Task]:
         """Return up to `limit` tasks that are assigned to this agent or run there, oldest assignment first.
 
-        Those with an id in `but` count for the limit, and are not read.
+        Tasks whose id is in `but` are neither read nor returned, but they count towards `limit`.
         """
         with redis_errors():
             ids = self._redis.zrange(self.keys.held_tasks(agent_id), 0, limit - 1)
@@ -263,11 +275,9 @@ class TaskReader(AgentReader):
         return [task for task in found if task.agent == agent_id and task.status in IN_PROGRESS]
 
     def overdue(self, margin: float, first: int = 0, limit: int = 200) -> tuple[list[Task], int]:
-        """Check `limit` RUNNING tasks from rank `first` on.
+        """Return RUNNING tasks that exceed their time limit by more than `margin` seconds, and how many were checked.
 
-        Return those that exceed their time limit by over `margin` seconds.
-
-        Also returns how many were checked.
+        One call checks `limit` tasks of the RUNNING index, from rank `first` on.
         """
         with redis_errors():
             now, _ = self._redis.time()
@@ -279,7 +289,7 @@ class TaskReader(AgentReader):
         return late, len(ids)
 
     def lingering(self, status: Status, seconds: float, limit: int) -> list[Task]:
-        """Return up to `limit` tasks that have had this status for more than so many seconds, oldest first."""
+        """Return up to `limit` tasks that have had this status for longer than `seconds`, oldest first."""
         with redis_errors():
             now, _ = self._redis.time()
             before = int((now - seconds) * 1000)
@@ -322,7 +332,7 @@ def decode_progress(task_id: str, status: str | None, updated: str | None, attem
 
 
 def decode_valid_tasks(hashes: Iterable[Hash]) -> list[Task]:
-    """Read tasks from their hashes. Those with invalid data are logged and left out."""
+    """Read tasks from their hashes. Tasks with invalid data are logged and left out."""
     tasks = []
     for fields in hashes:
         try:
@@ -335,7 +345,7 @@ def decode_valid_tasks(hashes: Iterable[Hash]) -> list[Task]:
 
 
 def decode_hash(fields: Hash) -> Task | None:
-    """Read a task from its hash; None if there is none. Raises CorruptTask."""
+    """Read a task from its hash; None if the task does not exist. Raises CorruptTask."""
     if isinstance(fields, Exception):
         with redis_errors():
             raise fields
@@ -348,5 +358,5 @@ def _decision(decision: dict[str, Any]) -> str:
 
 
 def _seconds(stamp: str) -> float:
-    """An invalid time is never reached."""
+    """Convert a timestamp to seconds since 1970. An invalid one becomes infinity, so that it is never reached."""
     return float("inf") if (seconds := to_seconds_or_none(stamp)) is None else seconds

@@ -12,7 +12,7 @@ from common.domain.phrases import Phrase, decode_phrase, id_of, values_of
 
 
 def encode_choice_id(why: str) -> bytes:
-    """Return the id and values of the reason in an Assignment's `why`; empty without one."""
+    """Return the id and the values of the reason in an Assignment's `why`, as JSON; empty if the reason has no id."""
     because, *_ = values_of(why) or ("",)
     return to_json(because.encoded()[1:]) if id_of(because) else b""
 
@@ -25,12 +25,12 @@ def decode_entry(text: str | bytes) -> dict[str, Any]:
     if "whyId" in entry:
         why = entry["why"]
         why["because"] = decode_phrase([why["because"], *entry.pop("whyId")])
-        # Their ids are not stored, because each task has this entry.
+        # The ids of the loads are not stored, because that would cost space in every task's history.
         why["candidates"] = {agent: load_phrase(load) for agent, load in why["candidates"].items()}
     return entry
 
 
 def load_phrase(load: str) -> str:
-    """Give an id to the load of an agent, which is one figure or two: "3/4" or "3/4 busy 50%"."""
+    """Return the load of an agent, like "3/4" or "3/4 busy 50%". The second form becomes a Phrase with an id."""
     tasks, *busy = load.split()
     return Phrase(load, "load", tasks, busy[-1]) if busy else load

@@ -15,7 +15,7 @@ from common.store.workflows import WorkflowOperations
 from common.transports.redis.client import redis_errors
 
 DEPTHS = (3, 50, 1000)
-"""How many entries of a history to read. The next number is used only where the last result was not among them."""
+"""How many entries of a schedule's history to read. If they lack the last result, the next larger number is read."""
 FAILURES = 5000
 """The most failed tasks to read."""
 _OF_A_TASK = ("status", "finishedAt", "reason", "exitCode", "warnings", "approval")
@@ -24,7 +24,7 @@ _OF_A_MEMBER = ("status", "startedAt", "cause", "finishedAt")
 
 @dataclass(frozen=True, slots=True)
 class RunState:
-    """The state of a run, which is a task or a workflow. Without a status, it was deleted."""
+    """The state of a run, which is a task or a workflow. If `status` is None, the run was deleted."""
 
     status: Status | None = None
     finished_at: str | None = None
@@ -39,7 +39,10 @@ class RunState:
 
 
 class LastResult(NamedTuple):
-    """The entry of a schedule's history with its newest run that has ended, or with a later time that was missed."""
+    """A schedule's last result: its newest run that has ended, or a later time that was missed.
+
+    `entry` is the entry for that result in the schedule's history.
+    """
 
     entry: dict[str, Any]
     state: RunState
@@ -51,14 +54,17 @@ class FailureGroup(NamedTuple):
     name: str
     schedule_id: str | None
     task_ids: list[str]
-    """Newest first."""
+    """The ids of the tasks, newest first."""
 
 
 class ResultReader(WorkflowOperations):
-    """Thread-safe; raises Unavailable. The number of round trips does not depend on the number of schedules."""
+    """Reads the results of runs. Thread-safe; raises Unavailable.
+
+    The number of round trips does not depend on the number of schedules.
+    """
 
     def last_results(self, schedules: Sequence[Mapping[str, str]]) -> list[LastResult | None]:
-        """Return the last result for the hash of each schedule; None if it has none yet."""
+        """Return the last result of each schedule, given its hash; None for a schedule that has no result yet."""
         found: list[LastResult | None] = [None] * len(schedules)
         left = list(range(len(schedules)))
         for depth in DEPTHS:
@@ -84,9 +90,10 @@ class ResultReader(WorkflowOperations):
         return states | self._workflow_states([one for one in ids if one and states[one].status is None])
 
     def failures(self, since: float) -> tuple[list[FailureGroup], int]:
-        """Return the tasks that failed since then, grouped, with the newest failure first; and how many there are.
+        """Return the tasks that failed after `since` in groups, and the total number of these tasks.
 
-        Only the newest FAILURES are grouped.
+        `since` is in seconds since 1970. The group with the newest failure comes first. Only the newest FAILURES tasks
+        are grouped.
         """
         index, first = self.keys.index(Status.FAILED), int(since * 1000)
         with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
@@ -109,7 +116,7 @@ class ResultReader(WorkflowOperations):
         return {one: workflow_run_state(own, listed[one]) for one, own in tasks.items()}
 
     def _hash_parts(self, keys: Iterable[str], *names: str) -> list[Mapping[str, str]]:
-        """Like `_fields_of`, by name. Missing fields are left out."""
+        """Like `_fields_of`, but return the fields of each hash by name. Missing fields are left out."""
         answers = self._fields_of(keys, *names)
         return [{name: value for name, value in zip(names, one, strict=True) if value is not None} for one in answers]
 
@@ -128,7 +135,10 @@ def run_id_of(entry: Mapping[str, Any]) -> str:
 
 
 def last_known_state(state: RunState, entry: Mapping[str, Any], schedule: Mapping[str, str]) -> RunState:
-    """Return the state of a run. That of the newest deleted run comes from its schedule, where purge.lua notes it."""
+    """Return `state`, unless the run is the schedule's newest deleted run.
+
+    For that run, return the state that purge.lua has noted in the schedule's hash.
+    """
     if state.status is None and schedule.get("purgedRun") == run_id_of(entry):
         warnings = decode_warnings(schedule.get("purgedWarnings"))
         return RunState(Status(schedule["purgedStatus"]), schedule["purgedFinishedAt"], warnings=warnings)
@@ -136,7 +146,7 @@ def last_known_state(state: RunState, entry: Mapping[str, Any], schedule: Mappin
 
 
 def _candidates(tail: Sequence[str], under_way: Sequence[str]) -> list[dict[str, Any]]:
-    """Return the runs and missed times in a history, newest first, up to the first that is known to have ended."""
+    """Return the runs and missed times in a history, newest first, up to the first entry that is not under way."""
     found = []
     for entry in map(json.loads, reversed(tail)):
         if entry.get("outcome") in ("fired", "missed"):
@@ -157,7 +167,10 @@ def decode_run_state(fields: Mapping[str, str]) -> RunState:
 
 
 def workflow_run_state(hashes: Iterable[Mapping[str, str]], own: Mapping[str, str] | None = None) -> RunState:
-    """Return the state of a run that is a workflow, given the hashes of its tasks in their order, and its own."""
+    """Return the state of a run that is a workflow.
+
+    `hashes` are the hashes of its tasks, in their order. `own` is the hash of the workflow itself.
+    """
     hashes, own = list(hashes), own or {}
     found = [[fields.get(name, "") for name in _OF_A_MEMBER] for fields in hashes]
     tasks = [

@@ -1,4 +1,4 @@
-"""The verbs of schedules, for users who change them and for the leading scheduler that starts their runs."""
+"""The operations on schedules, for users who change them and for the leading scheduler that starts their runs."""
 
 import json
 from collections.abc import Iterable, Sequence
@@ -35,7 +35,7 @@ class StoredSchedule:
     schedule_id = text_field("scheduleId")
     spec_json = text_field("spec")
     next = text_field("next")
-    """Its next time; '' if it has none."""
+    """The schedule's next time; '' if it has none."""
     paused = Field[bool | str]("paused", lambda paused: json.loads(paused or "false"))
     """Whether it is paused, or until when."""
     owned_by_job = mark_field("ownedByJob")
@@ -43,7 +43,7 @@ class StoredSchedule:
     runs = Field("runs", lambda runs: (runs or "").split())
     """The ids of its runs that had not ended when the leader last checked."""
     ran_early = Field("ranEarly", lambda runs: [PendingRun.parse(run).time for run in (runs or "").split()])
-    """The times that had run, but not come yet, when the clock last went back. Internal."""
+    """The scheduled times that had already run, but lay in the future, when the clock last went back. Internal."""
     trouble = text_field("trouble")
     """Why it can't start runs. Internal."""
     trouble_id = text_field("troubleId")
@@ -55,14 +55,14 @@ class StoredSchedule:
 
     @property
     def due(self) -> "DueSchedule":
-        """The state of its times."""
+        """The schedule's last, next and waiting times, in the form that the leader checks."""
         names = ("scheduleId", "revision", "next", "last", "waiting", "calendarRevision")
         trust = "1" if self.trusted else "", self.fields.get("writtenBy", "")
         return decode_due(*(self.fields.get(name, "") for name in names), *trust)
 
     @property
     def trusted(self) -> bool:
-        """Whether an admin has stored it as it is now."""
+        """Whether an admin has stored the schedule's current definition."""
         return self.fields.get("trusted") == self.fields.get("digest", "")
 
 
@@ -90,7 +90,7 @@ class DueSchedule:
 
     @property
     def revisions(self) -> str:
-        """Its revision and that of its calendar, as the script `fire` compares them."""
+        """The revisions of the schedule and of its calendar, in the form that the script `fire` compares."""
         return f"{self.revision}/{self.calendar_revision}" if self.calendar_revision else self.revision
 
 
@@ -122,13 +122,13 @@ class ScheduleChangeResult:
     skipped: int = 0
     missed: int = 0
     cancel: Sequence[str] = ()
-    """Runs that have to be cancelled before the next one can start. They are listed until they have ended."""
+    """The runs that have to be cancelled before the next run can start. They are listed until they have ended."""
     taken: Sequence[PendingRun] = field(default_factory=list)
     """The due times whose runs have started or wait."""
 
 
 class ScheduleOperations(ResultReader):
-    """The verbs of schedules. Thread-safe; raises Unavailable and Unanswered. Repeating a call is safe."""
+    """The operations on schedules. Thread-safe; raises Unavailable and Unanswered. Repeating a call is safe."""
 
     def now(self) -> float:
         """Return the time of the store's clock, in seconds since 1970. It decides when runs are due."""
@@ -136,23 +136,25 @@ class ScheduleOperations(ResultReader):
             seconds, micros = self._redis.time()
         return float(seconds + micros / 1_000_000)
 
-    def put_schedule(  # released with five
+    def put_schedule(  # released with five positional parameters
         self, schedule_id: str, schedule: Schedule, decision: Decision, by: str, revision: str = "", *, source: str = ""
     ) -> tuple[Answer, str]:
-        """Create or replace a schedule with the times in `decision`. Returns its revision.
+        """Create or replace a schedule with the times in `decision`. Returns the answer and the schedule's revision.
 
-        SAME means that nothing changed; CONFLICT or NOT_FOUND that it does not have the given `revision`. With the
-        revision "0" it must not exist yet. `source` is stored even if the answer is SAME; '' keeps the stored one.
-        FENCED means that a job owns it, and STALE_STATE that its calendar was changed since it was loaded.
+        SAME means that nothing changed. CONFLICT and NOT_FOUND mean that the schedule does not have the given
+        `revision`; with the revision "0", the schedule must not exist yet. FENCED means that a job owns the schedule,
+        and STALE_STATE that its calendar was changed after the caller loaded it.
+
+        `source` is stored even if the answer is SAME. An empty `source` keeps the stored one.
         """
         args = self.schedule_args(schedule_id, schedule, decision, revision, source)
         answer, now = self._scripts.call("schedule", by, self.schedule_keys(schedule_id), args)
         return Answer(answer), now
 
     def put_schedules(self, writes: Sequence[ScheduleWrite], by: str) -> list[Answer]:
-        """Like `put_schedule` for each, in one script, so a durable Redis syncs its disk once.
+        """Like `put_schedule` for each schedule, but in one script, so that a durable Redis syncs its disk only once.
 
-        The answers end with that of the first schedule that was not stored.
+        The script stops at the first schedule that is not stored. That schedule's answer is the last in the list.
         """
         keys, args = list[str](), list[str]()
         for one in writes:
@@ -180,7 +182,8 @@ class ScheduleOperations(ResultReader):
     def delete_schedules(self, schedule_ids: Sequence[str], by: str, revision: str = "") -> list[Answer]:
         """Delete schedules. Their tasks stay.
 
-        For each OK, NOT_FOUND, CONFLICT if it does not have the given `revision`, or FENCED if a job owns it.
+        The answer for each schedule is OK, NOT_FOUND, CONFLICT if it does not have the given `revision`, or FENCED if a
+        job owns it.
         """
         keys = [self.keys.schedules]
         for one in schedule_ids:
@@ -201,19 +204,22 @@ class ScheduleOperations(ResultReader):
             return [StoredSchedule(fields) if fields else None for fields in pipe.execute()]
 
     def schedule_history(self, schedule_id: str, limit: int = 1000) -> list[dict[str, Any]]:
-        """Return its newest changes and outcomes, oldest first."""
+        """Return the newest `limit` changes and outcomes of a schedule, oldest first."""
         with redis_errors():
             entries = self._redis.lrange(self.keys.schedule_history(schedule_id), -limit, -1)
         return [decode_entry(entry) for entry in entries]
 
     def schedules_ahead(self, schedule_ids: Sequence[str], now: float) -> list[str]:
-        """Return those schedules whose last time has not come yet. Internal."""
+        """Return the ids of the given schedules whose last time is later than `now`. Internal."""
         found = self._fields_of(map(self.keys.schedule, schedule_ids), "last")
         present = format_time(int(now))
         return [one for one, (last,) in zip(schedule_ids, found, strict=True) if (last or "") > present]
 
     def rewind_schedule(self, due: DueSchedule, decision: Decision, ran: Sequence[int], by: str, epoch: int) -> Answer:
-        """Give a schedule the times in `decision`. Those in `ran` don't run again. Internal."""
+        """Give a schedule the times in `decision`.
+
+        The times in `ran` have run already, and don't run again. Internal.
+        """
         keys, name = self.keys, due.schedule_id
         used = [keys.epoch, keys.schedules, keys.schedule(name), keys.schedule_history(name)]
         times = map(_stamp, (due.state.last, decision.last, decision.next))
@@ -228,20 +234,23 @@ class ScheduleOperations(ResultReader):
                 self.cancel_workflow(run_id, by)
 
     def schedule_outcomes(self) -> dict[str, int]:
-        """Return how many times were fired, skipped and missed, over all schedules."""
+        """Return how many scheduled times were fired, skipped and missed, over all schedules."""
         with redis_errors():
             found = self._redis.hgetall(self.keys.schedule_outcomes)
         return {name: int(found.get(name) or 0) for name in OUTCOMES}
 
     def due_schedules(self, by: str, limit: int = BATCH) -> tuple[float, float | None, list[DueSchedule]]:
-        """Return the store's time, the time of the next check, and the schedules to check now."""
+        """Return the store's time, the time of the next check, and the schedules to check now.
+
+        Times are seconds since 1970. The time of the next check is None if no check is planned.
+        """
         keys = [self.keys.schedules, self.keys.schedule_prefix, self.keys.task_prefix, self.keys.workflow_prefix]
         now, first, *found = self._scripts.call("due", by, keys, [limit])
         again = None if first in ("", "inf") else float(first) / 1000
         return float(now) / 1000, again, [decode_due(*one) for one in found]
 
     def act_on_schedules(self, acts: Sequence[ScheduleChange], by: str, epoch: int = 0) -> list[ScheduleChangeResult]:
-        """Store the outcomes of times, and start the runs that are due. A leading scheduler gives its epoch."""
+        """Store the outcomes of scheduled times, and start the due runs. A leading scheduler passes its epoch."""
         keys = self.keys
         shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring]
         shared += [keys.epoch, keys.schedules, keys.task_prefix, keys.schedule_outcomes]
@@ -265,7 +274,7 @@ class ScheduleOperations(ResultReader):
         try:
             run_id, digest, fields = self._run_of(run[1]) if run else ("", "", [])
         except InvalidWorkflow as error:
-            # Its turn comes again, perhaps when there are agents for it.
+            # The run's turn comes again later, when there may be agents for it.
             run, run_id, digest, fields, problem = None, "", "", [], str(error)
         keys = [self.keys.schedule(act.schedule_id), self.keys.schedule_history(act.schedule_id)]
         keys += self.keys.own(run_id)
@@ -286,7 +295,7 @@ class ScheduleOperations(ResultReader):
         return keys, args
 
     def _run_of(self, run: Submission | Workflow) -> tuple[str, str, list[Any]]:
-        """Return the id of a run, its digest, and the fields to create it. A workflow has no digest of its own here."""
+        """Return the id of a run, its digest, and the fields to create it. For a workflow, the digest is ''."""
         if isinstance(run, Workflow):
             run_id = run.workflow_id or ""
             return run_id, "", self.workflow_args(run_id, run)
@@ -294,7 +303,11 @@ class ScheduleOperations(ResultReader):
 
 
 def decode_due(schedule_id: str, revision: str, following: str, last: str, waiting: str, *more: str) -> DueSchedule:
-    """Create a DueSchedule from the stored texts. `more` are the last three of scripts/due.lua."""
+    """Create a DueSchedule from the stored texts.
+
+    `more` are the last three values that scripts/due.lua returns: the calendar's revision, '1' if the schedule is
+    trusted, and its author.
+    """
     state = ScheduleState(
         parse_time(last) if last else 0,
         parse_time(following) if following else None,
@@ -307,7 +320,7 @@ def decode_due(schedule_id: str, revision: str, following: str, last: str, waiti
 
 
 def _members(missed: MissedRange | None) -> str:
-    """Return missed times as members for the history."""
+    """Return missed times as the members of a JSON object, without braces, for an entry of the history."""
     if missed is None:
         return ""
     entry: dict[str, Any] = {"time": format_time(missed.first)}

@@ -17,11 +17,11 @@ from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 
 COUNTED = 5000
-"""The most tasks to read for counting those that match a query."""
+"""The most tasks to read when counting the matches of a query."""
 MAX_SCANNED = 2000
 """How many tasks to read for one page if the query has filters other than statuses."""
 BATCH_SIZE = 200
-"""How many of them to read in one round trip."""
+"""How many tasks to read in one round trip."""
 
 
 class FilterFields(NamedTuple):
@@ -61,8 +61,8 @@ class SearchResult:
 class TaskFinder:
     """Finds tasks on a Redis server. Thread-safe; raises Unavailable.
 
-    The order depends on the index. All tasks are sorted by creation time, those of a status by the time they got it,
-    and those of an agent by the time of assignment.
+    The order depends on the index that is read. The index of all tasks is sorted by creation time, a status's index by
+    the time at which tasks got that status, and an agent's index by the time of assignment.
     """
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
@@ -108,8 +108,8 @@ class TaskFinder:
     def _walk(self, query: Query, entry: IndexEntry | None, count: int) -> list[IndexEntry]:
         """Return the next `count` members of the query's indexes after a position; fewer only at the end."""
         sources = self._sources(query)
-        # Many members can have the same time. Each read starts again from that time: if it was continued in parts,
-        # a member that is removed between two parts would hide another one.
+        # Many members can have the same time. Each read starts again from that time, and not from an offset: otherwise
+        # a member that is removed between two reads would make the second read skip another member.
         size = count + bool(entry)
         while True:
             slices = self._slices(sources, entry, size, query)
@@ -131,7 +131,7 @@ class TaskFinder:
     def _sources(self, query: Query) -> list[str]:
         keys = self._keys
         if query.agents and query.statuses and set(query.statuses) <= IN_PROGRESS:
-            # Start with the agents' indexes: they are short, while that of a status can have a million members.
+            # Read the agents' indexes: they are short, while the index of a status can have a million members.
             return [keys.held_tasks(agent) for agent in dict.fromkeys(query.agents)]
         return [keys.index(status) for status in dict.fromkeys(query.statuses)] or [keys.all]
 
@@ -168,7 +168,7 @@ def matches_query(query: Query, task: Task) -> bool:
 
 
 def _bounds(query: Query) -> tuple[str, str]:
-    """Return the smallest and the largest score."""
+    """Return the smallest and the largest score that the query allows, as arguments for Redis."""
     since = "-inf" if query.since is None else f"{query.since * 1000:.0f}"
     return since, "+inf" if query.until is None else f"{query.until * 1000:.0f}"
 
@@ -187,7 +187,7 @@ def _matches(query: Query, task_id: str, traits: FilterFields | None) -> bool:
 
 
 def _traits_in_hash(answer: Any) -> FilterFields | None:
-    """Return None if the task does not exist or its key has another type."""
+    """Convert the reply to an HMGET of _FIELDS. Returns None if the task does not exist or its key has another type."""
     if not isinstance(answer, list) or answer[0] is None:
         return None
     status, type_, name, agent, tags, job = (value or "" for value in answer)
@@ -210,7 +210,7 @@ def entry_of(cursor: str) -> IndexEntry:
 
 
 def _result(entries: Iterable[IndexEntry], next_cursor: str) -> SearchResult:
-    # A task that changed its status during the search can be there twice.
+    # A task that changed its status during the search can be among the entries twice.
     first: dict[str, IndexEntry] = {}
     for entry in entries:
         first.setdefault(entry.task_id, entry)

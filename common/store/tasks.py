@@ -25,11 +25,11 @@ class TaskStore(
 ):
     """All operations on tasks (common.domain.status.Verb). Batches take one round trip per 200 tasks.
 
-    Thread-safe. Raises Unavailable if nothing was done, and Unanswered if it may have been done. Every call except
-    `claim` can be repeated safely. `by` is the caller's name in the history.
+    Thread-safe. A call raises Unavailable if nothing was done, and Unanswered if it may have taken effect. Every call
+    except `claim` can be repeated safely. `by` is the caller's name in the history.
     """
 
     @property
     def redis(self) -> Redis:
-        """The client, for plug-ins, which store their own keys with it."""
+        """The Redis client, with which plug-ins store their own keys."""
         return self._redis

@@ -8,7 +8,7 @@ from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 
 
 class WakeupSignal:
-    """Waits for the bell of ready tasks, or for `bell`.
+    """Waits for a bell: the list with the key `bell`, or by default the bell of ready tasks.
 
     `redis` must be a blocking client, because a repeated request could lose a signal.
     """
@@ -16,9 +16,12 @@ class WakeupSignal:
     def __init__(self, redis: Redis, keys: Keys, bell: str = "") -> None:
         self._commands, self._bell = BlockingCommands(redis), bell or keys.bell
         self.interrupt = self._commands.interrupt
-        """Ends a wait; None if this client can't."""
+        """A function that ends a wait early; None if this client can't do that."""
 
     def wait(self, timeout: float) -> bool:
-        """Wait up to about `timeout` seconds, two at most. Returns whether it rang. Raises Unavailable."""
+        """Wait for the bell for up to about `timeout` seconds, and at most two.
+
+        Returns whether the bell rang. Raises Unavailable.
+        """
         with redis_errors():
             return self._commands.pop(self._bell, min(timeout, LONGEST_BLOCK)) is not None

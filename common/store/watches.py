@@ -15,15 +15,24 @@ MOST_HINTS = 1000
 
 
 class WatchOperations(TaskReader):
-    """`watcher` is a unique name of the waiting process, without spaces. Thread-safe; raises Unavailable."""
+    """Sets watches and takes their hints. Thread-safe; raises Unavailable.
+
+    In all methods, `watcher` is a unique name of the waiting process, without spaces.
+    """
 
     def watch(self, task_id: str, kind: str, watcher: str) -> Progress | None:
-        """Ask for one hint, unless the task has ended. Returns its progress at that moment; None if there is none."""
+        """Ask for one hint about a task, unless the task has ended.
+
+        Returns the task's progress at that moment, or None if the task does not exist.
+        """
         found = self._scripts.call("watch", watcher, [self.keys.task(task_id)], [f"{kind}:{watcher}"])
         return decode_progress(task_id, *(value or None for value in found))
 
     def hints(self, watcher: str, wait: float) -> list[str]:
-        """Take the watcher's hints, each "<kind>:<taskId>". Waits up to `wait` seconds for the first, two at most."""
+        """Take the watcher's hints, each as "<kind>:<taskId>".
+
+        If there are none, this waits up to `wait` seconds for the first hint, and at most two seconds.
+        """
         # For Redis, a timeout of 0 means forever.
         timeout = min(max(wait, 0.01), LONGEST_BLOCK)
         with redis_errors():

@@ -1,4 +1,4 @@
-"""The verbs of workflows."""
+"""The operations on workflows."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -44,12 +44,12 @@ OUTLINES_AT_ONCE = 1000
 
 
 class TaskOutline(NamedTuple):
-    """What is needed to count and sort a task of a workflow. Internal."""
+    """The fields that are needed to count and sort a task of a workflow. Internal."""
 
     name: str
     status: str
     mark: str
-    """skipped; warned, if it succeeded with warnings; running, while its child run goes on; or ''."""
+    """"skipped"; "warned" if the task succeeded with warnings; "running" while its child run goes on; or ''."""
     started_at: str
     finished_at: str
 
@@ -64,7 +64,7 @@ class StoredWorkflow(StoredRun):
     names = Field("tasks", lambda names: (names or "").split())
     """The names of its tasks."""
     step_names = Field("steps", lambda names: None if names is None else names.split())
-    """The names without the items of `forEach`; None if it has no items. Internal."""
+    """The names of its tasks without the items of `forEach`; None if the workflow has no items. Internal."""
     created_by = text_field("createdBy")
     parent = optional_field("parent")
     """The step that started it, if it is a child run. Internal."""
@@ -76,13 +76,15 @@ class StoredWorkflow(StoredRun):
 
     @property
     def each(self) -> dict[str, dict[str, Any]]:
-        """For tasks with `onEach`: the `agents` that got one, and those that were `leftOut`, with the reason."""
+        """For each task with `onEach`: the `agents` that got a copy, and the agents that were `leftOut`, with
+        reasons.
+        """
         found: dict[str, dict[str, Any]] = json.loads(self.fields.get("each") or "{}")
         return found
 
     @property
     def job(self) -> JobRun | None:
-        """Its job, if it is a run of one. Raises CorruptTask."""
+        """The workflow's job, if the workflow is a run of a job. Raises CorruptTask."""
         try:
             return decode_job(self.fields) if "job" in self.fields else None
         except (KeyError, ValueError, TypeError) as error:
@@ -90,37 +92,42 @@ class StoredWorkflow(StoredRun):
 
     @property
     def trust(self) -> Trust:
-        """Whether an admin wrote it, and who did. Internal."""
+        """Whether an admin wrote the workflow, and who its authors are. Internal."""
         authors = [*json.loads(self.fields.get("writtenBy") or "[]"), self.created_by]
         return trust_of(by_admin=self.trusted).also_by(authors)
 
     @property
     def workflow(self) -> Workflow:
-        """What was submitted. Raises InvalidWorkflow if this version can't read it."""
+        """The workflow as it was submitted. Raises InvalidWorkflow if this version can't read it."""
         return Workflow.parse(self.fields.get("spec", ""))
 
     def only_steps(self) -> "StoredWorkflow":
-        """Return it without the items of `forEach`. A step ends after its items, and fails with them. Internal."""
+        """Return the workflow without the items of `forEach`. Internal.
+
+        The steps alone determine the workflow's status, because a step ends after its items, and fails with them.
+        """
         return StoredWorkflow(self.fields | {"tasks": self.fields["steps"]}) if "steps" in self.fields else self
 
     def warnings(self, tasks: Sequence[WorkflowTaskState]) -> Warnings:
-        """Return its own warnings, and those of its tasks. Internal."""
+        """Return the workflow's own warnings, and the warnings of its tasks. Internal."""
         return workflow_warnings(self.warnings_json, ((task.name, task.warnings) for task in tasks))
 
 
 class WorkflowOperations(TaskWriter):
-    """The verbs of workflows. Thread-safe; raises Unavailable and Unanswered. Repeating a call is safe."""
+    """The operations on workflows. Thread-safe; raises Unavailable and Unanswered. Repeating a call is safe."""
 
     def put_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
         """Create a workflow with all its tasks, or nothing.
 
-        SAME means that it exists; CONFLICT, that the returned workflow or task has this id and says something else;
-        FULL, that too many tasks wait; STALE_STATE, that it runs a job which has another revision by now.
+        SAME means that the same workflow exists already. CONFLICT means that a different workflow, or a task, has the
+        returned id. FULL means that too many tasks wait. STALE_STATE means that the workflow is a run of a job that has
+        another revision by now.
         """
         try:
             keys, args = self.keys, self.workflow_args(workflow_id, workflow)
         except InvalidWorkflow:
-            # A machine may have gone since the first of two equal requests, even because of it.
+            # This may repeat a request that succeeded. A machine may have gone since then, even because of that
+            # workflow.
             if self.workflow_digest(workflow_id) != workflow.digest():
                 raise
             self.await_replicas()
@@ -175,7 +182,7 @@ class WorkflowOperations(TaskWriter):
             return [StoredWorkflow(one) if one and "stub" not in one else None for one in pipe.execute()]
 
     def workflow_ids(self, limit: int, before: str = "") -> list[str]:
-        """Return the ids of the newest workflows, or of those that are older than `before`."""
+        """Return up to `limit` ids of workflows, newest first. With the id `before`, begin after that workflow."""
         with redis_errors():
             first = 0
             if before:
@@ -194,7 +201,7 @@ class WorkflowOperations(TaskWriter):
             return str(self._redis.hget(self.keys.workflow(workflow_id), "digest") or "")
 
     def members(self, kept: StoredWorkflow) -> list[WorkflowTaskState]:
-        """Return how the tasks of a workflow stand. Those that were deleted are left out."""
+        """Return the state of each task of a workflow. Deleted tasks are left out."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for task_id in kept.task_ids:
                 pipe.hmget(self.keys.task(task_id), *MEMBER_FIELDS)
@@ -222,11 +229,12 @@ class WorkflowOperations(TaskWriter):
         return workflow_status(self.members(stored)) if stored else None
 
     def cancel_workflow(self, workflow_id: str, by: str, spared: str = "always") -> Answer:
-        """Cancel what has not ended, except the tasks whose `when` is `spared`; '' spares none, even in child runs.
+        """Cancel the tasks of a workflow that have not ended, except the tasks whose `when` is `spared`.
 
-        OK; REQUESTED if some still run and their agents end them; SAME if nothing was left to cancel; NOT_FOUND.
+        An empty `spared` spares no task, not even in child runs. Returns OK; REQUESTED if some tasks still run and
+        their agents will end them; SAME if nothing was left to cancel; or NOT_FOUND.
         """
-        # A repeated call may find nothing left to do, and write nothing.
+        # Wait for the replicas now, because a repeated call may find nothing left to do, and then writes nothing.
         self.await_replicas()
         (stored,) = self.workflows([workflow_id])
         if stored is None:
@@ -246,15 +254,16 @@ class WorkflowOperations(TaskWriter):
         return next((answer for answer in (Answer.REQUESTED, Answer.OK) if answer in answers), Answer.SAME)
 
     def cancel_together(self, task_ids: Sequence[str], by: str) -> list[Answer]:
-        """Like `cancel`, but in one step, however many tasks there are."""
+        """Like `cancel`, but in one script call, however many tasks there are."""
         keys = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
         return decode_answers(self._scripts.call("cancel", by, keys, [self.keys.control_prefix, *task_ids]))
 
     def retry_together(self, task_ids: Sequence[str], by: str, *, step_round: int = 0) -> list[Answer]:
-        """Like `retry`, but in one step, however many tasks there are. If one has to wait, all are STALE_STATE.
+        """Like `retry`, but in one script call, however many tasks there are.
 
-        `step_round` is internal: that of a step which retries its child run.
+        If one task can't be retried yet, no task is, and all answers are STALE_STATE. `step_round` is internal: it is
+        the round of a step that retries its child run.
         """
         keys = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
         keys += [key for task_id in task_ids for key in self.keys.own(task_id)]
@@ -271,13 +280,13 @@ class WorkflowOperations(TaskWriter):
 
 
 def decode_members(kept: StoredWorkflow, hashes: Sequence[Mapping[str, str]]) -> list[WorkflowTaskState]:
-    """Read the MEMBER_FIELDS of each task of a workflow. Those without a status are left out. Raises CorruptTask."""
+    """Read the MEMBER_FIELDS of a workflow's tasks. Tasks without a status are left out. Raises CorruptTask."""
     pairs = zip(kept.names, hashes, strict=True)
     return [_task_state(name, kept.workflow_id, fields) for name, fields in pairs if fields.get("status")]
 
 
 def _task_state(name: str, workflow_id: str, fields: Mapping[str, str]) -> WorkflowTaskState:
-    """Read what another program may have overwritten."""
+    """Read the state of one task. Raises CorruptTask if another program has written invalid values to its fields."""
     known = {key: fields.get(key) or "" for key in MEMBER_FIELDS}
     try:
         needs = [name_of(str(need), workflow_id) for need in json.loads(known["needs"] or "[]")]
@@ -308,7 +317,7 @@ def _task_state(name: str, workflow_id: str, fields: Mapping[str, str]) -> Workf
 
 
 def _error(fields: Mapping[str, str], approval: Mapping[str, Any] | None) -> str:
-    """Return the error of a task, with an id if its other fields say all that the text says."""
+    """Return the error of a task, as a Phrase with an id if the task's other fields contain all that the text says."""
     error, reason = fields["error"], fields["reason"]
     if reason == "SKIPPED":
         how, _, cause = fields["cause"].partition(" ")

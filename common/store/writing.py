@@ -1,4 +1,4 @@
-"""The verbs of clients, submit, cancel and retry; and how all verbs call the store's scripts on batches of tasks."""
+"""The operations of clients: submit, cancel and retry. Also how all operations call scripts on batches of tasks."""
 
 import random
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -22,11 +22,17 @@ from dts_client.status import Submitted
 
 T = TypeVar("T")
 ScriptObserver = Callable[[str, Sequence[Any]], object]
-"""Called after each script with its name and its answers, one per item, as described in the script's header."""
+"""A function that is called after each script, with the script's name and its answers.
+
+There is one answer per item, as described in the script's header.
+"""
 
 
 NOTIFIES = ("linked", "1", "notifies")
-"""The fields of a task whose end is noted (scripts/stage5/tasks.lua). Then follows why: `default` or `workflow`."""
+"""The fields and values that mark a task whose end is noted for notifications (scripts/stage5/tasks.lua).
+
+The caller appends the value of `notifies`, which is `default` or `workflow`.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,19 +48,22 @@ class Limits:
     retention: float = 7 * 86_400.0
     """How long an ended task is kept, with its history, logs and requestId."""
     notified: bool = False
-    """Whether somebody is notified of new tasks without `notify`, too."""
+    """Whether the settings name a default receiver, which is notified about new tasks that have no `notify`."""
     audit_retention: float = 90 * 86_400.0
     """How long an entry of the audit log is kept."""
     audit_entries: int = 1_000_000
     """How many entries of the audit log are kept."""
     notified_of_success: bool = False
-    """Whether the receiver of `notified` is also notified of each success."""
+    """Whether the default receiver is also notified of each success."""
     archived: bool = False
-    """Whether the settings name an archive. Nothing is purged then, even before the store knows of it."""
+    """Whether the settings name an archive. If so, nothing is purged, even before the archive is noted in the store."""
 
 
 class TaskWriter(TaskReader):
-    """A TaskReader that can also submit, cancel and retry tasks. The other verbs are in its subclasses. Thread-safe."""
+    """A TaskReader that can also submit, cancel and retry tasks.
+
+    Its subclasses add the other operations. Thread-safe.
+    """
 
     def __init__(
         self,
@@ -64,25 +73,28 @@ class TaskWriter(TaskReader):
         jitter: Callable[[], float] = random.random,
         witness: ScriptObserver | None = None,
     ) -> None:
-        """`witness` is called in the calling thread, and must return soon."""
+        """`witness` gets the answers of scripts (see ScriptObserver).
+
+        It runs in the calling thread, and must be quick.
+        """
         super().__init__(redis, keys)
         self._observer = witness
         self._limits = limits or Limits()
         self._jitter = jitter
 
     def observe(self, name: str, items: Sequence[Any]) -> None:
-        """Pass something to the witness that the answers of scripts don't show."""
+        """Pass `items` to the witness, for events that the answers of scripts don't show."""
         if self._observer:
             self._observer(name, items)
 
     def submit(self, submissions: Iterable[Submission], by: str, ids: IdGenerator) -> list[Submitted]:
-        """Create tasks. Those without a task_id get one from `ids`.
+        """Create tasks. A submission without a task_id gets an id from `ids`.
 
-        From an iterator, submissions are taken while Redis stores the ones before them.
+        If `submissions` is an iterator, the next batch is taken from it while Redis stores the previous batch.
 
-        SAME means that the task_id or request_id exists with the same fields; CONFLICT, with other fields, or that the
-        task has another request_id; FULL, that too many tasks wait.
-        To make repeating after Unanswered safe, set a task_id or a request_id.
+        SAME means that a task with this task_id or request_id exists, with the same fields. CONFLICT means that it
+        exists with other fields, or with another request_id. FULL means that too many tasks wait. To repeat a call
+        safely after Unanswered, set a task_id or a request_id.
         """
         keys = self.keys
 
@@ -107,14 +119,17 @@ class TaskWriter(TaskReader):
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
         """Cancel tasks.
 
-        Waiting ones are CANCELLED at once; for running ones REQUESTED means that the agent will stop it.
+        A waiting task is CANCELLED at once. For a running task, the answer REQUESTED means that its agent will stop it.
         """
         items = ((self.keys.own(task_id), [task_id]) for task_id in task_ids)
         shared = [self.keys.pending, self.keys.delayed, self.keys.agent(""), self.keys.cancelling]
         return decode_answers(self._batch("cancel", by, shared, [self.keys.control_prefix], items))
 
     def retry(self, task_ids: Sequence[str], by: str) -> list[Answer]:
-        """FAILED or CANCELLED -> PENDING, with all retries again. The old result stays in the history (F-API-04)."""
+        """Run tasks again with all their retries: FAILED or CANCELLED -> PENDING (F-API-04).
+
+        The old result stays in the history.
+        """
         shared = [self.keys.pending, self.keys.bell, self.keys.delayed, self.keys.expiring]
         named = [int(len(task_ids) == 1 and caller.get().trusted)]
         return self._retried(
@@ -122,7 +137,10 @@ class TaskWriter(TaskReader):
         )
 
     def _retried(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
-        """Call the script `retry`. A store with an archive first brings the tasks back from there."""
+        """Run the script `retry` through `call`. Raises Unready if a task is in the archive.
+
+        A store with an archive first brings such tasks back.
+        """
         answers = call(task_ids)
         if "ARCHIVED" in answers:
             raise Unready(
@@ -137,7 +155,7 @@ class TaskWriter(TaskReader):
         return self._limits.pending
 
     def in_detail(self, tasks: Sequence[Task]) -> list[Task]:
-        """Return these ready tasks with all their fields, as in lists. Those that can't be read stay as they are."""
+        """Return these ready tasks with all their fields, shortened as in lists. Unreadable tasks stay as they are."""
         found = {task.task_id: task for task in decode_valid_tasks(self._listed([task.task_id for task in tasks]))}
         return [found.get(task.task_id, task) for task in tasks]
 
@@ -178,7 +196,7 @@ class TaskWriter(TaskReader):
 
 
 class _Prefetcher(Generic[T]):
-    """Iterates over items, and can prepare the next one early, while Redis works on the one before."""
+    """Iterates over items, and can prepare the next item early, while Redis works on the previous one."""
 
     def __init__(self, items: Iterator[T]) -> None:
         self._items = items
@@ -201,7 +219,7 @@ def decode_answers(texts: Iterable[str]) -> list[Answer]:
 
 
 def milliseconds(seconds: float) -> int:
-    """Convert a time to the milliseconds that scripts use."""
+    """Convert seconds to the milliseconds that scripts use. A negative time becomes 0."""
     return max(0, int(seconds * 1000))
 
 

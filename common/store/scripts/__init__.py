@@ -1,4 +1,4 @@
-"""The verbs as Lua scripts, one file each; the header of each says its keys, arguments and answers.
+"""The store's operations as Lua scripts, one file each. A script's header lists its keys, arguments and answers.
 
 A call like `stage5.on_end(...)` is for a feature of stage 5. Its function is in the folder stage5.
 """
@@ -31,7 +31,7 @@ SHARED = {
     "promote": ["resolve_dependencies"],
     "purge": ["retention"],
 }
-"""What scripts share with others, in addition to FOR_ALL."""
+"""The shared files that each script can use, in addition to FOR_ALL."""
 STAGE_5 = tuple(
     f"stage5/{name}"
     for name in (
@@ -52,11 +52,11 @@ STAGE_5 = tuple(
 )
 FOR_ALL = ("prelude", "clock", "dependencies", *STAGE_5)
 ON_DEMAND = ("stage5/approvals", "stage5/ends", "stage5/groups", "stage5/items")
-"""Few tasks need these files, so their many functions are created only by a call that uses them."""
+"""Shared files that few tasks need. Their many functions are created only in a call that uses them."""
 FOR_PLUGINS = ("write_schedule", "retention", "create_task")
-"""What the scripts of plug-ins can use, in addition to FOR_ALL and their own shared.lua."""
+"""The shared files that the scripts of plug-ins can use, in addition to FOR_ALL and their own shared.lua."""
 CALLED = {"exchange": ["report", "claim"], "report_and_start": ["report", "start"]}
-"""Whole scripts that others call as functions."""
+"""For each script that calls other whole scripts as functions, the names of those scripts."""
 
 _FINAL = ",".join(sorted(FINAL))
 
@@ -75,13 +75,14 @@ class _Part(NamedTuple):
 
 @cache
 def source(name: str, folder: str = __name__) -> str:
-    """Return the text of one script, after those parts of the prelude and other shared files that it uses.
+    """Return the text of one script, preceded by the parts of the prelude and other shared files that it uses.
 
-    Redis creates all functions again with each call. Without the unused ones, it runs short scripts ten times as fast.
+    Redis creates all functions of a script again with each call. Leaving out the unused functions makes short scripts
+    ten times as fast.
     """
     text, own = _read(name, folder), folder == __name__
     for called in CALLED.get(name, ()) if own else ():
-        # Without its header, so that the script has only one.
+        # Leave out the header of the called script, so that the whole text has only one header.
         text = f"local function {called}(KEYS, ARGV)\n{_HEADER.sub('', _read(called))}end\n\n{text}"
     if not own and files(folder).joinpath("shared.lua").is_file():
         parts = _parts("shared", folder)
@@ -120,13 +121,16 @@ def _part(text: str) -> _Part:
 
 
 def _wrapped(function: str, parts: Iterable[_Part]) -> _Part:
-    """Return a function that creates these parts when it is called, and then calls the one with its name."""
+    """Return a part with a wrapper for `function`.
+
+    The wrapper creates the given parts only when it is called, and then calls the real function of that name.
+    """
     lines = [f"local function {function}(...)", *(part.text for part in parts), f"return {function}(...)", "end"]
     return _part("\n".join(lines))._replace(defines=frozenset({function}))
 
 
 def _read(name: str, folder: str = __name__) -> str:
-    # `stage5.` is only for readers. Redis would have to fill a real table with each call.
+    # The prefix `stage5.` is only for readers, so remove it. Redis would have to fill a real table with each call.
     return re.sub(r"\bstage5\.(?=\w+\()", "", files(folder).joinpath(f"{name}.lua").read_text())
 
 
@@ -137,11 +141,12 @@ def _words(text: str) -> frozenset[str]:
 class Scripts:
     """Calls the scripts on one Redis. Safe to share between threads; each call is one round trip.
 
-    If its client waits for replicas, an answer means that they have it too (common.transports.redis.replication).
+    If the client waits for replicas, an answer means that the replicas have the change too
+    (common.transports.redis.replication).
     """
 
     def __init__(self, redis: Redis, keys: Keys, folder: str = __name__) -> None:
-        """`folder` has the scripts, and is named like a package. Those of a plug-in can use the prelude, too."""
+        """`folder` is the package that has the scripts. The scripts of a plug-in can use the prelude, too."""
         self._redis, self._folder = redis, folder
         self._reading = READING if folder == __name__ else frozenset()
         self._direct = redis if isinstance(redis, ReplicatedClient) else None
@@ -158,9 +163,12 @@ class Scripts:
         *,
         meanwhile: Callable[[], object] | None = None,
     ) -> Any:
-        """Run script `name` for `by`; raises Unavailable, or Unanswered where it may have run, or may be lost again.
+        """Run the script `name` and return its answer. `by` is the caller's name, for histories.
 
-        With `after`, a command that waits for something, the script runs when that is done. `meanwhile` may be called
+        Raises Unavailable if the script did not run. Raises Unanswered if it may have run, or if its change may still
+        be lost.
+
+        `after` is a blocking Redis command; the script runs when that command has returned. `meanwhile` may be called
         while the script runs, also more than once.
         """
         script = self._registered.get(name)
@@ -175,7 +183,7 @@ class Scripts:
             if self._direct.copies and name not in self._reading:
                 return run_script(self._direct, script.sha, source(name, self._folder), all_keys, all_args)
             try:
-                # Takes a quarter less processor time than `script`, which also loads a missing script.
+                # This takes a quarter less processor time than calling `script`, which also loads a missing script.
                 return self._direct.execute_command(
                     "EVALSHA", script.sha, len(all_keys), *all_keys, *all_args, after=after, meanwhile=meanwhile
                 )
