@@ -1,4 +1,4 @@
--- abandon: sets waiting tasks to FAILED that only a lost agent could run.
+-- abandon: fails waiting tasks that only a lost agent could run. PENDING -> FAILED.
 -- KEYS  8 leader:epoch  9 queue:pending  10 queue:delayed, then per task: hash, history
 -- ARGV  3 epoch, then per task: id, agent
 -- Returns per task: OK; STALE_STATE: it does not wait any more; FENCED: old term; NOT_FOUND.

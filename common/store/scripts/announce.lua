@@ -1,7 +1,8 @@
 -- announce: a scheduler or task-manager stores its version and features, for a limited time.
 -- KEYS    8 features:processes  9 features:used  10 leader:epoch
 -- ARGV    3 for how many ms  4 what it announces, as JSON (see Features.announce)  5 '1' to watch the clock (optional)
--- Returns the features that are in use; with ARGV[5], after the time (ms) and 1 if clock_chores has something to do
+-- Returns the features that are in use. With ARGV[5], two values come before them: the time (ms), and 1 if
+--         clock_chores has something to do, else 0
 local announced = redis.call('HGETALL', KEYS[8])
 for i = 1, #announced, 2 do
   if (tonumber(decoded(announced[i + 1]).expires) or 0) <= now then

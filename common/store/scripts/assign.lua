@@ -7,7 +7,7 @@
 --         OK           assigned
 --         SAME         it is assigned to this boot already
 --         FENCED       the epoch is old, or another boot has the lease
---         FULL         the agent has that many tasks
+--         FULL         the agent has as many tasks as it may have
 --         SHUT         the agent is drained or in quarantine, or the system is on hold
 --         STALE_STATE  the task is not ready any more, or waits for a limit or for stage 5
 --         TERMINAL     the task has ended, or has just missed its start deadline

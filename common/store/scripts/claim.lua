@@ -51,7 +51,7 @@ while #granted <= limit and parked < PARKED_AT_MOST do
   end
 end
 if parked == PARKED_AT_MOST then
-  -- There may be more behind them.
+  -- More ready tasks may wait behind the parked ones.
   redis.call('LPUSH', space .. 'bell:pending', 1)
 end
 if #granted > 1 then

@@ -10,7 +10,7 @@ local function note_clock(first)
   local seen, keep_until, back = tonumber(known[1]), tonumber(known[2]) or 0, known[3]
   local step = seen and now - seen or 0
   if step > DAY or step < -SMALL_STEP then
-    -- A full Redis refuses nothing after a deletion.
+    -- Delete first: a full Redis allows a deletion, and then refuses none of the script's further writes.
     redis.call('HDEL', clock_key, 'seen', 'back', 'resetUntil')
     keep_until, back = step > 0 and now + DAY or math.max(0, keep_until + step), step < 0
     redis.call('HSET', clock_key, 'seen', now_text, 'jump', back and 'back' or 'gap', 'from', known[1], 'to', now_text,
@@ -20,7 +20,7 @@ local function note_clock(first)
     redis.pcall('HSET', clock_key, 'seen', now_text)
   end
   if math.abs(step) > SMALL_STEP then
-    -- Long enough for a process to measure whether this time has really passed.
+    -- The doubt lasts long enough for a process to measure whether this time has really passed.
     redis.pcall('HSET', clock_key, 'doubtUntil', step > 0 and now + 10000 or (tonumber(known[4]) or 0) + step)
   end
   return keep_until > now, back
@@ -49,7 +49,7 @@ local function delete_after(key, ms)
   redis.call('ZADD', space .. 'clock:deletions', now + ms, string.sub(key, #space + 1))
 end
 
--- Returns names of such keys whose time is over.
+-- Returns the names of up to `most` keys of `delete_after` whose time is over.
 local function due_deletions(most)
   return redis.call('ZRANGEBYSCORE', space .. 'clock:deletions', '-inf', now, 'LIMIT', 0, most)
 end

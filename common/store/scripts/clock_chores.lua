@@ -53,7 +53,8 @@ local function reset_locks()
   shorten(space .. 'queue:logs:reader', LOCK)
 end
 
--- A delay or a pause before a retry keeps its length, and `startAt` its time. Other tasks only wait for another check.
+-- Corrects the time of a delayed task. A delay or a pause before a retry keeps its length, and `startAt` keeps its
+-- time. Other delayed tasks only wait for their next check, so they become due now.
 local function reset_delay(id, at)
   local task = space .. 'task:' .. id
   local due, start_at, created = unpack(fields(task, 'dueAt', 'startAt', 'createdAt'), 1, 3)
@@ -78,7 +79,7 @@ if not back then
   return #names == BATCH and 1 or 0
 end
 if not reset_until then
-  -- First, so that a damaged key does not keep the delayed tasks waiting.
+  -- Write this first, so that an error from a damaged key below does not keep the delayed tasks waiting.
   redis.call('HSET', clock_key, 'resetUntil', now_text)
   reset_locks()
   shift(space .. 'agents:quarantined')

@@ -2,8 +2,8 @@
 -- KEYS    8 tasks:all  9 queue:pending  10 bell:pending  11 queue:delayed  12 tasks:expiring
 -- Defines create
 
--- Returns those fields of a request that decide when the task can start, and those for stage 5. The
--- fields are ARGV[from] to ARGV[to].
+-- Returns the fields of a request that decide when the task can start, and the fields for stage 5. The request's fields
+-- are ARGV[from] to ARGV[to].
 local TURN = { startAt = true, delay = true, startBy = true, startWithin = true, priority = true, needs = true,
   workflow = true, lateAfter = true, unapproved = true, unresolved = true, group = true }
 local function turn_of(from, to)

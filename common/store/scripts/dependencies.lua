@@ -1,8 +1,9 @@
--- Included after the prelude: what a task means for others. Tasks that need it are judged when it has ended; and under a
--- limit, its place is free for the next one when it leaves its agent. Its field `linked` says that there may be others.
--- Which tasks these are stands in the store, so here keys are built.
+-- Included after the prelude: how a task affects other tasks. When a task has ended, the tasks that need it are judged,
+-- which means that they become ready or are skipped. When a task leaves its agent, its places under limits become free.
+-- The field `linked` marks a task that may affect others. Only the store knows which tasks are affected, so these
+-- functions build their keys.
 
--- A field of a task that is JSON; an empty table where somebody has spoilt it.
+-- Decodes a field that is JSON. Returns an empty table if the field is missing or invalid.
 local function decoded(text)
   local sound, value = pcall(cjson.decode, text or '')
   return sound and type(value) == 'table' and value or {}
@@ -28,8 +29,9 @@ local function join(id, need)
   return status
 end
 
--- Let a PENDING task wait until all that it needs has ended. `needs` is its field of that name. It waits for one at a
--- time, so only that one's end is followed. Outside of a workflow it joins all: what others need is not deleted.
+-- Lets a PENDING task wait until all tasks in its field `needs` have ended. It waits for one needed task at a time, so
+-- only the end of that task has to be followed. A task outside of a workflow joins the `needed` sets of all its needed
+-- tasks, because that keeps them from being deleted.
 local function wait_for_needs(delayed, task, id, needs, workflow)
   needs = decoded(needs)
   local status = nil
@@ -40,14 +42,14 @@ local function wait_for_needs(delayed, task, id, needs, workflow)
   if status and not final[status] then
     redis.call('ZADD', delayed, now + LOOK_AGAIN, id)
   else
-    -- There may be no hint any more.
+    -- The needed task has ended or is gone, so no hint may come any more. Check this task at once.
     redis.call('ZADD', delayed, now, id)
     ring('bell:needs')
   end
 end
 
--- Take a place under each limit of a task that is about to be given to an agent. Where a key has none free it waits for
--- that, in its turn. Returns whether it may go.
+-- Takes a place under each limit of a task that is about to be given to an agent. If a limit has no free place, the
+-- task takes no place and waits in that limit's queue, with its turn. Returns whether the task may be given out.
 local function take_places(task, id, limits, its_turn)
   limits = decoded(limits)
   for key, most in pairs(limits) do
@@ -65,7 +67,7 @@ local function take_places(task, id, limits, its_turn)
   return true
 end
 
--- Make the task ready that has waited longest for a place under a limit.
+-- Makes the task ready that has waited longest for a place under this limit.
 local function next_in_limit(limit)
   while true do
     local first = redis.call('ZPOPMIN', limit .. ':waiting')
@@ -83,7 +85,8 @@ local function next_in_limit(limit)
   end
 end
 
--- Called with each task that has the field `linked` when it leaves its agent, or ends.
+-- Frees a task's places under limits and, if it has ended, leaves a hint for the tasks that need it. Scripts call this
+-- for each task with the field `linked` that leaves its agent or ends.
 local function settle(task, id, after)
   local found = fields(task, 'limits', 'limitedBy', 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed')
   if found[7] then
@@ -105,13 +108,13 @@ local function settle(task, id, after)
     stage5.leave_group(task, id, after, found[6], settle)
   end
   if final[after] and redis.call('EXISTS', task .. ':needed') == 1 then
-    -- Only a hint: whoever judges looks at how they stand.
+    -- This is only a hint: `judge` reads the status of the needed tasks itself.
     redis.call('RPUSH', space .. 'tasks:ended', id)
     ring('bell:needs')
   end
 end
 
--- Sets a task to FAILED that missed its start deadline. Called by every script that finds one.
+-- Sets a task that missed its start deadline to FAILED. Every script that finds such a task calls this.
 local function expire(id, task, history, before, attempt, expires_at, why)
   move(id, task, before, 'FAILED', 'reason', 'EXPIRED', 'finishedAt', stamp,
     'error', (why or 'it had not started by ') .. expires_at)

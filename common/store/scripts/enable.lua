@@ -1,8 +1,10 @@
--- enable: marks a feature as used, if all schedulers and task-managers have it. Others are kept out from then on.
+-- enable: marks a feature as used, if all schedulers and task-managers have it. From then on, processes
+-- that lack it are kept out.
 -- KEYS    8 features:processes  9 features:used  10 leader:epoch
 -- ARGV    3 the feature  4 '1' if only stage 5 has it: then a process that has it must be running  5 '0' to only check
 -- Returns {'OK'}; {'SAME'}: it is in use already; {'CONFLICT', name, ...}: these processes lack it;
---         {'NOT_FOUND'}: no process can say now which ones run, and schedulers have run here or must run
+--         {'NOT_FOUND'}: no running process has reported which processes run, although schedulers have led here
+--         or the feature needs stage 5
 if redis.call('SISMEMBER', KEYS[9], ARGV[3]) == 1 then
   return { 'SAME' }
 end

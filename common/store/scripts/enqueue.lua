@@ -1,5 +1,5 @@
--- enqueue: puts PENDING tasks that are missing in the queues back. The queues are only hints; this makes their loss
--- harmless.
+-- enqueue: puts PENDING tasks that are in no queue back into their queue. The queues are only hints; this script makes
+-- their loss harmless.
 -- KEYS    8 queue:delayed  9 queue:pending  10 bell:pending  11 the prefix of task hashes
 --         Which tasks are missing is not known beforehand, so the script builds the keys of their hashes.
 -- ARGV    3 the first rank in the PENDING index  4 how many tasks to check

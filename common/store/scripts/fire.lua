@@ -41,7 +41,7 @@ local function run_of(id, time)
   return id .. '.' .. string.gsub(time, '%*$', '')
 end
 
--- Adds an outcome to the history. Manual runs and backfills are not counted, because they are no times of the schedule.
+-- Adds an outcome to the history. Manual runs and backfills are not counted, because they are not scheduled times.
 local function note(one, outcome, time, detail)
   local plain = string.match(time, 'Z$')
   local written = string.gsub(time, '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z.*$', '%1-%2-%3T%4:%5:%6Z')
@@ -53,7 +53,8 @@ local function note(one, outcome, time, detail)
   end
 end
 
--- Takes the English text of a reason, and perhaps its id and values (common/domain/phrases.py).
+-- Returns the JSON members for a reason, given its English text and optionally its id and values
+-- (common/domain/phrases.py).
 local function because(reason, ...)
   return ',"reason":' .. cjson.encode(reason) .. (... and ',"reasonId":' .. cjson.encode({ ... }) or '')
 end
@@ -121,7 +122,7 @@ local function give_up(one, times, reason)
   end
 end
 
--- Starts the run in the arguments from ARGV[from] on, if it is the first that waits and may start now.
+-- Starts the run that the arguments from ARGV[from] on describe, if it is the first waiting run and may start now.
 local function start(one, task, task_history, from)
   local time, digest, count = ARGV[from], ARGV[from + 1], tonumber(ARGV[from + 2])
   if time == '' or one.waiting[1] ~= time or #one.runs > 0 and one.overlap ~= 'allow' or room <= 0 then

@@ -1,5 +1,6 @@
 -- log: appends output of attempts. Repeated or overlapping parts are written once. Output can arrive after the end of
--- its attempt: for the latest attempt it is always stored, for an earlier one if no output before it is missing.
+-- its attempt. Output of the latest attempt is always stored. Output of an earlier attempt is stored only if no output
+-- before it is missing.
 -- KEYS    per task, from 8 on: hash, log of the attempt
 -- ARGV    per task, from 3 on: attempt, agent, boot, byte offset, text
 -- Returns per task OK; STALE_ATTEMPT; FENCED: another boot runs this attempt; NOT_FOUND

@@ -6,7 +6,7 @@
 -- A call like `stage5.on_end(...)` is for a feature of stage 5 that must be atomic with the script. You can skip these
 -- calls; their functions are in the folder stage5.
 -- All names are local, because a global variable would still exist in the next script.
--- Written out, because finding the statuses in the keys took a sixth of the time of a short script.
+-- The table is written out, because finding the statuses in the keys took a sixth of the time of a short script.
 local index = { PENDING = KEYS[1], SCHEDULED = KEYS[2], DISPATCHED = KEYS[3], RUNNING = KEYS[4], SUCCESS = KEYS[5],
   FAILED = KEYS[6], CANCELLED = KEYS[7] }
 
@@ -119,7 +119,8 @@ end
 -- The namespace, for scripts that build keys.
 local space = string.sub(index.PENDING, 1, -14)
 
--- Changes a task's status in its hash and the indexes. No other code does. Each script writes its own history entries.
+-- Changes a task's status in its hash and in the indexes. No other code changes a status. Each script writes its own
+-- history entries.
 local function move(id, task, before, after, ...)
   redis.call('HSET', task, 'status', after, 'updatedAt', stamp, ...)
   redis.call('ZREM', index[before], id)
@@ -151,7 +152,7 @@ local function forget_result(task)
     'returned', 'exception', 'resultLeft', 'errorIds')
 end
 
--- Removes ids without a task from the queue, or they would be returned again and again.
+-- Removes an id that has no task from the queue and the PENDING index, or it would be returned again and again.
 local function forget_id(pending, id)
   redis.call('ZREM', pending, id)
   redis.call('ZREM', index.PENDING, id)
@@ -180,7 +181,7 @@ local function wait_in_turn(delayed, pending, bell, id, due, priority)
   local at = due and instant(due)
   if at and at > now then
     redis.call('ZADD', delayed, at, id)
-    -- A leader without tasks rarely looks for delayed ones.
+    -- Wake the leader for the first delayed task, because a leader without tasks rarely looks for delayed ones.
     if redis.call('ZCARD', delayed) == 1 and redis.call('LLEN', space .. 'bell:needs') == 0 then
       redis.call('LPUSH', space .. 'bell:needs', '1')
     end
@@ -241,8 +242,8 @@ end
 -- Larger than any epoch.
 local LAST_EPOCH = '9999999999999999999'
 
--- Schedulers of 0.2.0 don't check which features are in use, but they step down if `key` has a larger epoch than theirs.
--- So it gets the largest of all, and the real one moves to another key.
+-- Keeps schedulers of 0.2.0 from leading. They don't check which features are in use, but they step down if `key` has a
+-- larger epoch than theirs. So `key` gets the largest possible epoch, and the real epoch moves to another key.
 local function fence_silent_leaders(key)
   local newest = redis.call('GET', key)
   if newest ~= LAST_EPOCH then
@@ -299,8 +300,8 @@ local function began(ago)
   return ago == '0' and stamp or iso(now - (tonumber(ago) or 0))
 end
 
--- Leaves the further writes of this script out of the append-only file, so that no client waits for their sync.
--- Only for hints, which a restart may lose. A server without this function writes them as usual.
+-- Leaves the further writes of this script out of the append-only file, so that no client waits for their sync. Use it
+-- only for hints, which a restart may lose. A server without `redis.set_repl` writes them as usual.
 local function skip_disk()
   pcall(redis.set_repl, redis.REPL_REPLICA)
 end
@@ -326,8 +327,8 @@ local function wake(id, task, watches, ended)
   end
 end
 
--- Removes the last values of a list. Returns them at the places from `first` to `last`, after a copy of the
--- first values: a list with a gap would have no length.
+-- Removes the last values of a list, and returns them in a new list at the positions `first` to `last`. The positions
+-- before `first` are copied from the old list, because a list with a gap would have no length.
 local function cut_tail(list, first, last)
   local part = { unpack(list, 1, first - 1) }
   for at = last, first, -1 do

@@ -1,12 +1,12 @@
--- promote: makes delayed tasks ready that are due, and judges tasks that may not have to wait for others any more.
+-- promote: makes due delayed tasks ready, and judges tasks whose needed tasks may have ended.
 -- KEYS    8-13 as in resolve_dependencies.lua
 --         The script finds out which tasks these are, so it builds their keys.
 -- ARGV    3 the most tasks to check
 -- Returns how many were due, or ARGV[3] if there is more to do
 local limit = tonumber(ARGV[3])
 
--- Checks a task that waits for a place under a limit. Normally the task before it wakes it. But that one may not have
--- found an agent, so if there is a free place, this task becomes ready.
+-- Checks a task that waits for a place under a limit. Normally the task before it wakes it. But that task may not have
+-- found an agent, so this task becomes ready if there is a free place.
 local function look_at_limit(id, key)
   local task, place = KEYS[11] .. id, space .. 'limit:' .. key
   local most = tonumber(decoded(fields(task, 'limits')[1])[key]) or 1

@@ -1,4 +1,4 @@
--- prune_agent_tasks: removes the ids of tasks from an agent's list that are not assigned to it.
+-- prune_agent_tasks: removes from an agent's list the ids of tasks that are not assigned to that agent.
 -- KEYS    8 the agent's list of tasks
 --         then per id: the task's hash
 -- ARGV    3 agent, then the ids

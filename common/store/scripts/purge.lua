@@ -3,8 +3,8 @@
 -- of them can be deleted. Ids without a task are removed from the indexes.
 -- KEYS    8 tasks:all  9 tasks:expiring
 --         then per task: hash, other keys (history, logs, request)
---         The store has the tasks that wait, and those of the workflow, so the script builds their keys, and
---         those of a run's schedule.
+--         Only the store knows the waiting tasks and the tasks of a workflow, so the script builds their keys, and
+--         the key of a run's schedule.
 -- ARGV    3 delete tasks that ended before this time (ms)  4 the final status of these tasks
 --         then per task: id, how many keys of it are given, '1' if it has no others (else only the other keys given are
 --         deleted, and the task stays)

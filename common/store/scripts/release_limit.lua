@@ -1,4 +1,5 @@
--- release_limit: takes back places under a limit from tasks that are not with an agent. The next ones become ready.
+-- release_limit: frees places under a limit that are held by tasks which no agent has. The next waiting tasks become
+-- ready.
 -- KEYS  8 the limit, then per task: hash
 -- ARGV  per task, from 3 on: id
 -- Returns how many places were taken back.

@@ -2,7 +2,7 @@
 -- KEYS    8 queue:pending  9 queue:delayed  10 bell:pending  11 tasks:dead  12 tasks:cancelling
 --         then per task: hash, history, log of the attempt, the agent's list of tasks
 -- ARGV    3 how many agents may be lost with one task
---         4 the longest wait before a retry in ms, if the task has no own one
+--         4 the longest wait before a retry in ms, if the task sets none
 --         then per task:
 --         id, attempt, agent, boot, status, reason or '', exit code or '', error, output, output bytes,
 --         budget ('retries': uses up a retry; 'lost': counts as a lost agent; 'none': returned; '': final),
@@ -18,7 +18,7 @@ local USUAL_DELAY = 2000
 local answers = {}
 local k = 13
 
--- How many ms a task waits for its next attempt after so many failures, as it asks for.
+-- Returns how many ms a task waits for its next attempt after this many failures, according to its own settings.
 local function before_retry(task, failures, jitter)
   local asked = fields(task, 'retryDelay', 'maxRetryDelay', 'backoff')
   local delay, longest = tonumber(asked[1]) or 0, tonumber(asked[2])
@@ -28,7 +28,7 @@ local function before_retry(task, failures, jitter)
   return math.min(longest and longest * 1000 or tonumber(ARGV[4]), delay * 1000 * 2 ^ failures) * jitter
 end
 
--- Where the task goes, and how many ms later it may be taken.
+-- Returns the task's next status, the ms until its next attempt, and its new counts of failures and lost agents.
 local function outcome(task, found, status, budget, jitter, reason)
   local failures, lost = tonumber(found.failures) or 0, tonumber(found.lost) or 0
   if budget == '' then
@@ -52,15 +52,15 @@ local function outcome(task, found, status, budget, jitter, reason)
     end
     wait = reason ~= 'AGENT_ERROR' and 0 or math.min(tonumber(ARGV[4]), 1000 * 2 ^ lost) * jitter
   end
-  -- It would run again, but somebody asked that it should not.
+  -- The task would run again, but somebody has cancelled it.
   if found.cancelRequested == '1' then
     return 'CANCELLED', 0, failures, lost
   end
   return 'PENDING', math.floor(wait), failures, lost
 end
 
--- Returns when the command ended, if its report has waited since then, as in an outage. It ran for `ran` ms.
--- Short tasks are ruled out by comparing texts, because parsing the time is slow.
+-- Returns when the command ended if its report arrives late, as after an outage; otherwise a false value. The command
+-- ran for `ran` ms. Short tasks are ruled out by comparing texts, because parsing the time is slow.
 local recently
 local function ended_earlier(started_at, ran)
   recently = recently or iso(now - USUAL_DELAY)
@@ -98,7 +98,7 @@ local function report(task, history, log, held, at)
   local have, length = append(log, tonumber(ARGV[at + 12]), ARGV[at + 13])
   local since = {}
   if found.status ~= 'RUNNING' then
-    -- That it ran is told with its end: nobody has seen it run.
+    -- No start was reported for this attempt, so its result also records the start.
     redis.call('RPUSH', history, start_entry(found.status, attempt, agent, boot))
     since = { 'startedAt', began(ARGV[at + 15]) }
   end
@@ -128,7 +128,7 @@ local function report(task, history, log, held, at)
   end
   local detail = ''
   if have < length then
-    -- Output that was sent apart is still on its way: readers wait until the log is as long as this.
+    -- Output that was sent separately is still on its way. Readers wait until the log has this length.
     since[#since + 1], since[#since + 2] = 'logBytes', length
     detail = ',"logBytes":' .. length
   end
@@ -183,7 +183,7 @@ local function report(task, history, log, held, at)
   if found.watches then
     wake(id, task, found.watches, final[after])
   end
-  -- Last: where somebody has spoilt the history, an agent that tells it again is answered SAME, and goes on with others.
+  -- Write the history last. If its key is damaged, the repeated report is answered SAME, and the agent can go on.
   redis.call('RPUSH', history, entry('report', 'RUNNING', after, attempt, detail))
   return { 'OK', after, final[after] and (found.dueAt or found.createdAt) or '' }
 end

@@ -28,7 +28,7 @@ local function outcome(task, found, status, reason)
   return 'PENDING', lost
 end
 
--- Since when a task has been ready that no agent has started yet; nothing where one has.
+-- Returns the time (ms) since which a task has been ready, or nothing if an agent has started it before.
 local function ready_since(task)
   local made, due, started = unpack(fields(task, 'createdAt', 'dueAt', 'startedAt'), 1, 3)
   if (started or '') == '' then
@@ -83,7 +83,7 @@ local function requeue(task, history, lease, held, id, attempt, seen, boot, reas
       'error', stage5.with_max_lost(task, 'its agent was lost ' .. lost .. ' time(s); see its history', lost))
     give_up(KEYS[11], id, lost)
   end
-  -- Only now: what needs no memory may not come first, for then a full server refuses nothing that follows it.
+  -- Remove these entries only now. A full Redis checks only a script's first write, so that write must need memory.
   let_go(held, id)
   if found[4] == '1' then
     redis.call('ZREM', KEYS[12], id)

@@ -1,11 +1,11 @@
--- Included after the prelude in promote: judges tasks that wait for others. It reads how those ended from the store, so
--- lost or repeated hints do no harm.
+-- Included after the prelude in promote. Judges tasks that wait for other tasks, which means that they become ready or
+-- are skipped. It reads from the store how the needed tasks ended, so lost or repeated hints do no harm.
 -- KEYS    8 queue:delayed  9 queue:pending  10 bell:pending  11 the prefix of tasks' hashes  12 tasks:expiring
 --         13 tasks:ended
 -- Defines judge, follow_hints
 local OUTPUT_WITHIN, OUTPUT_AGAIN = 2000, 100
 
--- Whether the last output of an ended task is still on its way: what needs the task will read it.
+-- Returns whether the last output of an ended task is still on its way. The tasks that need it will read that output.
 local function output_comes(id, bytes, attempt, reported)
   if not bytes or now - (instant(reported or '') or 0) >= OUTPUT_WITHIN then
     return false
@@ -14,8 +14,8 @@ local function output_comes(id, bytes, attempt, reported)
   return type(have) == 'number' and have < tonumber(bytes)
 end
 
--- How a task ended for those that need it: 'ok', 'failure', 'cancel' or 'gone'; and which task is the cause.
--- Nothing while it goes on; then also after how many ms to look again.
+-- Returns how a needed task ended ('ok', 'failure', 'cancel' or 'gone'), and the id of the task that is the cause. If
+-- it has not ended, returns nil and the number of ms after which to check again.
 local function ended_as(id)
   local found = fields(KEYS[11] .. id, 'status', 'reason', 'cause', 'logBytes', 'attempt', 'updatedAt', 'stub',
     'outputLeft', 'deleted')
@@ -61,8 +61,9 @@ local function skip(id, task, attempt, causes, linked, watches)
   end
 end
 
--- Returns one of many tasks that has not ended, and after how many ms to look again; nothing if all have. A random one:
--- whatever the order in which 1,000 end, a task that needs them all then looks through them about seven times.
+-- Returns one needed task that has not ended, and after how many ms to check again; nothing if all have ended. The
+-- choice is random, so a task that needs 1,000 others goes through them only about seven times, in whatever order they
+-- end.
 local function one_of_many(needs)
   local succeeded, others = redis.call('ZMSCORE', index.SUCCESS, unpack(needs)), {}
   for i, need in ipairs(needs) do
@@ -79,8 +80,8 @@ local function one_of_many(needs)
   end
 end
 
--- Returns how the needed tasks ended: how -> the first that ended so, or its cause. If one has not ended, returns
--- nothing, then that one, and after how many ms to look again.
+-- Returns a table that maps each way in which needed tasks ended to the first task that ended so, or to its cause. If a
+-- needed task has not ended, returns nil, that task's id, and after how many ms to check again.
 local MANY = 10
 local function all_ended(needs)
   if #needs > MANY then
@@ -100,7 +101,8 @@ local function all_ended(needs)
   return causes
 end
 
--- Judge a task once all that it needs has ended. `hint` is the task whose end led here: it waits for one at a time.
+-- Makes a task ready, or skips it, if all its needed tasks have ended. `hint` is the task whose end led to this call. A
+-- task waits for one needed task at a time, so hints about other tasks are ignored.
 local repaired_groups = {}
 local function judge(id, hint)
   local task = KEYS[11] .. id
@@ -116,7 +118,7 @@ local function judge(id, hint)
     found[3], found[4] = '[]', 'success'
   end
   if not hint then
-    -- Most looks without one are too early.
+    -- Most checks without a hint come too early, so first check only the task that this task waits for.
     local how, again = ended_as(found[2])
     if not how then
       redis.call('ZADD', KEYS[8], now + again, id)
@@ -167,7 +169,7 @@ local function judge(id, hint)
   end
 end
 
--- Look at what waits for tasks that have ended. What is skipped leaves hints itself.
+-- Judges the tasks that wait for the tasks in tasks:ended. A task that is skipped here leaves a hint of its own.
 local function follow_hints(limit)
   local looks = 0
   while looks < limit do

@@ -145,7 +145,7 @@ local function reopen(id, follows)
   elseif held_back then
     stage5.wait_for_approval(id, task)
   else
-    -- One that was cancelled before its time waits for it still.
+    -- A task that was cancelled before its due time still waits for that time.
     wait_in_turn(KEYS[10], KEYS[8], KEYS[9], id, turn(task))
   end
 end

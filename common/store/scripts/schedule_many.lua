@@ -1,4 +1,4 @@
--- schedule_many: like schedule, for several in order. It stops at the first that is not stored.
+-- schedule_many: like schedule, for several schedules in order. It stops at the first that is not stored.
 -- KEYS    from 8 on, per schedule: the four keys of schedule.lua
 -- ARGV    from 3 on, per schedule: the thirteen arguments of schedule.lua
 -- Returns the answer of schedule.lua for each, up to the first that is neither OK nor SAME

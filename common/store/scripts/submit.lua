@@ -28,7 +28,7 @@ local function existing(task, request, digest, id, request_id)
   end
 end
 
--- Returns the answer for a task that needs another one which does not exist, else nil.
+-- Returns the answer for a task that needs a task which does not exist, else nil.
 local function unknown_need(task, id, from, to)
   for i = from, to, 2 do
     if ARGV[i] == 'needs' then

@@ -1,4 +1,4 @@
--- unready: stores in an agent's lease why it can't start tasks. The leader gives it none meanwhile.
+-- unready: stores in an agent's lease why the agent can't start tasks. The leader gives it no tasks meanwhile.
 -- KEYS    8 the agent's lease  9-11 as in `lease`; not used
 -- ARGV    3 boot  4 the reason; '' if it can start tasks again  5 its id as JSON, or ''
 -- Returns OK; FENCED: this boot does not have the lease

@@ -12,7 +12,7 @@ if found[1] and not final[found[1]] then
     end
   end
   watches[#watches + 1] = ARGV[3]
-  -- Watchers don't sign off, so the oldest make room. If one of them still waits, it finds the change by polling.
+  -- Watchers never remove their watches, so the oldest are dropped. A dropped watcher finds the change by polling.
   local text = table.concat(watches, ' ', math.max(1, #watches - MOST + 1))
   if text ~= found[4] then
     skip_disk()

@@ -1,4 +1,4 @@
--- The archive, and the files of attempts (stage5_ops/history).
+-- The functions for the archive and for the files of attempts (stage5_ops/history).
 
 -- Returns whether the store has an archive.
 local archive_exists

@@ -1,4 +1,5 @@
--- What keeps tasks from starting, and what follows from their ends: the hold, notifications, the agents of stage 5.
+-- The functions for the hold, for notifications and for the agents of stage 5. They keep tasks from starting, or act
+-- when tasks end.
 
 -- Returns whether the system was restored from a backup and not resumed yet. Nothing may start then.
 local function on_hold()

@@ -1,5 +1,5 @@
--- The rules of `onAgentLost: wait`. Such an attempt keeps running without a lease, so it stays RUNNING
--- until it is certain that it has ended. Also the rules of `maxLost`.
+-- The rules of `onAgentLost: wait`. An attempt with this setting keeps running without a lease, so it stays RUNNING
+-- until it has certainly ended. This file also has the rules of `maxLost`.
 
 -- Returns the time (ms) at which no process is left of an attempt that is granted at `since` (ms). It is
 -- common.domain.stage5.run_limit, 0.1 % for clocks that run at different speeds, and 15 s. `grace` is the agent's, or nil.
