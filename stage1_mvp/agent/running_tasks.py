@@ -182,7 +182,7 @@ class RunningTasks:
         return [run for run in self.held() if run.result is None]
 
     def keys(self) -> set[Attempt]:
-        """Return the identities of all attempts in `held`."""
+        """Return the same attempts as `held`, each as an Attempt: task id, number, agent and boot."""
         with self._lock:
             return set(self._held)
 

@@ -160,7 +160,10 @@ class AccessControl:
         return self._whose(trimmed(secret.removeprefix(MARK)))
 
     def named(self, name: str) -> Token:
-        """Return the token with this name, for a caller that sent its secret before. Raises Problem like `proved`."""
+        """Return the token with this name. Raises Problem if it is unknown or has expired.
+
+        No secret is checked, so use this only for a caller that has already sent the token's secret.
+        """
         return self._holding(self._tokens.named(name))
 
     def stored(self, name: str, matches: Callable[[Token], bool]) -> Token:
