@@ -1,11 +1,18 @@
 """Names like `release#42`: a job and the number of its run. `release#42.build` is a step of that run. Internal."""
 
 import re
-from typing import NamedTuple
+from typing import NamedTuple, TypedDict
 
 NUMBER = "[1-9][0-9]{0,14}"
 # With a blank, it is a title that somebody has copied.
 _NAME = re.compile(rf"([A-Za-z0-9][A-Za-z0-9._-]*) ?#({NUMBER})((?:\.[A-Za-z0-9_-]+)*)")
+
+
+class RunId(TypedDict, total=False):
+    """How JSON names a run: by one of these."""
+
+    taskId: str
+    workflowId: str
 
 
 class RunName(NamedTuple):

@@ -10,7 +10,6 @@ import dts_start.first  # noqa: F401  # first, so that no file in the current fo
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import cast
 
 from redis import Redis
 
@@ -55,7 +54,7 @@ from stage5_ops.agents.unreachable.agent.wiring import support_wait
 from stage5_ops.agents.users.task_users import task_users
 from stage5_ops.agents.values.report import ValuesReport
 from stage5_ops.agents.values.wiring import support_values
-from stage5_ops.base.overview import FullCluster
+from stage5_ops.base.overview import full_cluster
 from stage5_ops.base.work_watch import WorkWatch
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.parts import parts_of
@@ -154,7 +153,7 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
     keyring = Keyring(store, settings.secret_keys, name)
     store.secret_gate = SecretGate(store, keyring)
     state = with_late_runs(cluster.latest, store, resources.used_features)
-    vitals = cast(Callable[[], FullCluster], cluster.vitals)
+    vitals = full_cluster(cluster.vitals)
     if archive := archive_of(store):
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)

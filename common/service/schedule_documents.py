@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from functools import lru_cache
 from itertools import islice
-from typing import Any, Protocol, cast
+from typing import Any
 
 from common.domain.errors import InvalidSchedule
 from common.domain.notify_headers import hide_headers
@@ -14,7 +14,7 @@ from common.domain.schedules.schedule import Schedule, Timetable
 from common.domain.schedules.summary import command_of as command_of  # noqa: PLC0414  released here
 from common.domain.schedules.timing import Timing, WorkingDays, format_time, parse_time
 from common.domain.status import Answer
-from common.service.stage5 import CalendarLookup
+from common.service.stage5 import CalendarLookup, operations
 from common.store.results import RunState
 from common.store.scheduling import OUTCOMES, ScheduleWrite, StoredSchedule
 from dts_client.status import warning_documents
@@ -28,10 +28,6 @@ _OF_JOBS = {"job", "params", "calendar", "workday", "on_day_off", "late_after", 
 """Fields that a document has only if it uses them, because older versions refuse them."""
 RECENT = 7 * 86_400
 """For how many seconds a schedule shows a day that its calendar has skipped."""
-
-
-class _Previews(Protocol):
-    def calendar_preview(self, fields: dict[str, Any], after: int, count: int) -> dict[str, Any]: ...
 
 
 def next_times(timetable: Timetable, after: int, count: int = SHOWN) -> list[dict[str, str]]:
@@ -153,7 +149,7 @@ def preview_of(service: object, timetable: Timetable, after: int, count: int = S
     fields = timetable.model_dump(
         mode="json", by_alias=True, exclude_defaults=True, include=set(Timetable.model_fields)
     )
-    return cast(_Previews, service).calendar_preview(fields, after, count)
+    return operations(service).calendar_preview(fields, after, count)
 
 
 def outcomes(history: Sequence[dict[str, Any]], limit: int) -> list[dict[str, Any]]:

@@ -3,10 +3,10 @@
 A learner can skip this module, and each call like `stage5.admission(…)`. Stage 5 is imported when it is first needed.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager
 from functools import cache
-from typing import Any, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar, cast
 
 from redis import Redis
 
@@ -24,6 +24,9 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from dts_client.status import Submitted
+
+if TYPE_CHECKING:
+    from dts_client.run_names import RunId
 
 T = TypeVar("T", bound=Timetable)
 CalendarLookup = Callable[[str], WorkingDays]
@@ -58,6 +61,19 @@ class Jobs(Protocol):
         """Store a new run like one that has used jobs. Raises InvalidWorkflow."""
 
 
+class Stage5Operations(Protocol):
+    """The operations of stage 5's plug-ins that earlier stages and commands call on a service."""
+
+    def job(self, job_id: str) -> Mapping[str, Any] | None:
+        """Return the document of a job, or None if it does not exist."""
+
+    def job_run(self, job_id: str, number: int) -> "RunId | None":
+        """Return the run of a job with this number, or None if there is none."""
+
+    def calendar_preview(self, fields: Mapping[str, Any], after: int, count: int) -> dict[str, Any]:
+        """Return when a schedule with these fields would run, and which days its calendar skips."""
+
+
 _ADMISSION = Hook[Callable[[TaskStore], Admission]]("admission")
 _JOBS = Hook[Callable[[TaskStore], Jobs]]("jobs")
 _READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]]("read_calendar")
@@ -79,6 +95,11 @@ def admission(store: TaskStore) -> Admission:
 def jobs(store: TaskStore) -> Jobs:
     """Return the jobs in this store."""
     return _JOBS.target(store)
+
+
+def operations(service: object) -> Stage5Operations:
+    """Return `service` with the type of these operations. A service finds them at run time, so mypy can't see them."""
+    return cast(Stage5Operations, service)
 
 
 def stored_calendars(redis: Redis, keys: Keys) -> CalendarLookup:

@@ -11,9 +11,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from types import FrameType
-from typing import Any
 
-Hook = Callable[[Any], object]
+Hook = Callable[["sys.UnraisableHookArgs"], object]
 AGAIN = 0.01
 """Seconds until a dropped KeyboardInterrupt is raised again."""
 HAS_ALARM = hasattr(signal, "SIGALRM")
@@ -57,7 +56,7 @@ def interrupts() -> Iterator[Sequence[int]]:
             signal.signal(signal.SIGINT, sigint)
 
 
-def _hook(before: Hook, dropped: Any) -> None:
+def _hook(before: Hook, dropped: "sys.UnraisableHookArgs") -> None:
     if issubclass(dropped.exc_type, KeyboardInterrupt):
         _raise_soon()
     else:

@@ -1,12 +1,16 @@
 """The options --notify, --notify-on and --notify-header of the commands that create tasks and schedules."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
-F = TypeVar("F", bound=Callable[..., Any])
+from dts_tools.cli.options import F
+
+if TYPE_CHECKING:
+    from common.domain.notify import NotifyValue
+
 HEADER_HELP = "A header for the webhook, like 'Authorization: Bearer abc'; @FILE reads it from a file."
 
 
@@ -25,7 +29,7 @@ def notify_options(command: F) -> F:
     return command
 
 
-def notify_from(urls: Sequence[str], on: Sequence[str], headers: Sequence[str]) -> Any:
+def notify_from(urls: Sequence[str], on: Sequence[str], headers: Sequence[str]) -> "NotifyValue | None":
     """Return the field `notify` for the options, or None without them. Raises click.UsageError."""
     urls = [url for url in urls if url]
     if not urls:

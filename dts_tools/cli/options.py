@@ -16,6 +16,7 @@ from dts_tools.cli.context_keys import API_URL
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
+T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 
 STATUS = click.Choice([str(status) for status in Status], case_sensitive=False)
@@ -26,7 +27,7 @@ class TaskIdType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
 
     name = "id"
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> str:
         task_id = trimmed(str(value))
         if not re.fullmatch(TASK_ID_PATTERN, task_id):
             self.fail(f"{value!r} is not a valid task id.", param, ctx)
@@ -41,7 +42,7 @@ class TaskIdType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
 class RunType(TaskIdType):
     """A task id, or a name like `release#42`. The command also needs `takes_runs`."""
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> str:
         if name := RunName.parse(trimmed(str(value))):
             return str(name)
         if "#" in str(value):
@@ -58,7 +59,7 @@ class PairType(click.ParamType):  # type: ignore[type-arg]  # generic only since
 
     name = "NAME=VALUE"
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> tuple[str, str]:
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> tuple[str, str]:
         name, sign, text = str(value).partition("=")
         if not sign:
             self.fail(f"{value!r} is not NAME=VALUE.", param, ctx)
@@ -86,7 +87,7 @@ class SecondsType(click.ParamType):  # type: ignore[type-arg]  # generic only si
 SECONDS = SecondsType()
 
 
-def only_once(ctx: click.Context, param: click.Parameter, values: Sequence[Any]) -> Any:
+def only_once(ctx: click.Context, param: click.Parameter, values: Sequence[T]) -> T | None:
     """A callback for an option with `multiple=True` that may be given once. Click would keep only the last value."""
     if len(set(values)) > 1:
         raise click.BadParameter("it is given more than once; keep one.", ctx, param)

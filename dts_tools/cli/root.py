@@ -167,7 +167,7 @@ def _load(entry: "BuiltinCommand | EntryPoint") -> click.Command:
 
 
 def _broken_command(entry: "BuiltinCommand | EntryPoint", why: str) -> click.Command:
-    def refuse(**_: Any) -> None:
+    def refuse(**_: object) -> None:
         package = entry.dist.name if entry.dist else entry.value
         print_error(f"the command {entry.name!r} of {package} ({entry.value}) can't be loaded: {why}")
         raise click.exceptions.Exit(ExitCode.USAGE)

@@ -1,14 +1,16 @@
 """Lets commands take `release#42` in place of an id. Internal."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import wraps
-from typing import Any, cast
+from typing import ParamSpec, TypeVar
 
 import click
 
-from dts_client.run_names import RunName
+from dts_client.run_names import RunId, RunName
 from dts_tools.cli.errors import NotFound
-from dts_tools.cli.options import F
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 class WorkflowRun(str):
@@ -17,19 +19,19 @@ class WorkflowRun(str):
     __slots__ = ()
 
 
-def takes_runs(parameter: str, *, workflow: bool = False) -> Callable[[F], F]:
+def takes_runs(parameter: str, *, workflow: bool = False) -> Callable[[Callable[P, T]], Callable[P, T]]:
     """Replace names of runs in this parameter of a command by ids. With `workflow`, refuse a run that is a task."""
 
-    def decorate(command: F) -> F:
+    def decorate(command: Callable[P, T]) -> Callable[P, T]:
         @wraps(command)
-        def with_ids(*args: Any, **values: Any) -> Any:
+        def with_ids(*args: P.args, **values: P.kwargs) -> T:
             if isinstance(given := values[parameter], tuple):
                 values[parameter] = tuple(_id_of(text, workflow=workflow) for text in given)
-            elif given:
+            elif isinstance(given, str):
                 values[parameter] = _id_of(given, workflow=workflow)
             return command(*args, **values)
 
-        return cast(F, with_ids)
+        return with_ids
 
     return decorate
 
@@ -47,14 +49,16 @@ def _id_of(text: str, *, workflow: bool) -> str:
     return run["taskId"]
 
 
-def _find(name: RunName) -> Mapping[str, str] | None:
+def _find(name: RunName) -> RunId | None:
     from dts_client.resources import read_item
     from dts_tools.cli.connection import open_tasks
 
     ctx = click.get_current_context()
     with open_tasks(ctx, ctx.params.get("redis_url")) as place:
-        if place.api:
-            return read_item(place.api, f"/api/v1/jobs/{name.job_id}/runs", str(name.number))
-        # An operation of stage 5, which the service finds at run time.
-        found: Mapping[str, str] | None = cast(Any, place.tasks).job_run(name.job_id, name.number)
-        return found
+        if not place.api:
+            from common.service import stage5
+
+            return stage5.operations(place.service).job_run(name.job_id, name.number)
+        if not (run := read_item(place.api, f"/api/v1/jobs/{name.job_id}/runs", str(name.number))):
+            return None
+        return RunId(workflowId=run["workflowId"]) if "workflowId" in run else RunId(taskId=run["taskId"])

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -15,9 +15,7 @@ from dts_tools.cli.resubmission import submit_with_retries
 from dts_tools.cli.submission import validated
 
 if TYPE_CHECKING:
-    from common.service.documents import Agents
-    from common.service.tasks import Tasks
-    from dts_tools.cli.task_client import TaskClient
+    from dts_client.http import Http
 
 BY = "cli"
 """The name of the CLI in a task's history."""
@@ -43,15 +41,17 @@ def send(place: TaskConnection, fields: Fields, own_id: str) -> tuple[Submitted,
     `own_id` was made by this command. Raises InvalidTask, and the errors of `submit_with_retries`.
     """
     ids = {"--task-id": fields.get("task_id"), "--request-id": fields.get("request_id")}
-    submitted, warning = _to_api(place, fields, ids) if place.api else _to_store(place, fields, ids)
+    submitted, warning = _to_api(place.api, fields, ids) if place.api else _to_store(place, fields, ids)
     if submitted.answer is Answer.SAME and submitted.task_id == own_id:
         # An earlier try of this command has taken the id.
         submitted = replace(submitted, answer=Answer.OK)
     return submitted, warning
 
 
-def _to_api(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, str]:
-    client = cast("TaskClient", place.tasks)
+def _to_api(api: "Http", fields: Fields, ids: Ids) -> tuple[Submitted, str]:
+    from dts_tools.cli.task_client import TaskClient
+
+    client = TaskClient(api)
     try:
         return submit_with_retries(lambda: client.submit(fields), ids)
     except (DtsError, Unreachable) as error:
@@ -67,10 +67,10 @@ def _to_api(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted,
 def _to_store(place: TaskConnection, fields: Fields, ids: Ids) -> tuple[Submitted, str]:
     from common.service.documents import PlacementCheck
 
-    store, submission = cast("Tasks", place.tasks), validated(fields)
+    store, submission = place.service, validated(fields)
     (submitted,) = submit_with_retries(lambda: store.submit_all([submission], BY), ids)
     if submitted.answer.done:
         # The task is stored, so this advice must not fail the command.
         with suppress(DtsError):
-            return submitted, PlacementCheck(lambda: cast("Agents", store.agents()), place.clock).warning(submission)
+            return submitted, PlacementCheck(store.agents, place.clock).warning(submission)
     return submitted, ""

@@ -1,7 +1,6 @@
 """Reads a workflow by steps, from an API or a store. Internal."""
 
 import threading
-from typing import TYPE_CHECKING, cast
 
 from common.domain.workflows.steps import with_steps
 from dts_client.http import Document, Refused
@@ -9,9 +8,6 @@ from dts_client.resources import item_path
 from dts_client.workflows import PATH
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.errors import NotFound
-
-if TYPE_CHECKING:
-    from common.service.tasks import TaskService
 
 LARGE = 1000
 """A workflow with more tasks is polled less often, because the server counts all of them for each answer."""
@@ -33,7 +29,7 @@ def read_steps(
             workflow = place.tasks.workflow(workflow_id)
             found = workflow and with_steps(workflow, step, page, since)
     else:
-        found = cast("TaskService", place.tasks).workflow_steps(workflow_id, step, page, since, values)
+        found = place.service.workflow_steps(workflow_id, step, page, since, values)
     if found is None:
         raise no_workflow(workflow_id)
     names = [known["name"] for known in found["steps"]]

@@ -1,6 +1,7 @@
 """What stage 5 adds to the overview of the system. Internal."""
 
-from typing import TypedDict
+from collections.abc import Callable
+from typing import TypedDict, cast
 
 from common.domain.overview import Cluster, Health, Overview
 from stage5_ops.base.problems import ProblemListDocument
@@ -42,3 +43,13 @@ class FullCluster(Cluster, total=False):
 
 class FullOverview(Overview, FullCluster):
     """The overview of a task-manager of stage 5."""
+
+
+def full_cluster(read: Callable[[], Cluster]) -> Callable[[], FullCluster]:
+    """Return `read` with a type that lets stage 5 add its parts to the result."""
+    return cast(Callable[[], FullCluster], read)
+
+
+def full_overview(overview: Overview) -> FullOverview:
+    """Return `overview` with the type that has the parts of stage 5, which the operation does not declare."""
+    return cast(FullOverview, overview)

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Self, TypedDict
 
-from stage5_ops.base.runs import RunId, RunRef
+from dts_client.run_names import RunId
+from stage5_ops.base.runs import RunRef
 
 LONGEST_SILENCE = 365 * 86_400
 

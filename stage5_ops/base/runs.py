@@ -13,6 +13,7 @@ from common.domain.stage5.run_warnings import Warnings
 from common.domain.status import Status
 from common.domain.timestamps import seconds_between
 from common.domain.workflows.dependencies import WorkflowTaskState
+from dts_client.run_names import RunId
 from dts_client.status import warning_documents, warnings_of
 
 if TYPE_CHECKING:
@@ -22,14 +23,7 @@ Kind = Literal["task", "workflow"]
 KINDS: tuple[Kind, ...] = ("task", "workflow")
 
 
-class RunId(TypedDict, total=False):
-    """How JSON names a run: by one of these."""
-
-    taskId: str
-    workflowId: str
-
-
-class BriefRunDocument(RunId):
+class BriefRunDocument(RunId, TypedDict):
     """A run in the list of jobs."""
 
     jobId: str | None

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 from common.domain.overview import Agent
 from common.domain.phrases import id_of
@@ -24,7 +23,7 @@ class Alarm:
     name: str
     runbook: str
     """The section of the runbooks; '' if it has none."""
-    values: Mapping[str, Any] = field(default_factory=dict)
+    values: Mapping[str, object] = field(default_factory=dict)
     path: str = ""
     """The page that shows more."""
     times: Mapping[str, str] = field(default_factory=dict)

@@ -3,7 +3,6 @@
 import json
 import re
 from datetime import UTC, datetime
-from typing import Any
 
 from markupsafe import Markup, escape
 
@@ -17,7 +16,7 @@ INVISIBLE = re.compile(
 """Invisible characters: control characters, and those that change the direction of text."""
 
 
-def show_invisible(value: Any) -> Any:
+def show_invisible(value: object) -> object:
     """Replace invisible characters in text by visible ones. HTML and other types are returned unchanged."""
     if isinstance(value, Markup) or not isinstance(value, str):
         return "" if value is None else value
@@ -94,7 +93,7 @@ def format_number(value: float | None) -> str:
     return f"{value:,.0f}".replace(",", "\u202f")
 
 
-def format_json(value: Any) -> str:
+def format_json(value: object) -> str:
     """Return any value as JSON text."""
     return json.dumps(value, ensure_ascii=False)
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Literal, cast, get_args
+from typing import Any, Literal, get_args
 
 from flask import Response, request
 from jinja2 import Environment
@@ -16,7 +16,7 @@ from stage4_api.api.access import AccessControl
 from stage4_api.api.routes import Context
 from stage4_api.api.task_watcher import TaskWatcher
 from stage4_api.manager.poller import Poller
-from stage5_ops.base.overview import FullOverview
+from stage5_ops.base.overview import FullOverview, full_overview
 from stage5_ops.console.alarms import Alarm, banner_alarms, outage
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.catalogue import Catalogue
@@ -57,7 +57,7 @@ class FlashMessage:
     text_id: str
     kind: str = "good"
     """"good", or "note" if the result is not the expected one."""
-    values: Mapping[str, Any] = field(default_factory=dict)
+    values: Mapping[str, object] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -112,7 +112,7 @@ class PageRequest:
 
     def overview(self) -> FullOverview:
         """Return the state of the whole system. Raises Unavailable."""
-        return cast(FullOverview, self.context.service.overview())
+        return full_overview(self.context.service.overview())
 
     def _visible_overview(self) -> FullOverview | None:
         try:

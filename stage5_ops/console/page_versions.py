@@ -1,14 +1,13 @@
 """PageVersions: values that change when an open page has to be rendered again. They are much cheaper than the page."""
 
 from collections.abc import Hashable, Sequence
-from typing import cast
 
 from common.clock import Clock
 from common.domain.audit import AuditQuery
 from common.domain.errors import DtsError
 from common.service.tasks import TaskService
 from stage4_api.api.routes import encode_json
-from stage5_ops.base.overview import FullOverview
+from stage5_ops.base.overview import FullOverview, full_overview
 
 SYSTEM_FOR = 2.0
 """How often to check the servers, the leader and the agents, in seconds. It costs more than checking the tasks."""
@@ -38,7 +37,7 @@ class PageVersions:
     def _system(self) -> tuple[Hashable, Hashable]:
         now, (at, system, done) = self._clock.monotonic(), self._last
         if now - at >= SYSTEM_FOR:
-            system, done = encode_json(_parts(cast(FullOverview, self._service.overview()))), self._newest_action()
+            system, done = encode_json(_parts(full_overview(self._service.overview()))), self._newest_action()
             self._last = (now, system, done)
         return system, done
 

@@ -32,7 +32,7 @@ class Signer:
         # Cookies don't depend on the port, so systems on the same host need different names.
         self.mark = self.proof("name", "")[:8]
 
-    def sealed(self, kind: str, value: Mapping[str, Any]) -> str:
+    def sealed(self, kind: str, value: Mapping[str, object]) -> str:
         """Return the value as signed text, which `opened` accepts with the same kind."""
         text = _encode(json.dumps(value, separators=(",", ":")).encode())
         return f"{text}.{self.proof(kind, text)}"

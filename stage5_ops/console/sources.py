@@ -1,13 +1,12 @@
 """Jobs and schedules that `dts apply` made have a `source`, and the console does not change them. Internal."""
 
 from collections.abc import Mapping
-from typing import Any
 
 from stage4_api.api.problems import FORBIDDEN, Problem
 from stage5_ops.console.page_request import PageRequest
 
 
-def refuse_if_from_git(visit: PageRequest, stored: Mapping[str, Any] | None) -> None:
+def refuse_if_from_git(visit: PageRequest, stored: Mapping[str, object] | None) -> None:
     """Raise Problem if this job or schedule has a source, because the next `dts apply` would undo the change."""
     if stored and stored.get("source"):
         raise Problem(FORBIDDEN, visit.words("source.how", source=stored["source"]))

@@ -4,6 +4,7 @@ from typing import TypeVar
 
 from common.process.plugins import Hook, installed_entry_points
 from common.service import stage5
+from common.service.operations import operations_of
 from dts_tools.course import sandboxed
 from dts_tools.doctor.history import archived
 from stage4_api.api import access
@@ -12,7 +13,9 @@ from stage5_ops.access.tokens.access import TokenCache
 from stage5_ops.agents.sandbox.tools import ToolSandbox
 from stage5_ops.agents.unreachable.store import unreachable_agents
 from stage5_ops.automation.admission import Admission
+from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.automation.calendars.working_days import expiring_calendars, read_calendar
+from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
@@ -45,3 +48,12 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(sandboxed._SANDBOX, ToolSandbox),
     }
     assert checked == {entry.load() for entry in installed_entry_points().select(group="dts.hooks")}
+
+
+class _Plugins(StoreJobs, StoreCalendars, stage5.Stage5Operations):
+    """mypy compares the methods of these groups with those of the protocol."""
+
+
+def test_plug_ins_have_the_operations_that_earlier_stages_call() -> None:
+    called = {name for name in vars(stage5.Stage5Operations) if not name.startswith("_")}
+    assert called <= operations_of(_Plugins).keys()

@@ -29,7 +29,7 @@ class MomentType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
 
     name = "TIME"
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> str:
         ago = re.fullmatch(r"([0-9]{1,6}) ?([smhdw])", str(value).strip())
         try:
             if ago:

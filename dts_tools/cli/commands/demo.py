@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -18,9 +18,11 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
     from dts_tools.demo.engine.observer import Observer
-    from dts_tools.demo.engine.player import ScenarioListener
+    from dts_tools.demo.engine.player import ClaimFailed, ScenarioListener
     from dts_tools.demo.engine.scenario import Scenario
     from dts_tools.demo.engine.snapshot import SystemSnapshot
+    from dts_tools.demo.engine.worlds import World
+    from dts_tools.demo.terminal.keyboard import Pressed
     from dts_tools.demo.terminal.pace import Pace
     from dts_tools.lab.stages import StageSpec
 
@@ -187,7 +189,7 @@ class _DemoRun:
         self._print_next_step()
         return ExitCode.OK
 
-    def _play(self, world: Any, pace: "Pace", press: Callable[[str], None]) -> int | None:
+    def _play(self, world: "World", pace: "Pace", press: Callable[[str], None]) -> int | None:
         """Return how many claims were checked, or None if one was false."""
         from dts_tools.demo.engine.observer import Observer
         from dts_tools.demo.engine.worlds import names_of
@@ -212,7 +214,7 @@ class _DemoRun:
             shown.rest(self._texts("intro"))
             return self._narrate(world, observer, view.look, shown, view)
 
-    def _record(self, world: Any, observer: "Observer", pace: "Pace", file: Path) -> int | None:
+    def _record(self, world: "World", observer: "Observer", pace: "Pace", file: Path) -> int | None:
         """Play the steps, and write the recording unless a claim was false. Return as `_play`."""
         from dts_tools.demo.projector.recording import Recorder
 
@@ -229,7 +231,7 @@ class _DemoRun:
 
     def _narrate(
         self,
-        world: Any,
+        world: "World",
         observer: "Observer",
         look: "Callable[[], SystemSnapshot]",
         pace: "Pace",
@@ -284,7 +286,7 @@ class _DemoRun:
     def _starting(self, name: str) -> None:
         self._console.print(self._phrases("demo.starting", name=name), style="dim")
 
-    def _report_failed_claim(self, broken: Any, advice: str) -> None:
+    def _report_failed_claim(self, broken: "ClaimFailed", advice: str) -> None:
         from dts_tools.demo.terminal.narrator import verdict
 
         for line in verdict(broken.outcome, self._texts, self._phrases):
@@ -331,7 +333,7 @@ def _remote(wanted: bool) -> Iterator[tuple[int | None, Callable[[str], None]]]:
         os.close(reading)
 
 
-def _pace(wanted: str | None, pressed: Any, *, web: bool = False) -> "Pace":
+def _pace(wanted: str | None, pressed: "Pressed", *, web: bool = False) -> "Pace":
     from dts_tools.demo.terminal.pace import KeyPace, NoPause, ReadingPace
 
     if wanted == "auto" or not (web or sys.stdout.isatty()):

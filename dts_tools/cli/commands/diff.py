@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from itertools import groupby
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -59,7 +59,7 @@ def diff(before: str, after: str, lang: str | None, as_json: bool) -> None:
         _print(old, new, found)
 
 
-def _document(old: "StageSpec", new: "StageSpec", found: "StageDiff") -> dict[str, Any]:
+def _document(old: "StageSpec", new: "StageSpec", found: "StageDiff") -> dict[str, object]:
     return {
         "before": {"stage": old.number, "title": old.title},
         "after": {"stage": new.number, "title": new.title},

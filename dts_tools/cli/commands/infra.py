@@ -33,7 +33,9 @@ class RolesType(click.ParamType):  # type: ignore[type-arg]  # generic only sinc
 
     name = "servers"
 
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> tuple[str, ...]:
+    def convert(
+        self, value: str | tuple[str, ...], param: click.Parameter | None, ctx: click.Context | None
+    ) -> tuple[str, ...]:
         if isinstance(value, tuple):
             return value
         named = [name.strip() for name in value.split(",") if name.strip()]

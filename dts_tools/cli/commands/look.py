@@ -1,7 +1,7 @@
 """`dts look`: a live view of a running system."""
 
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -111,7 +111,7 @@ def _print(picture: "SystemSnapshot") -> None:
             click.echo("\t".join(one_line(plain(cell)) for cell in cells))
 
 
-def _document(picture: "SystemSnapshot", place: str) -> dict[str, Any]:
+def _document(picture: "SystemSnapshot", place: str) -> dict[str, object]:
     return {
         "redis": place,
         "counts": dict(picture.counts),

@@ -1,7 +1,6 @@
 """`dts redis`: sends one command to the Redis that the settings name."""
 
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 import click
 
@@ -56,7 +55,7 @@ def redis(words: tuple[str, ...], as_json: bool, redis_url: str | None) -> None:
         click.echo(many_lines(line))
 
 
-def _plain(answer: Any) -> Any:
+def _plain(answer: object) -> object:
     """Convert the answer to types that JSON supports."""
     if isinstance(answer, Mapping):
         return {str(name): _plain(value) for name, value in answer.items()}
@@ -65,7 +64,7 @@ def _plain(answer: Any) -> Any:
     return answer if isinstance(answer, int | float | None) else str(answer)
 
 
-def _lines(answer: Any) -> Iterator[str]:
+def _lines(answer: object) -> Iterator[str]:
     """Yield each value; a field's name comes before its value."""
     if isinstance(answer, Mapping):
         for name, value in answer.items():

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -18,7 +18,6 @@ from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from common.domain.responses import ChangeResult
-    from common.service.tasks import Tasks
 
 BY = "cli"
 MOST = 1000
@@ -113,7 +112,7 @@ def list_schedules(ctx: click.Context, as_json: bool, redis_url: str | None) -> 
     from dts_tools.cli.views.schedule import print_schedules
 
     with open_tasks(ctx, redis_url) as place:
-        stored = list(read_all(place.api, PATH, PAGE)) if place.api else all_schedules(cast("Tasks", place.tasks))
+        stored = list(read_all(place.api, PATH, PAGE)) if place.api else all_schedules(place.service)
         found = with_stuck(place, "schedules", stored)
     if as_json:
         print_json({"schedules": found})

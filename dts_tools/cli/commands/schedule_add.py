@@ -106,11 +106,12 @@ def _fields(
     return {name: value for name, value in fields.items() if value or value == 0}
 
 
-def _typed(tasks: Any, job_id: str, pairs: Sequence[tuple[str, str]]) -> dict[str, Any]:
+def _typed(service: object, job_id: str, pairs: Sequence[tuple[str, str]]) -> dict[str, Any]:
     """Convert values to the types of the job's parameters. Invalid text stays, so that the server refuses it."""
     from common.domain.stage5.parameter_values import texts_by_name, typed_value
+    from common.service import stage5
 
-    declared = (tasks.job(job_id) or {}).get("params") or {}
+    declared = (stage5.operations(service).job(job_id) or {}).get("params") or {}
     try:
         texts = texts_by_name(declared, pairs)
     except ValueError as error:

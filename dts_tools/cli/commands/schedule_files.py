@@ -1,7 +1,7 @@
 """`dts schedule apply`: creates schedules from JSON and YAML files."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import click
 
@@ -38,7 +38,7 @@ __all__ = ["BY", "Done", "apply", "import_crontab", "put", "show"]
 @json_option
 @tasks_option
 @click.pass_context
-def apply(ctx: click.Context, files: Sequence[Any], dry_run: bool, as_json: bool, redis_url: str | None) -> None:
+def apply(ctx: click.Context, files: Sequence[BinaryIO], dry_run: bool, as_json: bool, redis_url: str | None) -> None:
     """Create or change schedules from JSON or YAML files. A file may have several; `-` is standard input.
 
     It is for stages 1 to 4. With a `dts server`, use `dts apply`, which reads the same files and also does jobs,
@@ -82,7 +82,7 @@ def _refuse_managed(wanted: dict[str, "Schedule"], stored: list[dict[str, Any]])
             )
 
 
-def _read(files: Sequence[Any], uploads: "Uploads") -> dict[str, "Schedule"]:
+def _read(files: Sequence[BinaryIO], uploads: "Uploads") -> dict[str, "Schedule"]:
     """Return the schedules of all files by id. Raises InvalidSchedule if two files disagree about one."""
     from common.domain.schedules.files import parse_schedules
     from common.domain.yaml_files import read_file

@@ -289,7 +289,7 @@ def _leave_to_workflow(ctx: click.Context, ids: Sequence[str], *, as_json: bool)
         ctx.exit()
 
 
-def _invoke(ctx: click.Context, command: click.Command, **values: Any) -> None:
+def _invoke(ctx: click.Context, command: click.Command, **values: object) -> None:
     """Run another command on the same server. In a context of its own, a login would win over --redis-url."""
     defaults = {str(option.name): False for option in command.params if getattr(option, "is_flag", False)}
     if command.callback:

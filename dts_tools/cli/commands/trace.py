@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import IO, TYPE_CHECKING
 
 import click
 
@@ -106,7 +106,7 @@ def _events_in(source: "LogSource", task_id: str) -> Iterator["TraceEvent"]:
         yield from log_events(source, as_utf8(file), task_id)
 
 
-def _opened(path: str) -> Any:
+def _opened(path: str) -> IO[bytes]:
     return click.open_file(path, "rb") if path == "-" else Path(path).open("rb")
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import click
 
@@ -53,7 +53,7 @@ def workflow() -> None:
 @click.pass_context
 def submit(
     ctx: click.Context,
-    file: Any,
+    file: BinaryIO,
     workflow_id: str | None,
     wait: bool,
     dry_run: bool,

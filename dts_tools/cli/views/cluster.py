@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -132,7 +132,7 @@ def show(cluster: "Cluster | Home") -> None:
     print_table(("name", "role", "pid", "state"), rows)
 
 
-def record(member: "ClusterMember") -> dict[str, Any]:
+def record(member: "ClusterMember") -> dict[str, object]:
     """Return a member as a JSON object."""
     return {"name": member.name, "role": member.role, "pid": _pid(member), "state": member.state}
 

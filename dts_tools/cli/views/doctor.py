@@ -2,7 +2,6 @@
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 from dts_tools.doctor.report import Report
 from dts_tools.doctor.rules import Finding
@@ -109,7 +108,7 @@ def _state(finding: Finding) -> Verdict:
     return Verdict.OK if finding.done else finding.rule.verdict
 
 
-def _check_record(section: str, checked: CheckResult) -> dict[str, Any]:
+def _check_record(section: str, checked: CheckResult) -> dict[str, object]:
     return {
         "section": section,
         "check": checked.name,
@@ -119,7 +118,7 @@ def _check_record(section: str, checked: CheckResult) -> dict[str, Any]:
     }
 
 
-def _finding_record(finding: Finding) -> dict[str, Any]:
+def _finding_record(finding: Finding) -> dict[str, object]:
     return {
         "check": finding.rule.name,
         "verdict": _verdict(finding),

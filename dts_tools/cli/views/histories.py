@@ -1,7 +1,6 @@
 """The output of `dts doctor --history`."""
 
 from collections.abc import Iterator
-from typing import Any
 
 from dts_tools.doctor.history.checker import InvariantResult
 from dts_tools.doctor.history.invariants import Violation
@@ -93,7 +92,7 @@ def show_json(visited: HistoryReport) -> None:
     )
 
 
-def _record(one: Violation) -> dict[str, Any]:
+def _record(one: Violation) -> dict[str, object]:
     return {
         "invariant": one.invariant.name,
         "taskId": one.task_id or None,

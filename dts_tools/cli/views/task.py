@@ -141,7 +141,7 @@ def _time(stamp: str, now: float, *, exact: bool) -> Cell:
     return Cell(f"{stamp}  ({relative})" if exact else relative, plain=stamp)
 
 
-def _text(value: Any) -> str:
+def _text(value: object) -> str:
     if isinstance(value, str):
         return value
     return f"{value:.15g}" if isinstance(value, float) else json.dumps(value, ensure_ascii=False)

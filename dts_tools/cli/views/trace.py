@@ -3,7 +3,6 @@
 import json
 import shutil
 from collections.abc import Iterable, Sequence
-from typing import Any
 
 from dts_tools.cli.task_trace import TraceEvent, role_position
 from dts_tools.output.console import STATUS_STYLES, Cell, on_terminal, one_line, print_table, terminal
@@ -29,7 +28,7 @@ def show(trail: Sequence[TraceEvent]) -> None:
         print_table(LINE, _lines(trail), elastic=["what", "more"])
 
 
-def document_of(task_id: str, trail: Iterable[TraceEvent], logs: Sequence[str]) -> dict[str, Any]:
+def document_of(task_id: str, trail: Iterable[TraceEvent], logs: Sequence[str]) -> dict[str, object]:
     """Return the events as one JSON document."""
     return {
         "taskId": task_id,
@@ -95,5 +94,5 @@ def _style(one: TraceEvent) -> str:
     return STYLES.get(one.level, "") or STATUS_STYLES.get(one.what.rpartition(" ")[2], "")
 
 
-def _text(value: Any) -> str:
+def _text(value: object) -> str:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)

@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from typing import Any, NotRequired, TypedDict
 
-from stage5_ops.base.runs import BriefRunDocument, Kind, RunDocument, RunId
+from dts_client.run_names import RunId
+from stage5_ops.base.runs import BriefRunDocument, Kind, RunDocument, RunRef
 
 
 class Timetable(TypedDict):
@@ -49,14 +50,23 @@ class AllowedAgent(TypedDict):
     available: bool
 
 
-class JobDocument(_Job):
-    """One job. It also has the other fields of its definition; `Job.of_document` reads them."""
+class JobParameters(TypedDict):
+    """The fields of a job that its form is made from."""
 
     params: dict[str, dict[str, Any]]
     allowedAgents: NotRequired[dict[str, list[AllowedAgent]]]
+
+
+class JobDocument(_Job, JobParameters):
+    """One job. It also has the other fields of its definition; `Job.of_document` reads them."""
+
+    workflow: dict[str, Any] | None
+    approval: NotRequired[dict[str, Any] | None]
     timezone: NotRequired[str]
     schedule: dict[str, Any] | None
     runs: list[RunDocument]
+    stuck: NotRequired[str]
+    """Why its run can't go on. Only `dts job show` adds it."""
 
 
 class JobList(TypedDict):
@@ -82,3 +92,8 @@ class Started(RunId):
     problems: NotRequired[Mapping[str, str]]
     warning: NotRequired[str]
     each: NotRequired[Mapping[str, Any]]
+
+
+def started_document(answer: str, run: RunRef) -> Started:
+    """Return an answer that names a run."""
+    return {"answer": answer, "taskId": run.id} if run.kind == "task" else {"answer": answer, "workflowId": run.id}

@@ -17,6 +17,7 @@ from common.service.codecs import ANSWER, CHANGED, Codec
 from common.service.operations import Document, Operations, changes, reads
 from common.store.features import only_checking
 from common.store.tasks import TaskStore
+from dts_client.run_names import RunId
 from stage5_ops.automation.jobs import documents
 from stage5_ops.automation.jobs.agent_values import allowed_agents
 from stage5_ops.automation.jobs.changes import admit_job
@@ -25,7 +26,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import check_job_change
 from stage5_ops.automation.jobs.starting import JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore, StoredJob, Writer, summary_of
-from stage5_ops.base.runs import Run, RunId, RunRef
+from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.history.runs.reader import RunReader
 
 PATH = "/api/v1/jobs/{jobId}"

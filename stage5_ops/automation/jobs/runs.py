@@ -6,7 +6,7 @@ Values go into the environment and into keyword arguments, never into the text o
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 from pydantic_core import to_json
 
@@ -25,8 +25,9 @@ from stage5_ops.automation.jobs.model import Job, JobWorkflowTask
 from stage5_ops.automation.jobs.parameter_uses import filled_fields, referred_by_functions
 from stage5_ops.automation.jobs.values import agent_labels, resolve_values, variable_of, without_late
 
+AnyRun = TypeVar("AnyRun", Submission, Workflow, Submission | Workflow)
+
 _NO_NAME = TaskSpec.model_fields["name"].default
-AnyRun = TypeVar("AnyRun", bound=Submission | Workflow)
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +115,7 @@ def with_receivers(run: AnyRun, job: Job) -> AnyRun:
     """Return a run that no schedule has started. Without a `notify`, it gets that of its job's own schedule."""
     if run.notify or not (job.schedule and job.schedule.notify):
         return run
-    return cast(AnyRun, run.model_copy(update={"notify": job.schedule.notify}))
+    return run.model_copy(update={"notify": job.schedule.notify})
 
 
 def _in_workflow(run: JobRun, job: Job, task: JobWorkflowTask) -> JobRun:

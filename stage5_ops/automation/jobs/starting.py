@@ -5,7 +5,7 @@ import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Any, cast
+from typing import Any
 
 from common.clock import SystemClock
 from common.domain.errors import DtsError, InvalidJob, Rejected, Unavailable
@@ -20,7 +20,7 @@ from common.service.admission import admit
 from common.service.documents import PlacementCheck, agent_documents
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.agent_values import agent_problems
-from stage5_ops.automation.jobs.documents import Started
+from stage5_ops.automation.jobs.documents import Started, started_document
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import circle_text
 from stage5_ops.automation.jobs.protection import Protection, current_job
@@ -167,7 +167,7 @@ class JobStarter:
     def _started(self, run: Submission | Workflow, run_id: str) -> Started:
         """Return OK, with the `warning` of a task or the `each` of a workflow, as their submissions do."""
         ref = RunRef("task" if isinstance(run, Submission) else "workflow", run_id)
-        started = cast(Started, {"answer": Answer.OK, **ref.document()})
+        started = started_document(Answer.OK, ref)
         # The run is stored, so the call succeeds without them.
         with suppress(DtsError):
             if isinstance(run, Submission):
@@ -186,7 +186,7 @@ class JobStarter:
             if (fields.get("job"), fields.get("jobRequest", "")) == (job_id, request.digest):
                 # The first call may have ended before the replicas had its run.
                 self._store.await_replicas()
-                return cast(Started, {"answer": Answer.SAME, **ref.document()})
+                return started_document(Answer.SAME, ref)
         return {"answer": Answer.CONFLICT} if existing else None
 
 

@@ -1,12 +1,15 @@
 """`dts late`. Internal."""
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import Cell, on_terminal, print_json, print_note, print_table
+
+if TYPE_CHECKING:
+    from dts_tools.cli.connection import TaskConnection
 
 COLUMNS = ("kind", "id", "job", "due", "late since", "state")
 CAUSES = {
@@ -56,7 +59,7 @@ def late(ctx: click.Context, /, as_json: bool, redis_url: str | None, **asked: A
         print_note("No run was late." if asked["ended"] else "No run is late. --all shows those that have ended.")
 
 
-def _read(place: Any, asked: Mapping[str, Any]) -> Mapping[str, Any]:
+def _read(place: "TaskConnection", asked: Mapping[str, Any]) -> Mapping[str, Any]:
     from dts_client.http import Refused
     from dts_client.late_runs import read_late_runs
 
@@ -72,7 +75,7 @@ def _read(place: Any, asked: Mapping[str, Any]) -> Mapping[str, Any]:
         raise click.UsageError("this API has no late runs: they need `dts server` 0.5 or newer.") from None
 
 
-def _row(run: Mapping[str, Any], now: float) -> list[Any]:
+def _row(run: Mapping[str, Any], now: float) -> list[Cell | str]:
     from dts_tools.cli.views.task import state_cell
     from dts_tools.cli.views.times import ago
 

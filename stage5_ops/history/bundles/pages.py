@@ -1,9 +1,8 @@
 """Internal. Bundles in the console: their files, a file's text, and the changes from another bundle."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextvars import Context
-from typing import Any
 
 from flask import Response, request
 
@@ -14,6 +13,7 @@ from dts_client.bundle_format import ID
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.console.page_request import PageRequest, PageRoute
 from stage5_ops.console.text_diff import changes
+from stage5_ops.history.bundles.documents import BundleFile
 from stage5_ops.history.bundles.operations import Bundles, read_file
 
 LARGEST_TEXT = 256 << 10
@@ -41,7 +41,7 @@ def bundle_changes(visit: PageRequest, old_id: str, new_id: str) -> list[dict[st
     return None if old is None or new is None else changed_files(old, new)
 
 
-def _files(visit: PageRequest, bundle_id: str) -> Sequence[Mapping[str, Any]] | None:
+def _files(visit: PageRequest, bundle_id: str) -> Sequence[BundleFile] | None:
     found = Bundles.on(visit.context.service).bundle(bundle_id) if re.fullmatch(ID, bundle_id) else None
     return found["files"] if found else None
 

@@ -1,7 +1,6 @@
 """The pages of agents: their load, state and tasks, with buttons to drain, resume and revoke them."""
 
 from contextlib import suppress
-from typing import cast
 
 from flask import Response, request
 
@@ -11,11 +10,12 @@ from common.domain.phrases import phrase
 from common.domain.query import Query
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.service.documents import task_document
-from common.service.operations import Document, role_of
+from common.service.operations import role_of
 from common.service.store_service import StoreService
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
+from stage5_ops.agents.enrollment.documents import EnrolledAgent
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.console.alarms import is_stopping
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -24,14 +24,13 @@ from stage5_ops.console.task_summary import last_line, reason
 
 SHOWN, FAILURES = 50, 10
 """How many of its tasks and failures an agent's page shows."""
-_NEVER_RAN: Document = {
-    **dict.fromkeys(("labels", "load", "unready", "slots", "host", "seenOn", "pid", "version", "seenAt", "startedAt")),
-    "state": "gone",
-    "stopped": False,
-    "holds": 0,
-    "types": (),
-    "lacks": (),
-}
+
+
+class AgentRow(Agent):
+    """An agent on these pages. It has an `identity` if it has joined."""
+
+    identity: EnrolledAgent | None
+    stopping: bool
 
 
 def list_agents(visit: PageRequest) -> Response:
@@ -85,7 +84,7 @@ def _action_response(visit: PageRequest, verb: str, agent: str, answer: Answer) 
     )
 
 
-def _agents(visit: PageRequest) -> list[Document]:
+def _agents(visit: PageRequest) -> list[AgentRow]:
     """Return all agents, each with its `identity` if it has joined; also those that have joined but never run."""
     seen = {one["agent"]: one for one in visit.overview()["agents"]}
     try:
@@ -94,9 +93,17 @@ def _agents(visit: PageRequest) -> list[Document]:
         # Task-managers of an earlier version don't know joined agents.
         joined = {}
     for name, identity in joined.items():
-        one = seen.get(name) or cast(Agent, _NEVER_RAN | {"agent": name})
+        one = seen.get(name) or _never_ran(name)
         seen[name] = one | {"labels": one["labels"] or identity["labels"]}
     return [{**one, "identity": joined.get(name), "stopping": is_stopping(one)} for name, one in seen.items()]
+
+
+def _never_ran(name: str) -> Agent:
+    return {
+        "agent": name, "state": "gone", "stopped": False, "holds": 0, "joined": True, "types": [], "lacks": [],
+        "users": [], "labels": None, "load": None, "unready": None, "slots": None, "host": None, "seenOn": None,
+        "pid": None, "boot": None, "version": None, "seenAt": None, "startedAt": None,
+    }  # fmt: skip
 
 
 def _agent(visit: PageRequest) -> str:

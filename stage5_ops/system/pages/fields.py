@@ -121,11 +121,11 @@ def _as_lines(value: Mapping[str, str]) -> str:
     return "\n".join(f"{name}={one}" for name, one in value.items()) if plain else _as_json(value)
 
 
-def _as_json(value: Any) -> str:
+def _as_json(value: object) -> str:
     return json.dumps(value, ensure_ascii=False)
 
 
-def _as_text(value: Any) -> str:
+def _as_text(value: object) -> str:
     return f"{value:g}" if isinstance(value, float) and value < 1e6 else str(value)
 
 

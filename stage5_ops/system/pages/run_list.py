@@ -4,9 +4,10 @@ So every filter, the archive and a runner's limits work as they do for tasks, an
 """
 
 import zlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from typing import Self
 
 from common.domain.errors import Unavailable, UnknownMethod
 from common.domain.query import Query
@@ -31,22 +32,35 @@ WAITING = 200
 
 @dataclass(slots=True)
 class Row:
-    """The document of a task or workflow. `cause` is that of the task which explains its state."""
+    """A task or workflow in the list. Only the template reads `document` and `cause`."""
 
-    ref: RunRef
-    run: Document
-    cause: Document | None = None
+    run: Run
+    document: Mapping[str, object]
+    cause: Mapping[str, object] | None = None
+    """The document of the task that explains its state."""
+    step_of: str = ""
+    """The id of a task's workflow."""
+    failed_task: str = ""
+    """The id of one of a workflow's tasks that have failed."""
 
     @classmethod
-    def of_task(cls, task: Task) -> "Row":
+    def of_task(cls, task: Task) -> Self:
         document = task_document(task)
-        return cls(RunRef("task", task.task_id), document, document)
+        return cls(Run.of(document), document, document, step_of=task.workflow)
+
+    @classmethod
+    def of_workflow(cls, summary: Document) -> Self:
+        return cls(Run.of(summary), summary, failed_task=summary.get("failedTask") or "")
+
+    @property
+    def ref(self) -> RunRef:
+        return self.run.ref
 
     @property
     def title(self) -> str:
         """Like `release #42`, or `release #42 / build` for a step."""
-        run, workflow_id = Run.of(self.run), self.run.get("workflow")
-        return f"{run.title} / {name_of(self.ref.id, workflow_id)}" if workflow_id and run.number else run.title
+        run = self.run
+        return f"{run.title} / {name_of(run.ref.id, self.step_of)}" if self.step_of and run.number else run.title
 
 
 class RunList:
@@ -54,7 +68,7 @@ class RunList:
 
     def __init__(self, service: TaskService, query: Query) -> None:
         self._service, self._query = service, query
-        self._workflows: dict[str, Document] = {}
+        self._workflows: dict[str, Row] = {}
         self._rows: dict[tuple[RunRef, str], Row] = {}
         self._earlier: list[str] = []
 
@@ -89,25 +103,24 @@ class RunList:
             # With task-managers before 0.7.0, the steps are listed.
             with suppress(UnknownMethod):
                 summaries = StoreRuns.on(self._service).workflow_summaries(unread)
-                self._workflows |= {summary["workflowId"]: summary for summary in summaries}
+                self._workflows |= {row.ref.id: row for row in map(Row.of_workflow, summaries)}
         for task in tasks:
-            workflow = self._workflow_of(task)
-            row = Row(RunRef("workflow", task.workflow), workflow) if workflow else Row.of_task(task)
-            if row.run["status"] not in (self._query.statuses or tuple(Status)) or _mark(row) in self._earlier:
+            row = self._workflow_of(task) or Row.of_task(task)
+            if row.run.status not in (self._query.statuses or tuple(Status)) or _mark(row) in self._earlier:
                 continue
-            row = self._rows.setdefault((row.ref, row.run["createdAt"]), row)
+            row = self._rows.setdefault((row.ref, row.run.created_at), row)
             if task.status is Status.FAILED and not row.cause:
                 row.cause = task_document(task)
 
     def _add_causes(self) -> None:
         """Read the failed steps that were skipped. Each round skips those of one workflow."""
-        for row in [row for row in self._rows.values() if not row.cause and row.run["failedTask"]][:ROUNDS]:
-            row.cause = self._service.document(row.run["failedTask"])
+        for row in [row for row in self._rows.values() if not row.cause and row.failed_task][:ROUNDS]:
+            row.cause = self._service.document(row.failed_task)
 
-    def _workflow_of(self, task: Task) -> Document | None:
+    def _workflow_of(self, task: Task) -> Row | None:
         workflow = self._workflows.get(task.workflow)
         # A later workflow can have taken the id.
-        return workflow if workflow and workflow["createdAt"] <= task.created_at else None
+        return workflow if workflow and workflow.run.created_at <= task.created_at else None
 
     def _past_steps(self, position: str, tasks: Sequence[Task]) -> str:
         """Skip the rest of a workflow. Sorted by creation, its steps and items follow each other."""
@@ -120,11 +133,11 @@ class RunList:
         """Yield the marks of the listed workflows whose time includes the position."""
         at = entry_of(position).score
         for row in self._rows.values():
-            if row.ref.kind == "workflow" and _ms(row.run["createdAt"]) <= at <= (_ms(row.run["finishedAt"]) or at):
+            if row.ref.kind == "workflow" and _ms(row.run.created_at) <= at <= (_ms(row.run.finished_at) or at):
                 yield _mark(row)
 
 
-def _ms(timestamp: str | None) -> int:
+def _ms(timestamp: str) -> int:
     return round(to_seconds(timestamp) * 1000) if timestamp else 0
 
 

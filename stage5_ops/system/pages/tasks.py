@@ -74,7 +74,7 @@ def list_tasks(visit: PageRequest) -> Response:
             rows, cursor = [Row.of_task(match.task) for match in searched.matches], searched.next_cursor
         elif path == "/workflows":
             workflows, cursor = visit.context.service.workflows(limit, listing.cursor)
-            rows = [Row(RunRef.of(workflow), workflow) for workflow in workflows]
+            rows = [Row.of_workflow(workflow) for workflow in workflows]
         else:
             rows, cursor = _page(visit, listing.query(), limit, here, steps=steps)
             if (cursor or here) and visit.may("operator"):

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import cache
-from typing import Any
+from typing import Any, NoReturn
 
 from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow, UnknownMethod
 from common.domain.query import Query
@@ -24,13 +24,14 @@ from common.service.operations import Document, Operation
 from common.service.tasks import ServiceProxy, TaskService
 from common.store.reading import Progress
 from common.store.search import matches_query
+from dts_client.run_names import RunId
 from stage4_api.api.problems import FORBIDDEN, Problem, task_not_found
 from stage5_ops.automation.jobs.console.operations import JobYear, LastSuccess, StoreJobYear
 from stage5_ops.automation.jobs.documents import JobDocument, JobList, RunList, Started
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.late_runs.model import LateList
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
-from stage5_ops.base.runs import Kind, RunId
+from stage5_ops.base.runs import Kind
 from stage5_ops.history.artifacts.documents import Artifacts, LocatedArtifact, ShortList
 from stage5_ops.history.artifacts.operations import StoreArtifacts
 from stage5_ops.history.log_search.operations import StoreSearch
@@ -55,7 +56,7 @@ class RunnerService(ServiceProxy):
         """Cached, because a page of tasks can have many items of one large workflow."""
 
     def _method(self, _operation: Operation) -> Callable[..., Any]:
-        def refuse(*_: Any, **__: Any) -> Any:
+        def refuse(*_: object, **__: object) -> NoReturn:
             raise Problem(FORBIDDEN, "a runner can only run its jobs, and read and cancel their runs")
 
         return refuse
@@ -198,22 +199,21 @@ class RunnerService(ServiceProxy):
             why = f"the job {job_id!r} can't be used now; ask an operator, who finds the reason in the log of the API"
             raise type(error)(why) from None
 
-    def _read_job(self, workflow_id: str) -> Any:
+    def _read_job(self, workflow_id: str) -> JobRun | None:
         try:
             workflow = self._service.workflow_steps(workflow_id)
         except UnknownMethod:
             # Task-managers before 0.7.0.
             workflow = self._service.workflow(workflow_id)
-        return (workflow or {}).get("job")
+        return JobRun.of(workflow["job"]) if workflow and workflow.get("job") else None
 
     def _view(self, task: Task) -> Task:
         own_job = bool(task.job and matches(self._patterns, task.job.job_id))
         if not own_job:
             # A step of the runner's workflow that names a foreign job is shown as part of that workflow's run.
-            outer = self._job_of(task.workflow)
             shown = {"name": name_of(task.task_id, task.workflow), "tags": {"workflow": task.workflow}}
             named = task.spec.model_copy(update=shown)
-            task = replace(task, job=outer and JobRun.of(outer), spec=named)
+            task = replace(task, job=self._job_of(task.workflow), spec=named)
         own_workflow = bool(task.workflow) and self._owns("workflow", task.workflow)
         return views.task_view(task, own_workflow=own_workflow, own_job=own_job)
 

@@ -14,7 +14,8 @@ from common.domain.status import Status
 from common.domain.task import UNPLACEABLE, Task, TaskSpec
 from common.service.operations import Document
 from dts_client.status import RunWarning, warning_documents, warnings_of
-from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started
+from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started, started_document
+from stage5_ops.base.runs import RunRef
 
 AnyJob = TypeVar("AnyJob", JobDocument, BriefJobDocument)
 AnyRun = TypeVar("AnyRun", bound=Mapping[str, Any])
@@ -143,8 +144,13 @@ def run_view(run: AnyRun) -> AnyRun:
 
 def start_view(started: Started) -> Started:
     """Return the answer to a request for a run, without what it says about agents."""
-    warning = {"warning": _UNPLACEABLE} if started.get("warning") else {}
-    return cast(Started, _only(started, ("answer", "taskId", "workflowId", "problems")) | warning)
+    run = RunRef.find(started)
+    shown = started_document(started["answer"], run) if run else Started(answer=started["answer"])
+    if "problems" in started:
+        shown["problems"] = started["problems"]
+    if started.get("warning"):
+        shown["warning"] = _UNPLACEABLE
+    return shown
 
 
 def _warnings(warnings: Warnings) -> Warnings:

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Mapping
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -19,6 +19,9 @@ from dts_tools.output.console import (
     print_table,
 )
 from stage5_ops.automation.jobs.cli.completion import job_ids
+
+if TYPE_CHECKING:
+    from stage5_ops.automation.jobs.documents import JobDocument
 
 job_argument = click.argument("job_id", metavar="JOB", shell_complete=job_ids)
 
@@ -106,11 +109,12 @@ def show(ctx: click.Context, job_id: str, revision: int | None, as_yaml: bool, a
         raise click.UsageError("--yaml and --json can't be combined.")
     with open_jobs(ctx) as api:
         found, now = api.require(job_id, revision), api.place.clock.time()
-        shown = found if as_json or as_yaml else with_stuck(api.place, "jobs", [found])[0]
+        if not (as_json or as_yaml) and (stuck := with_stuck(api.place, "jobs", [found])[0].get("stuck")):
+            found["stuck"] = stuck
     if as_json:
         print_json(found)
     elif not as_yaml:
-        _print_job(shown, now)
+        _print_job(found, now)
     elif _fields(found, "task", "workflow"):
         text = yaml_text([_fields(found, "jobId", "description", "params") | _definition(found)])
         click.echo(many_lines(text) if on_terminal() else text, nl=False)
@@ -228,7 +232,7 @@ def remove(ctx: click.Context, job_id: str, as_json: bool) -> None:
         print_note(f"It came from {found['source']}. Delete its file there, or the next `dts apply` creates it again.")
 
 
-def _bundle_id(found: Mapping[str, Any], step: str) -> str:
+def _bundle_id(found: "JobDocument", step: str) -> str:
     from dts_client.bundle_changes import bundles_by_step
 
     if not _fields(found, "task", "workflow"):
@@ -241,11 +245,11 @@ def _bundle_id(found: Mapping[str, Any], step: str) -> str:
     return bundles[step]
 
 
-def _fields(found: Mapping[str, Any], *names: str) -> dict[str, Any]:
+def _fields(found: Mapping[str, object], *names: str) -> dict[str, object]:
     return {name: found[name] for name in names if found.get(name)}
 
 
-def _definition(found: Mapping[str, Any]) -> dict[str, Any]:
+def _definition(found: "JobDocument") -> dict[str, object]:
     """Return all that a job's file has besides id, description and parameters, so that no new field is left out."""
     from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 
@@ -253,7 +257,7 @@ def _definition(found: Mapping[str, Any]) -> dict[str, Any]:
     return _fields(found, *(name for name in found if name not in others))
 
 
-def _print_job(found: Mapping[str, Any], now: float) -> None:
+def _print_job(found: "JobDocument", now: float) -> None:
     from common.domain.yaml_files import yaml_text
     from stage5_ops.automation.jobs.cli.values import parameters_of
     from stage5_ops.automation.jobs.cli.views import job_details, parameter_row, parameter_text

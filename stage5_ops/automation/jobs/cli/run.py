@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from dts_client.jobs import Run as Started
     from dts_tools.cli.connection import TaskConnection
     from stage5_ops.automation.jobs.cli.connection import JobApi
+    from stage5_ops.automation.jobs.documents import JobDocument
     from stage5_ops.base.runs import Run
 
 
@@ -99,7 +100,7 @@ def run(ctx: click.Context, /, **options: Any) -> None:
 
 
 def _start(
-    api: "JobApi", job: Mapping[str, Any], typed: Mapping[str, str], request_id: str | None
+    api: "JobApi", job: "JobDocument", typed: Mapping[str, str], request_id: str | None
 ) -> tuple["Started", dict[str, Value]]:
     """Start a run, and return it with the values that were sent.
 
@@ -125,7 +126,7 @@ def _start(
     return started if request_id else replace(started, existed=False), values
 
 
-def _is_complete(job: Mapping[str, Any], typed: Mapping[str, str]) -> bool:
+def _is_complete(job: "JobDocument", typed: Mapping[str, str]) -> bool:
     """Return whether all required parameters are given, no others than the job has, and all are of known types."""
     declared = job.get("params") or {}
     return typed.keys() <= declared.keys() and all(
@@ -134,17 +135,17 @@ def _is_complete(job: Mapping[str, Any], typed: Mapping[str, str]) -> bool:
     )
 
 
-def _converted(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
+def _converted(job: "JobDocument", typed: Mapping[str, str]) -> dict[str, Value]:
     return {name: typed_value(job["params"][name], text) for name, text in typed.items()}
 
 
-def _checked_values(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
+def _checked_values(job: "JobDocument", typed: Mapping[str, str]) -> dict[str, Value]:
     from stage5_ops.automation.jobs.cli.values import values_for
 
     return values_for(job, typed)
 
 
-def _note_dates(job: Mapping[str, Any], sent: Mapping[str, Value], started: "Started") -> None:
+def _note_dates(job: "JobDocument", sent: Mapping[str, Value], started: "Started") -> None:
     """Print on stderr which dates `today` and `yesterday` became, and warn if they are others on this machine."""
     for name, parameter in (job.get("params") or {}).items():
         word, day = sent.get(name, parameter.get("default")), started.params.get(name)

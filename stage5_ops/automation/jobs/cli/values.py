@@ -3,7 +3,6 @@
 import shlex
 import sys
 from collections.abc import Mapping
-from typing import Any
 
 import click
 from pydantic import ValidationError
@@ -11,12 +10,13 @@ from pydantic import ValidationError
 from common.domain.stage5.parameter_values import Value, as_text
 from dts_tools.output.console import Cell, one_line, print_note
 from stage5_ops.automation.jobs.cli.views import takes
+from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.values import problems_of
 from stage5_ops.base.refusals import WrongInput
 
 
-def parameters_of(job: Mapping[str, Any]) -> dict[str, Parameter]:
+def parameters_of(job: JobDocument) -> dict[str, Parameter]:
     """Return the parameters in a job's document."""
     try:
         return {
@@ -30,14 +30,14 @@ def parameters_of(job: Mapping[str, Any]) -> dict[str, Parameter]:
         ) from None
 
 
-def _with_agents(job: Mapping[str, Any], name: str, parameter: Parameter) -> Parameter:
+def _with_agents(job: JobDocument, name: str, parameter: Parameter) -> Parameter:
     """Return a parameter that takes agents as a choice of those that it allows now, and any other as it is."""
     agents = [agent["agent"] for agent in job.get("allowedAgents", {}).get(name, ())]
     field = "of" if parameter.type == "list" else "type"
     return parameter.model_copy(update={field: "choice", "choices": agents}) if agents else parameter
 
 
-def values_for(job: Mapping[str, Any], typed: Mapping[str, str]) -> dict[str, Value]:
+def values_for(job: JobDocument, typed: Mapping[str, str]) -> dict[str, Value]:
     """Convert text by the types of the job's parameters. Raises WrongInput, which names each wrong parameter.
 
     If required ones are missing and there is a terminal, this asks for all that were not given.

@@ -10,6 +10,7 @@ from common.domain.stage5.parameter_values import as_text
 from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, on_terminal, print_table
+from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.base.runs import Run
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ def job_row(job: Mapping[str, Any], now: float) -> Row:
     )
 
 
-def job_details(job: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell | str]]:
+def job_details(job: JobDocument, now: float) -> Iterator[tuple[str, Cell | str]]:
     """Yield the names and values of a job, without empty ones and without its definition."""
     details: dict[str, Cell | str | None] = {
         "jobId": job["jobId"],
@@ -52,17 +53,17 @@ def job_details(job: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell 
         "approval": _approval(job),
         "next": _next(job, now),
         "stuck": job.get("stuck") and Cell(job["stuck"], "bold red"),
-        "trouble": job.get("trouble") and Cell(job["trouble"], "red"),
+        "trouble": (trouble := job.get("trouble")) and Cell(trouble, "red"),
     }
     return ((name, value) for name, value in details.items() if value)
 
 
-def _approval(job: Mapping[str, Any]) -> str:
+def _approval(job: JobDocument) -> str:
     """Return what needs an approval in a run of the job."""
     tasks = (job.get("workflow") or {}).get("tasks", {})
-    parts = {"each run": job, **tasks}
-    rules = {name: part["approval"] for name, part in parts.items() if part.get("approval") is not None}
-    return "; ".join(f"{name} by another {rule.get('role', 'operator')}" for name, rule in rules.items())
+    rules = {"each run": job.get("approval")} | {name: task.get("approval") for name, task in tasks.items()}
+    roles = {name: rule.get("role", "operator") for name, rule in rules.items() if rule is not None}
+    return "; ".join(f"{name} by another {role}" for name, role in roles.items())
 
 
 def parameter_row(name: str, parameter: "Parameter") -> Row:
@@ -107,7 +108,7 @@ def _run_row(run: Run, now: float) -> Row:
     )
 
 
-def run_document(run: Run) -> dict[str, Any]:
+def run_document(run: Run) -> dict[str, object]:
     """Return a run as JSON, with the names of the API. `runId` is there for tasks and workflows alike."""
     job = {"jobId": run.job_id, "revision": run.revision, "params": run.params, "startedBy": run.started_by}
     head = {

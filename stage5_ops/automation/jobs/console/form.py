@@ -3,13 +3,12 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, timedelta
-from typing import Any
 
 from werkzeug.datastructures import MultiDict
 
 from common.domain.stage5.parameter_values import RELATIVE_DAYS, Value, as_text
 from common.domain.text import with_unix_lines
-from stage5_ops.automation.jobs.documents import AllowedAgent, JobDocument
+from stage5_ops.automation.jobs.documents import AllowedAgent, JobParameters
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.catalogue import Catalogue
@@ -102,7 +101,7 @@ def relative_dates(today: str) -> dict[str, str]:
     return {word: str(date.fromisoformat(today) + timedelta(days)) for word, days in RELATIVE_DAYS.items()}
 
 
-def filled_fields(job: JobDocument, values: Mapping[str, Any]) -> list[Field]:
+def filled_fields(job: JobParameters, values: Mapping[str, Value]) -> list[Field]:
     """Return the job's fields with these values, and the defaults for the others."""
     fields = []
     for field in _empty_fields(job):
@@ -119,7 +118,7 @@ def filled_fields(job: JobDocument, values: Mapping[str, Any]) -> list[Field]:
     return fields
 
 
-def sent_fields(job: JobDocument, sent: MultiDict[str, str], words: Catalogue) -> list[Field]:
+def sent_fields(job: JobParameters, sent: MultiDict[str, str], words: Catalogue) -> list[Field]:
     """Return the job's fields as a browser sent them. A field that was emptied is empty, and not its default."""
     return [_sent_field(field, sent, words) for field in _empty_fields(job)]
 
@@ -145,7 +144,7 @@ def _sent_field(field: Field, sent: MultiDict[str, str], words: Catalogue) -> Fi
     return replace(field, error=error or param.problem(field.value))
 
 
-def _empty_fields(job: JobDocument) -> list[Field]:
+def _empty_fields(job: JobParameters) -> list[Field]:
     agents = job.get("allowedAgents", {})
     return [
         Field(name, Parameter.model_validate(param), agents=agents.get(name, ()))

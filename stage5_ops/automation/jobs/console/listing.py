@@ -3,7 +3,7 @@
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Any, TypedDict
+from typing import Literal, TypedDict
 
 from common.process.tokens import Role
 from common.service.operations import Document, Operations, reads
@@ -11,23 +11,69 @@ from common.service.schedule_documents import command_of, run_document
 from common.service.schedules import listed_schedules, matching_schedules
 from common.store.results import last_known_state, run_id_of
 from common.store.scheduling import StoredSchedule
+from stage5_ops.automation.jobs.documents import BriefJobDocument
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.base.machines import machines_of
-from stage5_ops.base.runs import BriefRunDocument, Run
+from stage5_ops.base.runs import BriefRunDocument, Kind, Run
 from stage5_ops.history.runs.reader import RUNS_SHOWN, RunReader, read_json
 
 WORKFLOWS_SHOWN = 3
 """How many workflows of a schedule are listed. Each takes a read of all its tasks."""
-_TIMING = ("cron", "every", "timezone", "calendar", "workday")
 _AFTER_JOB = "!"
 """A job and a schedule can have the same id. This sorts before all characters of ids."""
 
 
-class Listing(TypedDict):
-    """Like JobList. Rows also have `schedule` and `machines`; that of a schedule has `scheduleId` for `jobId`."""
+class TimingFields(TypedDict):
+    """The fields of a schedule that say when it runs. Those that it does not use are null."""
 
-    jobs: Sequence[Mapping[str, Any]]
+    cron: str | list[str] | None
+    every: float | str | None
+    timezone: str | None
+    calendar: str | None
+    workday: int | None
+
+
+class MissedRun(TypedDict):
+    """A time at which a job's schedule has started no run."""
+
+    outcome: Literal["missed"]
+    time: str
+
+
+class Plan(TypedDict, total=False):
+    """When and where a job runs, unless it is damaged. It has a `lastResult` only if its last time was missed."""
+
+    schedule: TimingFields | None
+    after: Mapping[str, object] | None
+    machines: list[str]
+    lastResult: MissedRun
+
+
+class JobRow(BriefJobDocument, Plan):
+    """A job in the list."""
+
+
+class ScheduleRow(TypedDict):
+    """A schedule that is not part of a job."""
+
+    scheduleId: str
+    source: str | None
+    paused: bool | str | None
+    trouble: str | None
+    lastResult: Mapping[str, object] | None
+    command: str
+    kind: Kind
+    schedule: TimingFields
+    machines: list[str]
+    next: dict[str, str] | None
+    runs: list[BriefRunDocument]
+
+
+class Listing(TypedDict):
+    """Like JobList, with schedules between the jobs. Runners get only the rows of a JobList."""
+
+    jobs: Sequence[JobRow | ScheduleRow | BriefJobDocument]
     cursor: str
     total: int
     failing: int
@@ -46,11 +92,12 @@ class StoreJobListing(Operations):
         rest = sorted(place for place in (*briefs, *records) if place > cursor)
         page = rest[:limit]
         stored = JobStore(self._store).read([place for place in page if place in briefs])
-        rows: dict[str, Document] = {job.job_id: {**briefs[job.job_id], **_plan_of(job)} for job in stored if job}
-        for job_id, time in RunReader(self._store).missed(list(rows)).items():
-            rows[job_id]["lastResult"] = {"outcome": "missed", "time": time}
-        schedules = self._schedule_rows([records[place] for place in page if place in records])
-        rows |= {row["scheduleId"] + _AFTER_JOB: row for row in schedules}
+        job_rows: dict[str, JobRow] = {job.job_id: {**briefs[job.job_id], **_plan_of(job)} for job in stored if job}
+        for job_id, time in RunReader(self._store).missed(list(job_rows)).items():
+            job_rows[job_id]["lastResult"] = {"outcome": "missed", "time": time}
+        rows: dict[str, JobRow | ScheduleRow] = dict(job_rows)
+        for row in self._schedule_rows([records[place] for place in page if place in records]):
+            rows[row["scheduleId"] + _AFTER_JOB] = row
         return {
             "jobs": [rows[place] for place in page if place in rows],
             "cursor": page[-1] if len(rest) > limit else "",
@@ -58,20 +105,9 @@ class StoreJobListing(Operations):
             "failing": jobs["failing"] + len(bad),
         }
 
-    def _schedule_rows(self, records: Sequence[StoredSchedule]) -> list[Document]:
+    def _schedule_rows(self, records: Sequence[StoredSchedule]) -> list[ScheduleRow]:
         schedules = listed_schedules(self._store, records)
-        return [
-            {name: schedule.get(name) for name in ("scheduleId", "source", "paused", "trouble", "lastResult")}
-            | {
-                "command": command_of(schedule)[:600],
-                "kind": "workflow" if schedule.get("workflow") else "task",
-                "schedule": {name: schedule.get(name) for name in _TIMING},
-                "machines": machines_of(schedule),
-                "next": next(iter(schedule["next"]), None),
-                "runs": runs,
-            }
-            for schedule, runs in zip(schedules, self._runs(records), strict=True)
-        ]
+        return [_schedule_row(schedule, runs) for schedule, runs in zip(schedules, self._runs(records), strict=True)]
 
     def _runs(self, records: Sequence[StoredSchedule]) -> list[list[BriefRunDocument]]:
         """Return the newest runs of each schedule."""
@@ -95,11 +131,37 @@ class StoreJobListing(Operations):
         return fired[: WORKFLOWS_SHOWN if any("workflowId" in entry for entry in fired) else RUNS_SHOWN]
 
 
-def _plan_of(job: StoredJob) -> Document:
+def _schedule_row(schedule: Document, runs: list[BriefRunDocument]) -> ScheduleRow:
+    return {
+        "scheduleId": schedule["scheduleId"],
+        "source": schedule.get("source"),
+        "paused": schedule.get("paused"),
+        "trouble": schedule["trouble"],
+        "lastResult": schedule["lastResult"],
+        "command": command_of(schedule)[:600],
+        "kind": "workflow" if schedule.get("workflow") else "task",
+        "schedule": _timing_of(schedule),
+        "machines": machines_of(schedule),
+        "next": next(iter(schedule["next"]), None),
+        "runs": runs,
+    }
+
+
+def _timing_of(schedule: Document) -> TimingFields:
+    return {
+        "cron": schedule.get("cron"),
+        "every": schedule.get("every"),
+        "timezone": schedule.get("timezone"),
+        "calendar": schedule.get("calendar"),
+        "workday": schedule.get("workday"),
+    }
+
+
+def _plan_of(job: StoredJob) -> Plan:
     """Return when and where a job runs; nothing if it is damaged. Validating its definition would take too long."""
     with suppress(ValueError, AttributeError):
         spec = json.loads(job.fields.get("spec", ""))
         own = spec.get("schedule")
-        timing = own and {name: own.get(name) for name in _TIMING} | {"timezone": job.timezone}
+        timing = own and _timing_of(own) | {"timezone": job.timezone}
         return {"schedule": timing, "after": spec.get("after"), "machines": machines_of(spec)}
     return {}

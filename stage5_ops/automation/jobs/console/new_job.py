@@ -9,11 +9,13 @@ from zoneinfo import available_timezones
 
 from common.domain.errors import DtsError
 from common.domain.notify import Event
+from common.domain.overview import Agent
 from common.domain.phrases import id_of, values_of
 from common.domain.stage5.parameter_values import typed_value
 from common.domain.text import with_unix_lines
 from common.domain.workflows.expansion import AGENT_LABEL
 from common.domain.yaml_files import yaml_text
+from stage5_ops.agents.enrollment.documents import EnrolledAgent
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.automation.jobs.console.draft import Draft, Finding
 from stage5_ops.console.catalogue import Catalogue
@@ -126,7 +128,7 @@ class NewJobForm:
 def choices_of(visit: PageRequest, form: NewJobForm) -> dict[str, Iterable[object]]:
     """Return what the form offers. A machine or label that was chosen stays, even if it is unknown by now."""
     machines, labels = set(form.machines), {form.sent.get("where", "").partition(":")[2]}
-    agents: list[Mapping[str, Any]] = []
+    agents: list[Agent | EnrolledAgent] = []
     with suppress(DtsError):
         agents += visit.overview()["agents"]
         # The overview has no labels for a machine that is off.

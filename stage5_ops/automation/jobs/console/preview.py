@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, cast
 
 from common.domain.errors import InvalidSchedule
 from common.domain.phrases import phrase
@@ -10,7 +9,7 @@ from common.service.schedule_documents import preview_of
 from stage5_ops.automation.jobs.console.draft import Draft, Finding, about_id
 from stage5_ops.automation.jobs.console.form import RunForm, filled_fields
 from stage5_ops.automation.jobs.console.lookup import jobs_of
-from stage5_ops.automation.jobs.documents import JobDocument
+from stage5_ops.automation.jobs.documents import JobParameters
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.page_request import PageRequest
@@ -20,10 +19,10 @@ from stage5_ops.console.page_request import PageRequest
 class Preview:
     """`job` has only the definition, without revision and runs."""
 
-    job: JobDocument
+    job: Mapping[str, object]
     form: RunForm
-    steps: Sequence[Mapping[str, Any]]
-    times: Mapping[str, Any] | None
+    steps: Sequence[Mapping[str, object]]
+    times: Mapping[str, object] | None
     warnings: Sequence[Finding]
 
 
@@ -33,13 +32,14 @@ def preview_job(visit: PageRequest, draft: Draft) -> Preview:
     if not draft.job_id and jobs.job_revisions(job_id):
         raise InvalidJob(about_id(visit.words("jobs.exists", id=job_id)))
     agents = jobs.check_job_draft(job_id, job, visit.may("admin"))
-    document = cast(JobDocument, {"jobId": job_id, "params": {}, "allowedAgents": agents} | job.document())
+    document = job.document()
+    form = RunForm(filled_fields(JobParameters(params=document.get("params", {}), allowedAgents=agents), {}))
     tasks = job.workflow.tasks if job.workflow else {}
     steps = [{"name": name, "needs": task.needs} for name, task in tasks.items()]
-    return Preview(document, RunForm(filled_fields(document, {})), steps, _times(visit, job), draft.warnings(job))
+    return Preview(document, form, steps, _times(visit, job), draft.warnings(job))
 
 
-def _times(visit: PageRequest, job: Job) -> Mapping[str, Any] | None:
+def _times(visit: PageRequest, job: Job) -> Mapping[str, object] | None:
     if job.schedule is None:
         return None
     try:
