@@ -6,7 +6,6 @@ import tempfile
 from contextlib import ExitStack
 from functools import cache
 from pathlib import Path
-from typing import IO, cast
 
 from dts_client.bundle_format import InvalidBundle
 
@@ -68,7 +67,8 @@ class _Git:
         except OSError as error:
             raise self._failure(f"git can't be started ({error.strerror}). Install git") from None
         cleanup.enter_context(process)
-        self._paths, self._answers = cast(IO[bytes], process.stdin), cast(IO[bytes], process.stdout)
+        assert process.stdin and process.stdout  # noqa: S101, PT018  both are pipes
+        self._paths, self._answers = process.stdin, process.stdout
 
     def ignores(self, path: Path) -> bool:
         # Four fields: the file with the matching rule, its line, the rule, and the path.

@@ -13,7 +13,7 @@ import tokenize
 from io import BufferedReader
 from itertools import takewhile
 from pathlib import PurePath
-from typing import IO, Any, cast
+from typing import IO, Any
 
 from common.domain.errors import BadText, InvalidTask
 
@@ -101,14 +101,11 @@ def decode_by_bom(data: bytes) -> str:
 
 def as_utf8(file: Any) -> IO[bytes]:
     """Convert a binary file, read from its beginning, to UTF-8 without a byte-order mark."""
-    if not hasattr(file, "peek"):
-        file = BufferedReader(file)
-    begin = file.peek(4)[:4]
+    buffered: BufferedReader = file if hasattr(file, "peek") else BufferedReader(file)
+    begin = buffered.peek(4)[:4]
     encoding = detect_encoding(begin)
-    file.read(next((len(mark) for mark, _ in MARKS if begin.startswith(mark)), 0))
-    return (
-        cast(IO[bytes], file) if encoding == "utf-8" else codecs.EncodedFile(file, "utf-8", encoding, errors="replace")
-    )
+    buffered.read(next((len(mark) for mark, _ in MARKS if begin.startswith(mark)), 0))
+    return buffered if encoding == "utf-8" else codecs.EncodedFile(buffered, "utf-8", encoding, errors="replace")
 
 
 def json_document(data: bytes, name: str = "the body") -> bytes:

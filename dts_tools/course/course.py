@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from importlib import import_module
 from importlib.resources import files
 from pathlib import Path
-from typing import Protocol, cast
+from typing import Protocol
 
 from common.domain.errors import DtsError
 from common.process.catalogue import read_catalogue
@@ -135,4 +135,4 @@ def _name(stage: int) -> str:
 
 
 def _package(stage: int) -> _Stage:
-    return cast(_Stage, import_module(_name(stage)))
+    return import_module(_name(stage))

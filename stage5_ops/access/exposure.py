@@ -1,7 +1,7 @@
 """Tells admins where the tasks of operators can reach more than their role allows (DTS_UNTRUSTED=run). Internal."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, NamedTuple, Protocol, cast
+from typing import Any, NamedTuple, Protocol, TypedDict, cast
 
 from common.domain.errors import DtsError
 from common.domain.overview import Agent
@@ -33,6 +33,12 @@ class Exposure(NamedTuple):
     @property
     def warning(self) -> str:
         return phrase("exposure.warning", "{}. {}", self.problem, self.advice)
+
+
+class ExposureWarning(TypedDict, total=False):
+    """The field that an answer to an admin has if there is an exposure."""
+
+    warning: str
 
 
 def find_exposure(service: TaskService, roles: Iterable[Role]) -> Exposure | None:
@@ -72,7 +78,7 @@ def find_exposure(service: TaskService, roles: Iterable[Role]) -> Exposure | Non
     return Exposure(in_sequence(problems), advice) if problems else None
 
 
-def exposure_warning(service: TaskService, roles: Iterable[Role]) -> dict[str, str]:
+def exposure_warning(service: TaskService, roles: Iterable[Role]) -> ExposureWarning:
     """Return the field `warning` for an answer to an admin, or no field."""
     return {"warning": found.warning} if (found := find_exposure(service, roles)) else {}
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Literal, cast, get_args
+from typing import Literal, get_args
 
 from common.domain.errors import BadSetting
 from common.process.settings import Settings
@@ -11,6 +11,7 @@ from stage5_ops.base.files import write_private
 
 FILE = "untrusted"
 Untrusted = Literal["run", "refuse", "sandbox"]
+_VALUES: tuple[Untrusted, ...] = get_args(Untrusted)
 
 
 def keep_untrusted(settings: Settings, directory: Path, *others: Path) -> Settings:
@@ -26,9 +27,9 @@ def read_untrusted(directory: Path) -> Untrusted | None:
     """Return the saved value, if there is one. Raises BadSetting."""
     with _file_in(directory) as path:
         saved = _read(path)
-    if saved not in (None, *get_args(Untrusted)):
-        raise BadSetting(f"{path} is damaged. Start with DTS_UNTRUSTED=sandbox, refuse or run")
-    return cast("Untrusted | None", saved)
+    if saved is None or saved in _VALUES:
+        return saved
+    raise BadSetting(f"{path} is damaged. Start with DTS_UNTRUSTED=sandbox, refuse or run")
 
 
 def save_untrusted(directory: Path, value: Untrusted) -> None:

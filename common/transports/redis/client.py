@@ -69,16 +69,16 @@ def _client(url: str, options: dict[str, Any]) -> ReplicatedClient:
     # redis-py knows schemes only in lower case.
     url = f"{scheme}:{url.partition(':')[2]}"
     if scheme in redis_sentinel.SCHEMES:
-        return cast(ReplicatedClient, ReplicatedClient.from_pool(redis_sentinel.sentinel_pool(url, options)))
-    if scheme not in ("redis", "rediss", "unix"):
+        client = ReplicatedClient.from_pool(redis_sentinel.sentinel_pool(url, options))
+    elif scheme in ("redis", "rediss", "unix"):
+        options = options | redis_sentinel.TLS_OPTIONS if scheme == "rediss" else options
+        client = ReplicatedClient.from_url(url, connection_class=failover_connection(scheme), **options)
+    else:
         raise ValueError(
             "one looks like redis://127.0.0.1:6379/0, or redis+sentinel://host1:26379,host2:26379/mymaster"
         )
-    if scheme == "rediss":
-        options = options | redis_sentinel.TLS_OPTIONS
-    return cast(
-        ReplicatedClient, ReplicatedClient.from_url(url, connection_class=failover_connection(scheme), **options)
-    )
+    # redis-py declares that these return a Redis, and not the class on which they are called.
+    return cast(ReplicatedClient, client)
 
 
 class _FirstErrorRetry(Retry):

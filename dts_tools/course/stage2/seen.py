@@ -2,9 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import cast
 
-from kazoo.client import KazooClient
 from kazoo.exceptions import NoNodeError
 
 from dts_tools.course.check_run import CheckRun
@@ -46,7 +44,8 @@ def check(trial: CheckRun) -> None:
 @contextmanager
 def _old_entry(trial: CheckRun, agent: str) -> Iterator[None]:
     """Keep the node of the earlier life during the block, even if the agent takes long to start."""
-    zookeeper, path = cast(KazooClient, trial.servers.zookeeper), f"/live-agents/{agent}"
+    zookeeper, path = trial.servers.zookeeper, f"/live-agents/{agent}"
+    assert zookeeper  # noqa: S101  the checks of this stage start one
     with suppress(NoNodeError):
         zookeeper.delete(path)
     zookeeper.create(path, ephemeral=True)

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 from kazoo.exceptions import NoNodeError
 
@@ -69,4 +69,5 @@ def compact(message: str | bytes) -> str:
 
 def bus_of(trial: CheckRun) -> "CourseBus":
     """Return the connection to the Kafka of this check."""
-    return cast("CourseBus", trial.servers.bus)
+    assert trial.servers.bus  # noqa: S101  the checks of this stage start one
+    return trial.servers.bus

@@ -1,7 +1,6 @@
 """The faults of the exam. Each stops or disconnects one part, and then restores it."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import cast
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.redis_proxy import Command
@@ -11,7 +10,6 @@ from dts_tools.course.stage4.providers import FIRST
 from dts_tools.course.stage5.end_to_end import ENDED_WITHIN, submitted
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import JournaledTask
-from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.fair_clock import poll_until
 
 AGENTS, SCHEDULERS, MANAGERS = (
@@ -93,7 +91,8 @@ def _restart(trial: CheckRun, *names: str) -> None:
 
 def _server(name: str) -> Fault:
     def fail(trial: CheckRun, _: list[JournaledTask]) -> None:
-        cluster = cast(Cluster, trial.servers.cluster)
+        cluster = trial.servers.cluster
+        assert cluster  # noqa: S101  a check that kills a server has one
         trial.did(f"kill -9 $({name})")
         cluster.fault("kill", name)
         trial.wait(AWAY)

@@ -4,14 +4,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
-from flask import current_app
-
 from common.clock import Clock
 from common.process.settings import Settings
 from common.service.tasks import TaskService
+from stage5_ops.base.current_api import current_api
 
 if TYPE_CHECKING:
-    from stage4_api.api.app import Api
     from stage5_ops.access.login.service import LoginService
 
 
@@ -30,4 +28,4 @@ def create_logins(
 
 def current_login() -> "LoginService | None":
     """Return the service of the API that handles this request; None if DTS_OIDC_CONFIG is not set."""
-    return cast("LoginService | None", cast("Api", current_app).access.logins)
+    return cast("LoginService | None", current_api().access.logins)

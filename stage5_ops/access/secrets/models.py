@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping
-from typing import Any, Self, cast
+from typing import Any, Self
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
@@ -85,5 +85,12 @@ def check_name(name: str) -> None:
 
 def secret_document(name: str, record: Record) -> SecretFields:
     """Describe a secret."""
-    shown = {"version", "jobs", "any_task", "labels", "updated_at", "updated_by"}
-    return cast(SecretFields, {"name": name, **record.model_dump(by_alias=True, include=shown)})
+    return {
+        "name": name,
+        "version": record.version,
+        "jobs": list(record.jobs),
+        "anyTask": record.any_task,
+        "labels": dict(record.labels),
+        "updatedAt": record.updated_at,
+        "updatedBy": record.updated_by,
+    }

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Literal, cast
+from typing import Any, Literal
 
 import flask
 from pydantic import BaseModel, ConfigDict, Field
@@ -20,9 +20,7 @@ from stage5_ops.access.secrets.models import MAX_VALUE, NAME, SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.secrets.store import SecretError
 from stage5_ops.access.secrets.transport import is_confidential
-
-if TYPE_CHECKING:
-    from stage4_api.api.app import Api
+from stage5_ops.base.current_api import current_api
 
 _IDS = {"name": (NAME, "secret")}
 
@@ -60,7 +58,7 @@ def put_secret(context: Context, request: Request) -> Reply:
         stored = StoreSecrets.on(context.service).put_secret(name, request.body, request.by)
     if stored is None:
         raise Problem(NOT_FOUND, f"there is no secret {name!r}; a new one needs a value")
-    access = cast("Api", flask.current_app).access
+    access = current_api().access
     warning = {} if access.open else exposure_warning(context.service, access.configured_roles())
     return Reply({**stored, **warning}, 201 if stored["created"] else 200)
 

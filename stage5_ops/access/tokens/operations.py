@@ -2,7 +2,6 @@
 
 import secrets
 from collections.abc import Sequence
-from typing import cast
 
 from common.domain.errors import Rejected, Unanswered, Unavailable, UnknownMethod
 from common.domain.status import Answer
@@ -12,7 +11,7 @@ from common.service.audit import Audited
 from common.service.codecs import ANSWER
 from common.service.operations import Operations, changes, reads, retry_once
 from common.service.tasks import TaskService
-from stage5_ops.access.exposure import exposure_warning
+from stage5_ops.access.exposure import ExposureWarning, exposure_warning
 from stage5_ops.access.tokens.documents import LinkCreation, NewLink, PublicToken, TokenCreation, TokenRecord
 from stage5_ops.access.tokens.places import PATH, lost_secret
 from stage5_ops.access.tokens.store import CREATED, MAX_DAYS, TokenStore, new_secret, token_of, why_refused
@@ -127,7 +126,7 @@ def issue(
     """
     secret, tokens = new_secret(), StoreTokens.on(service)
     # First, so that nothing delays the only answer that has the secret.
-    warning = exposure_warning(service, [Role.OPERATOR]) if role == Role.OPERATOR else {}
+    warning = exposure_warning(service, [Role.OPERATOR]) if role == Role.OPERATOR else ExposureWarning()
 
     def create() -> TokenCreation:
         if role == Role.RUNNER:
@@ -142,7 +141,7 @@ def issue(
         raise Unanswered(f"{error}. {lost_secret(name)}") from error
     if not result["token"]:
         raise TokenRefused(Answer(result["answer"]), name)
-    return cast(PublicToken, {"token": secret, **result["token"], **warning})
+    return {"token": secret, **result["token"], **warning}
 
 
 def issue_link(service: TaskService, name: str, by: str) -> NewLink | None:
@@ -167,4 +166,11 @@ def revoke(service: TaskService, name: str, by: str) -> bool:
 
 
 def _public(record: TokenRecord) -> PublicToken:
-    return cast(PublicToken, {field: value or None for field, value in record.items() if field != "digest"})
+    return {
+        "name": record["name"],
+        "role": record["role"] or None,
+        "until": record["until"] or None,
+        "createdAt": record["createdAt"] or None,
+        "createdBy": record["createdBy"] or None,
+        "jobs": record["jobs"] or None,
+    }

@@ -6,7 +6,7 @@ import secrets
 from collections.abc import Sequence
 from datetime import date
 from itertools import count
-from typing import Any, cast
+from typing import Any
 
 from common.clock import SystemClock
 from common.domain.errors import Rejected
@@ -144,6 +144,16 @@ def _record(name: str, text: str) -> TokenRecord:
         stored = dict(json.loads(text))
     except (ValueError, TypeError):
         stored = {}
-    fields = ("role", "digest", "until", "createdAt", "createdBy", "jobs")
-    texts = {field: value if isinstance(value := stored.get(field), str) else "" for field in fields}
-    return cast(TokenRecord, {"name": name, **texts, "jobs": texts["jobs"].split(",") if texts["jobs"] else []})
+
+    def text_of(field: str) -> str:
+        return value if isinstance(value := stored.get(field), str) else ""
+
+    return {
+        "name": name,
+        "role": text_of("role"),
+        "digest": text_of("digest"),
+        "until": text_of("until"),
+        "createdAt": text_of("createdAt"),
+        "createdBy": text_of("createdBy"),
+        "jobs": text_of("jobs").split(",") if text_of("jobs") else [],
+    }

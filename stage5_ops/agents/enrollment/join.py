@@ -1,8 +1,5 @@
 """`POST /agent/v1/join`: an agent exchanges a join token for a name. docs/agent-protocol.md describes it. Internal."""
 
-from typing import TYPE_CHECKING, cast
-
-from flask import current_app
 from pydantic import ConfigDict, Field
 
 from common.domain.errors import BadSetting
@@ -13,9 +10,7 @@ from stage4_api.api.routes import ApiModel, Context, Reply, Request, Route
 from stage5_ops.agents.enrollment.models import AGENT_ID
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.agents.enrollment.token_format import JoinToken
-
-if TYPE_CHECKING:
-    from stage4_api.api.app import Api
+from stage5_ops.base.current_api import current_api
 
 _NEW = "create a new one with `dts agent token`"
 _REUSE = "`dts agent token --reuse {agent}`"
@@ -87,7 +82,7 @@ def join(context: Context, request: Request) -> Reply:
 
 def _audited(kind: ProblemType, detail: str) -> Problem:
     """The API's log of refusals counts equal ones, so they can't fill the store."""
-    cast("Api", current_app).refusals.note(kind.code)
+    current_api().refusals.note(kind.code)
     return Problem(kind, detail)
 
 

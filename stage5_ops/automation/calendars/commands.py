@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from datetime import date, datetime
-from typing import TYPE_CHECKING, Any, get_args
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -131,11 +131,11 @@ def set_days(ctx: click.Context, /, name: str, as_json: bool, weekend: str | Non
     \b
     Exit codes: 0 stored · 2 a day is invalid · 4 not allowed, or `dts apply` manages it · 5 no server
     """
-    from stage5_ops.automation.calendars.editing import Mark, changed, marked
+    from stage5_ops.automation.calendars.editing import MARKS, changed, marked
     from stage5_ops.automation.calendars.model import Calendar
     from stage5_ops.automation.calendars.terminal import open_calendars
 
-    marks = [(mark, *_days(mark, text)) for mark in get_args(Mark) for text in given[mark]]
+    marks = [(mark, *_days(mark, text)) for mark in MARKS for text in given[mark]]
     if both := _given_twice(marks):
         raise click.UsageError(f"{both} is given with two different options; remove one")
     fields = {"validUntil": given["valid_until"], "description": given["description"]}

@@ -2,13 +2,14 @@
 
 from collections.abc import Iterable, Mapping
 from datetime import date, timedelta
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
 from common.domain.errors import InvalidCalendar
 from common.domain.phrases import values_of
 from stage5_ops.automation.calendars.model import Calendar
 
 Mark = Literal["holiday", "workday", "usual"]
+MARKS: tuple[Mark, ...] = get_args(Mark)
 
 
 def parse_days(text: str) -> list[date]:

@@ -91,15 +91,22 @@ class StoreCalendars(Operations):
             warning = expiry_warning(stored.name, calendar.last_valid_day, today) or _ends_unnoticed(calendar)
         except InvalidCalendar as error:
             calendar, warning = Calendar.of({}), str(error)
-        document = {
-            **calendar.model_dump(mode="json", by_alias=True),
+        written = calendar.model_dump(mode="json")
+        return {
             "calendarId": stored.name,
-            **{name: stored.fields.get(name, "") for name in ("revision", "createdAt", "updatedAt", "updatedBy")},
+            "description": calendar.description,
+            "holidays": written["holidays"],
+            "workdays": written["workdays"],
+            "weekend": list(calendar.weekend),
+            "validUntil": calendar.valid_until,
+            "revision": stored.fields.get("revision", ""),
+            "createdAt": stored.fields.get("createdAt", ""),
+            "updatedAt": stored.fields.get("updatedAt", ""),
+            "updatedBy": stored.fields.get("updatedBy", ""),
             "source": stored.fields.get("source") or None,
             "schedules": CalendarStore(self._store).schedules(stored.name),
             "warnings": [warning] if warning else [],
         }
-        return cast(CalendarShown, document)
 
 
 OPERATIONS = [StoreCalendars]

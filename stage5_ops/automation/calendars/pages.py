@@ -2,7 +2,6 @@
 
 from calendar import monthrange
 from datetime import date
-from typing import cast, get_args
 
 from flask import Response, request
 
@@ -14,7 +13,7 @@ from common.service.operations import role_of
 from stage4_api.api.problems import BAD_QUERY, Problem
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.calendars.documents import CalendarShown
-from stage5_ops.automation.calendars.editing import Mark, changed, marked, parse_days
+from stage5_ops.automation.calendars.editing import MARKS, changed, marked, parse_days
 from stage5_ops.automation.calendars.expiry import utc_day
 from stage5_ops.automation.calendars.model import Calendar, check_name
 from stage5_ops.automation.calendars.operations import StoreCalendars, still_used
@@ -59,10 +58,10 @@ def change(visit: PageRequest) -> Response:
     try:
         wanted = changed(Calendar.of_document(found), validUntil=given["validUntil"] or None)
         if given["first"] or given["last"]:
-            if given["mark"] not in get_args(Mark):
+            if (mark := given["mark"]) not in MARKS:
                 raise InvalidCalendar(phrase("calendar.mark", "choose what these days are"))
             days = parse_days("/".join(filter(None, (given["first"], given["last"]))))
-            wanted, year = marked(wanted, days, cast(Mark, given["mark"]), given["name"]), days[0].year
+            wanted, year = marked(wanted, days, mark, given["name"]), days[0].year
         put, seen = StoreCalendars.on(visit.context.service).put_calendar, given["revision"] or found["revision"]
         done = retry_once(lambda: put(name, wanted.document(), visit.by, seen))
     except InvalidCalendar as error:

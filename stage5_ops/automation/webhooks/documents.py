@@ -1,6 +1,6 @@
 """The JSON objects that the operations on webhooks return, and the REST API sends. Internal."""
 
-from typing import Annotated, Literal, NotRequired
+from typing import Annotated, Literal, NotRequired, final
 
 from pydantic import Field
 from typing_extensions import TypedDict
@@ -11,6 +11,7 @@ from common.domain.workflows.workflow import WorkflowId
 INVALID_PARAMS = "INVALID_PARAMS"
 
 
+@final
 class HookAnswer(TypedDict):
     """What became of a signed delivery. `reason` says why it has started nothing. Only GitLab gets `failed`."""
 

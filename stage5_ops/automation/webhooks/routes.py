@@ -1,7 +1,6 @@
 """Webhooks in the REST API: receive a delivery, and list the last ones. Internal."""
 
 import threading
-from typing import cast
 
 import flask
 from pydantic import BaseModel, ConfigDict
@@ -15,7 +14,7 @@ from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, R
 from stage5_ops.access.secrets.transport import is_confidential
 from stage5_ops.automation.jobs.api_models import IDS
 from stage5_ops.automation.webhooks.delivery import LARGEST
-from stage5_ops.automation.webhooks.documents import INVALID_PARAMS, HookAnswer, HookDeliveries, HookRefusal
+from stage5_ops.automation.webhooks.documents import INVALID_PARAMS, HookAnswer, HookDeliveries
 from stage5_ops.automation.webhooks.operations import StoreHooks
 from stage5_ops.automation.webhooks.senders import read_delivery
 
@@ -53,11 +52,10 @@ def deliver_hook(context: Context, request: Request) -> Reply:
     if answer["outcome"] == "refused":
         context.clock.wait(context.stopping, max(0.0, begun + REFUSAL_TAKES - context.clock.monotonic()))
         raise Problem(problems.BAD_SIGNATURE, answer["reason"])
-    if answer["outcome"] == "failed":
-        failure = cast(HookRefusal, answer)
-        if delivery.suspends and failure["code"] == INVALID_PARAMS:
-            return Reply({"outcome": "failed", "reason": failure["reason"]}, 200)
-        raise Problem(problems.KINDS[failure["code"]], failure["reason"])
+    if "code" in answer:
+        if delivery.suspends and answer["code"] == INVALID_PARAMS:
+            return Reply({"outcome": "failed", "reason": answer["reason"]}, 200)
+        raise Problem(problems.KINDS[answer["code"]], answer["reason"])
     return Reply(answer, 201 if answer["outcome"] == "started" else 200)
 
 

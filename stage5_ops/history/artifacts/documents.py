@@ -50,7 +50,10 @@ class ShortList(TypedDict):
     taskId: str
     state: str
     attempt: NotRequired[int]
+    attempts: NotRequired[list[int]]
     files: NotRequired[list[Artifact]]
+    skipped: NotRequired[list[SkippedArtifact]]
+    moreSkipped: NotRequired[int]
     more: NotRequired[int]
 
 

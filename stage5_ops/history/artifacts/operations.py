@@ -112,4 +112,4 @@ def _artifact(file: File, state: State) -> Artifact:
 
 def _shortened(listed: Artifacts) -> ShortList:
     files = listed["files"]
-    return cast(ShortList, {**listed, "files": files[:FILES_LISTED], "more": len(files[FILES_LISTED:])})
+    return {**listed, "files": files[:FILES_LISTED], "more": len(files[FILES_LISTED:])}

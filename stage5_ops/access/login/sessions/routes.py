@@ -1,8 +1,7 @@
 """Internal. Sessions in the REST API: who the caller is, and how sessions are listed and ended."""
 
-from typing import TYPE_CHECKING, Literal, cast
+from typing import Literal
 
-from flask import current_app
 from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict
 
@@ -13,9 +12,7 @@ from stage5_ops.access.login.documents import EndedSessions, Session, SessionLis
 from stage5_ops.access.login.identity import person_id
 from stage5_ops.access.login.session_store import SESSION_ID, session_id
 from stage5_ops.access.login.sessions.directory import SessionDirectory
-
-if TYPE_CHECKING:
-    from stage4_api.api.app import Api
+from stage5_ops.base.current_api import current_api
 
 _PERSON = "a name like alice~3f9a1c0b2d4e5f60, or only alice"
 
@@ -87,12 +84,12 @@ def end_sessions(_: Context, request: Request) -> Reply:
 
 def _token(request: Request) -> Token | None:
     secret = request.headers.get("Authorization", "").partition(" ")[2]
-    return cast("Api", current_app).access.proved(secret) if request.token else None
+    return current_api().access.proved(secret) if request.token else None
 
 
 def _directory(request: Request) -> SessionDirectory:
     # Not the service of the handler: that of a runner has only jobs and runs.
-    service = cast("Api", current_app).context.service
+    service = current_api().context.service
     return SessionDirectory(service, request.token, request.by, admin=request.admin)
 
 
