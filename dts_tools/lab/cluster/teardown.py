@@ -7,11 +7,10 @@ from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
 
-from common.executors.containment.processes import proc_file
 from common.executors.containment.stale_groups import kill_recorded_groups
 from dts_tools.lab.errors import NotUp, StopTimeout, UnusableHome
 from dts_tools.lab.home import MARK, ClusterMember, Home
-from dts_tools.lab.processes import FAST_SHUTDOWN, GO_ON, KILL, STOP_NOW, Process, end, marked, matching
+from dts_tools.lab.processes import FAST_SHUTDOWN, GO_ON, KILL, STOP_NOW, Process, end, marked
 
 ROUNDS = 20
 SAVING = ("kafka", "zookeeper", "s3")
@@ -59,11 +58,11 @@ def discard(temporary: Path) -> None:
 
 
 def _kill_tasks(home: Path) -> None:
-    """Kill the tasks of a stage that ran in one process. They have no mark, but their TMPDIR is below its home."""
-    variable = os.fsencode(f"\0TMPDIR={home.resolve()}/")
-    # Twice, because a process has no environment for a moment during exec.
-    for _ in range(2):
-        end(matching(lambda pid: variable in b"\0" + proc_file(pid, "environ")), KILL)
+    """Kill the tasks of a stage that ran in one process. They lack the home's mark, but have that of their boot."""
+    for boot in home.glob("*/work/*/*"):
+        # Twice, because a process has no environment for a moment during exec.
+        for _ in range(2):
+            end(marked("DTS_BOOT", boot.name), KILL)
 
 
 def end_processes(home: Home, *, keep_data: bool) -> TeardownResult:

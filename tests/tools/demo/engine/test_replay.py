@@ -13,6 +13,7 @@ from click.testing import CliRunner
 
 from dts_tools.cli.root import root
 from dts_tools.demo.engine.task_processes import task_processes
+from dts_tools.lab.processes import find
 from dts_tools.lab.stages import load_stages
 from dts_tools.lab.until import until
 from tests.stage1.guards import Guard
@@ -79,10 +80,12 @@ def test_an_interrupted_replay_leaves_nothing_behind(ending: signal.Signals, tmp
     environment = os.environ | {"TMPDIR": str(tmp_path)}
     with subprocess.Popen([DTS, "replay", "3"], env=environment, stdout=subprocess.DEVNULL) as replay:
         until(lambda: any(process.task_id == "quiet-1" for process in task_processes(tmp_path)), within=120)
+        # Noted now, because they can't be found by their directory after it is deleted.
+        tasks = [find(process.pid) for process in task_processes(tmp_path)]
         replay.send_signal(ending)
 
     assert replay.returncode != 0
-    until(lambda: not task_processes(tmp_path) and not list(tmp_path.iterdir()), within=60)
+    until(lambda: not any(task and task.alive() for task in tasks) and not list(tmp_path.iterdir()), within=60)
 
 
 @pytest.mark.parametrize("words", [["replay"], ["demo", "1", "--profile", "fake"]], ids=" ".join)
