@@ -71,7 +71,11 @@ class FanOut:
             sys.exit(f"the run did not succeed: {self.store.get(f'{self.run_id}.check')}")
 
     def settle(self) -> None:
-        while self.store.promote(BY) or self.resolver.resolve_due() or not NeedsRestorer(self.store).step():
+        while (
+            self.store.promote(BY)
+            or self.resolver.resolve_due()
+            or not NeedsRestorer(self.store, self.store.archive).step()
+        ):
             pass
 
     def run_all(self) -> None:

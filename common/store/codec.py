@@ -48,6 +48,7 @@ class StoredRun:
     # Only in the runs of jobs; see `encode_job`.
     job_id = text_field("job")
     job_number = number_field("jobNumber")
+    job_number_text = text_field("jobNumber")
     job_revision = number_field("jobRevision")
     job_params_json = text_field("jobParams")
     job_started_by = text_field("jobStartedBy")

@@ -44,6 +44,8 @@ class StoredSchedule:
     """The ids of its runs that had not ended when the leader last checked."""
     ran_early = Field("ranEarly", lambda runs: [PendingRun.parse(run).time for run in (runs or "").split()])
     """The scheduled times that had already run, but lay in the future, when the clock last went back. Internal."""
+    early_runs = Field(ran_early.name, lambda runs: [PendingRun.parse(run) for run in (runs or "").split()])
+    """The runs of those times. Internal."""
     trouble = text_field("trouble")
     """Why it can't start runs. Internal."""
     trouble_id = text_field("troubleId")

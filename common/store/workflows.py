@@ -28,7 +28,7 @@ from common.domain.workflows.expansion import (
 from common.domain.workflows.plans import step_fields
 from common.domain.workflows.workflow import Workflow
 from common.store.codec import StoredRun, decode_error, decode_job, encode_job, encode_submission
-from common.store.fields import Field, optional_field, text_field
+from common.store.fields import Field, mark_field, optional_field, text_field
 from common.store.left_out import agent_of, joined_agents, left_out_warnings
 from common.store.writing import NOTIFIES, TaskWriter, decode_answers
 from common.transports.redis.client import redis_errors
@@ -68,6 +68,8 @@ class StoredWorkflow(StoredRun):
     created_by = text_field("createdBy")
     parent = optional_field("parent")
     """The step that started it, if it is a child run. Internal."""
+    had_warnings = mark_field("hadWarnings")
+    """Whether one of its tasks has ended with warnings. Internal."""
     lineage_json = text_field("lineage")
 
     @property

@@ -14,7 +14,7 @@ from common.domain.status import Status
 from common.store.tasks import TaskStore
 from dts_client import Client
 from dts_tools.lab.until import WaitTimeout, until
-from stage5_ops.history.archive.backlog import read_backlog
+from stage5_ops.history.archive.store.backlog import read_backlog
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import PRINT, Load, answered
 from tests.support.journal import Journal

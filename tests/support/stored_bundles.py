@@ -8,8 +8,8 @@ from common.store.tasks import TaskStore
 from dts_client.bundle_format import Entry, bundle_id, pack
 from stage5_ops.base.agent_api.artifact_protocol import PIECE
 from stage5_ops.history.archive.handle import archive_of
-from stage5_ops.history.bundles.index import BundleIndex, BundleObject
 from stage5_ops.history.bundles.operations import Bundles
+from stage5_ops.history.bundles.store import BundleIndex, BundleObject
 
 
 class Packed(NamedTuple):

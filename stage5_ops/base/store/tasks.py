@@ -20,6 +20,8 @@ class StoredTask(StoredRun):
     workflow_id = text_field("workflow")
 
     # What was submitted.
+    name = text_field("name")
+    type = text_field("type")
     needs_json = text_field("needs")
     when = text_field("when")
     tags_json = text_field("tags")
@@ -32,6 +34,7 @@ class StoredTask(StoredRun):
     attempt = number_field("attempt")
     agent = text_field("agent")
     boot = text_field("boot")
+    updated_at = text_field("updatedAt")
     started_at = text_field("startedAt")
     finished_at = text_field("finishedAt")
     cancel_requested = flag_field("cancelRequested")

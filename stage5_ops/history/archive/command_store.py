@@ -8,10 +8,10 @@ from common.domain.status import Answer
 from common.process.settings import Settings
 from common.store.limits import limits_of
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.history.archive.opening import open_archive
 from stage5_ops.history.archive.reading.source import NO_SETTINGS, ArchiveUnavailable
 from stage5_ops.history.archive.reading.store import ArchivedStore, ReadingStore
+from stage5_ops.history.archive.store.binding import bound_id
 
 
 @contextmanager
@@ -42,8 +42,7 @@ class _WithoutArchive(ReadingStore):
 
 
 def _check_id(store: ArchivedStore) -> None:
-    with redis_errors():
-        wanted = store.redis.get(store.keys.archive_id)
+    wanted = bound_id(store.redis, store.keys) or None
     # Commands on live tasks work while it is away.
     with suppress(ArchiveUnavailable):
         # Unlike all other calls, this one does not create a database at a misspelt path.

@@ -53,8 +53,8 @@ def off(ctx: click.Context, /, data: Path | None, yes: bool, as_json: bool, redi
     from common.clock import SystemClock
     from dts_tools.cli.connection import Backend, record_audit
     from stage5_ops.base.target_option import open_target
-    from stage5_ops.history.archive.backlog import read_backlog
-    from stage5_ops.history.archive.binding import managers_with_archive, switch_off
+    from stage5_ops.history.archive.store.backlog import read_backlog
+    from stage5_ops.history.archive.store.binding import managers_with_archive, switch_off
 
     def refuse_if_in_use() -> None:
         if running := managers_with_archive(store.redis, store.keys):

@@ -9,10 +9,10 @@ from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, unknown, warn
 from stage5_ops.base.sqlite_urls import sqlite_file
-from stage5_ops.history.archive.backlog import read_backlog
 from stage5_ops.history.archive.objects import DamagedObject, MissingObject, StoredOutput, read_output
 from stage5_ops.history.archive.opening import Archive, open_archive
 from stage5_ops.history.archive.parts import Part, parts_of
+from stage5_ops.history.archive.store.backlog import read_backlog
 
 SECTION = "archive"
 SAMPLE = 100

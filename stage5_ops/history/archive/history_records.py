@@ -4,7 +4,6 @@ import json
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
-from typing import Any
 
 from redis import Redis
 
@@ -14,15 +13,13 @@ from common.domain.query import Query
 from common.domain.timestamps import to_ms, to_seconds
 from common.process.settings import Settings
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.archived import ArchivedTask
-from dts_tools.doctor.scanning import scan_members
-from stage5_ops.history.archive.binding import check_binding
-from stage5_ops.history.archive.keys import ARCHIVED, STUB, ArchiveKeys
 from stage5_ops.history.archive.objects import DamagedObject, MissingObject, StoredOutput, read_output, task_prefix
 from stage5_ops.history.archive.opening import Archive, open_archive
 from stage5_ops.history.archive.sql import records
 from stage5_ops.history.archive.sql.records import TaskKey
+from stage5_ops.history.archive.store.binding import check_binding
+from stage5_ops.history.archive.store.consistency import ConsistencyStore
 
 PAGE = 200
 PIECE = 4 * 1024 * 1024
@@ -50,12 +47,11 @@ class ArchiveReader:
     """See dts_tools.doctor.history.archived.ArchiveRecords. It uses none of the code that answers users."""
 
     def __init__(self, redis: Redis, keys: Keys, archive: Archive, retention: float) -> None:
-        self._redis, self._keys, self._own = redis, keys, ArchiveKeys(keys)
+        self._store = ConsistencyStore(redis, keys)
         self._tables, self._objects, self.retention = archive.tables, archive.objects, retention
 
     def count(self) -> int:
-        with redis_errors():
-            return sum(map(int, self._redis.hvals(self._own.counts)))
+        return self._store.count_left()
 
     def tasks(self) -> Iterator[ArchivedTask]:
         cursor = ""
@@ -74,9 +70,7 @@ class ArchiveReader:
         return {task_id: ArchivedTask(task_id, row.fields, row.history) for task_id, row in found.items()}
 
     def audit(self) -> Iterator[tuple[str, Mapping[str, str]]]:
-        with redis_errors():
-            oldest: Any = self._redis.xrange(self._keys.audit, count=1)
-        cursor = oldest[0][0] if oldest else ""
+        cursor = self._store.oldest_audit_id()
         while True:
             entries, cursor = self._tables.audit_page(AuditQuery(), PAGE, cursor)
             yield from entries
@@ -85,29 +79,21 @@ class ArchiveReader:
 
     def missing(self) -> Iterator[tuple[str, str]]:
         named = 0
-        for index, prefix in ((self._own.kept, ""), (self._own.stubs, "task:")):
-            for members in scan_members(self._redis, index, PAGE):
-                task_ids = [one.removeprefix(prefix) for one in members if one.startswith(prefix)]
-                for finding in self._without_row(task_ids):
-                    named += 1
-                    yield finding
+        for task_ids in self._store.archived_ids(PAGE):
+            for finding in self._without_row(task_ids):
+                named += 1
+                yield finding
         # Tasks may be deleted between the two readings, but hardly each time.
         if self._deficit() > named and (unnamed := min(self._deficit(), self._deficit()) - named) > 0:
             yield "", f"the archive has {unnamed:,} tasks fewer than have left Redis for it"
 
     def _deficit(self) -> int:
-        with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
-            pipe.hvals(self._own.counts)
-            pipe.zcard(self._own.kept)
-            pipe.hmget(self._own.state, "counted", "deleting")
-            counts, kept, (counted, deleting) = pipe.execute()
-        if deleting or not counted:
-            # A task-manager is about to correct the counts.
+        if (expected := self._store.expected_rows()) is None:
             return 0
         # Not the database's own totals, which don't notice a row that was deleted by hand.
         with self._tables.reading(COUNTING) as connection:
             rows = connection.exec_driver_sql("SELECT count(*) FROM tasks").scalar_one()
-        return sum(map(int, counts)) + int(kept) - int(rows)
+        return expected - int(rows)
 
     def _without_row(self, task_ids: Sequence[str]) -> Iterator[tuple[str, str]]:
         marked = self._marked(task_ids)
@@ -120,18 +106,13 @@ class ArchiveReader:
 
     def _marked(self, task_ids: Sequence[str]) -> dict[TaskKey, int]:
         """Return the revision that the archive has of each task, according to its hash."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for task_id in task_ids:
-                pipe.hmget(self._keys.task(task_id), "createdAt", ARCHIVED, STUB, "job", "finishedAt")
-            answers = pipe.execute(raise_on_error=False)
         found = {}
-        for task_id, answer in zip(task_ids, answers, strict=True):
+        for task_id, task in zip(task_ids, self._store.marks(task_ids), strict=True):
             # I3 and `dts doctor` report a hash that can't be read.
             with suppress(TypeError, ValueError):
-                created, revision, stub, job, finished = answer
                 # A stub outlives its row if the retention, or a job's `keep`, is shorter than a week.
-                if not stub or not (job or to_seconds(finished) < time.time() - self.retention):
-                    found[TaskKey(task_id, to_ms(created))] = int(revision)
+                if not task.is_stub or not (task.job_id or to_seconds(task.finished_at) < time.time() - self.retention):
+                    found[TaskKey(task_id, to_ms(task.created_at))] = task.archived_revision
         return found
 
     def _checked(self, keys: Sequence[TaskKey]) -> Iterator[ArchivedTask]:
@@ -193,6 +174,7 @@ def _named_output(row: records.ArchivedTask) -> dict[int, int]:
         late = {int(entry["attempt"]): int(entry["logBytes"]) for entry in reports if "logBytes" in entry}
         if row.ended_ms / 1000 < time.time() - ON_ITS_WAY:
             named |= late
-        if row.fields.get("result") and int(row.fields["outputBytes"]) and int(row.fields["reported"]) not in late:
-            named[int(row.fields["reported"])] = 1
+        task = row.stored
+        if task.output and task.output_bytes and task.reported and task.reported not in late:
+            named[task.reported] = 1
     return named

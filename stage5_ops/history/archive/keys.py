@@ -36,14 +36,10 @@ OUTPUT_LEFT = "outputLeft"
 """The logs of the attempts up to this number are only in the archive."""
 RESULT_LEFT = "resultLeft"
 """The field `result` is only in the archive."""
-STUB = "stub"
-"""The hash of this task or workflow has only a few fields; all else is in the archive."""
 NEEDED_BY = "neededBy"
 """Only in the archive's copy of a hash: the members of `task:<id>:needed`, separated by blanks."""
 DELETED = "deleted"
 """A retry has found that the archive no longer has the task of this stub."""
-MARKS = (REVISION, ARCHIVED, OUTPUT_LEFT, RESULT_LEFT, STUB, DELETED)
-"""The fields that the archive's copy of a hash lacks."""
 
 
 class ArchiveKeys:

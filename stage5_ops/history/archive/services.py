@@ -7,11 +7,10 @@ from common.process.service import Service
 from common.startup.member import RegisteredProcess
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
-from stage5_ops.history.archive.binding import check_binding
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.moving.archiver import Archiver
 from stage5_ops.history.archive.reading.needs import NeedsRestorer
-from stage5_ops.history.archive.reading.store import ArchivedStore
+from stage5_ops.history.archive.store.binding import check_binding
 
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
@@ -24,7 +23,7 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     from stage5_ops.history.archive.moving.mover import Mover, Timing
 
     archiver = Archiver(Mover(store, archive, resources.member, Timing.of(resources.settings)), resources.clock)
-    return [archiver, NeedsRestorer(store)] if isinstance(store, ArchivedStore) else [archiver]
+    return [archiver, NeedsRestorer(store, archive)]
 
 
 def announce_features(manager: RegisteredProcess, services: Sequence[Service]) -> RegisteredProcess:

@@ -4,9 +4,9 @@ from common.domain.phrases import phrase
 from common.domain.work import Way, Work
 from common.store.features import is_only_checking
 from common.store.tasks import TaskStore
-from stage5_ops.history.archive.binding import bound_id
 from stage5_ops.history.archive.handle import archive_of
-from stage5_ops.history.bundles.index import BundleIndex
+from stage5_ops.history.archive.store.binding import bound_id
+from stage5_ops.history.bundles.store import BundleIndex
 
 NO_ARCHIVE = phrase(
     "bundle.no-archive",

@@ -12,12 +12,12 @@ from collections.abc import Iterator
 from common.process.service import Service
 from common.store.hold import read_hold
 from common.store.tasks import TaskStore
-from stage5_ops.history.archive.binding import bound_id
 from stage5_ops.history.archive.objects import MissingObject
 from stage5_ops.history.archive.objects.names import BUNDLES, UPLOADS
 from stage5_ops.history.archive.opening import Archive
-from stage5_ops.history.bundles.index import BundleIndex, BundleObject
-from stage5_ops.history.bundles.references import named_in_store
+from stage5_ops.history.archive.store.binding import bound_id
+from stage5_ops.history.bundles.reference_store import named_in_store
+from stage5_ops.history.bundles.store import BundleIndex, BundleObject
 
 EVERY, GRACE = 600.0, 86_400.0
 

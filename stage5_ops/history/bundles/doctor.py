@@ -10,7 +10,7 @@ from common.store.tasks import TaskStore
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, unknown
 from stage5_ops.history.archive.doctor import RUNBOOK, SAMPLE
 from stage5_ops.history.archive.opening import open_archive
-from stage5_ops.history.bundles.index import BundleIndex, BundleObject
+from stage5_ops.history.bundles.store import BundleIndex, BundleObject
 from stage5_ops.history.bundles.uploads import is_intact
 
 SECTION = "bundles"

@@ -8,7 +8,7 @@ from stage5_ops.base.agent_api.needs import running_fields
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.objects.errors import MissingFolder, MissingObject
 from stage5_ops.history.archive.reading.guard import Guard
-from stage5_ops.history.bundles.index import BundleIndex
+from stage5_ops.history.bundles.store import BundleIndex
 
 
 class BundleDownloads:

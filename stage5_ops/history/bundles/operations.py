@@ -11,13 +11,13 @@ from common.process.tokens import Role
 from common.service.codecs import BYTES
 from common.service.operations import Operations, changes, reads
 from dts_client.bundle_format import Entry, InvalidBundle, Reader
-from stage5_ops.history.archive.binding import bound_id
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.objects import DamagedObject
+from stage5_ops.history.archive.store.binding import bound_id
 from stage5_ops.history.bundles.admission import NO_ARCHIVE
 from stage5_ops.history.bundles.documents import Bundle, BundleFile, BundleProgress
 from stage5_ops.history.bundles.downloads import BundleDownloads
-from stage5_ops.history.bundles.index import BundleIndex
+from stage5_ops.history.bundles.store import BundleIndex
 from stage5_ops.history.bundles.uploads import BundleUploads, Upload
 
 PATH = "/api/v1/bundles/{bundleId}"

@@ -13,7 +13,7 @@ from stage5_ops.base.agent_api.artifact_protocol import PIECE
 from stage5_ops.history.archive.objects import MissingObject, ObjectStore
 from stage5_ops.history.archive.objects.names import UPLOADS
 from stage5_ops.history.archive.reading.guard import Guard
-from stage5_ops.history.bundles.index import BundleIndex, BundleObject
+from stage5_ops.history.bundles.store import BundleIndex, BundleObject
 
 
 @dataclass(frozen=True, slots=True)

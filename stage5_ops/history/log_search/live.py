@@ -1,11 +1,10 @@
 """Internal. The parts of a search that read the logs in Redis."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import cached_property, partial
 
 from common.domain.batches import batches
 from common.domain.errors import Unready
-from common.domain.output import as_bytes
 from common.domain.query import Query
 from common.domain.responses import Page
 from common.domain.stage5.job_patterns import matches
@@ -13,10 +12,10 @@ from common.domain.task import Task
 from common.domain.timestamps import to_ms_or_zero
 from common.store.search import entry_of, matches_query
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.sql.search.search_text import MatchingLine, SearchRequest
 from stage5_ops.history.archive.sql.search.whole_logs import search_log
+from stage5_ops.history.archive.store.backlog import unarchived_tasks
+from stage5_ops.history.archive.store.logs import log_bytes, log_size, total_log_size
 from stage5_ops.history.log_search.archived import is_lost_log
 from stage5_ops.history.log_search.results import Match
 from stage5_ops.history.runs.operations import StoreRuns
@@ -36,7 +35,7 @@ class LiveSearch:
     def listed(self, query: Query, limit: int, cursor: str) -> tuple[list[Match], str]:
         """Search the next tasks that match the query."""
         page = self._find(query, min(limit, AT_ONCE), cursor)
-        while len(page.tasks) > 1 and self._bytes_of(page.tasks) > BYTES_AT_ONCE:
+        while len(page.tasks) > 1 and total_log_size(self._store, page.tasks) > BYTES_AT_ONCE:
             page = self._find(query, len(page.tasks) // 2, cursor)
         return [match for task in page.tasks if (match := self._match(task))], page.next_cursor
 
@@ -56,13 +55,7 @@ class LiveSearch:
 
     @cached_property
     def _backlog(self) -> list[tuple[int, str]]:
-        keys, patterns = ArchiveKeys(self._store.keys), self._request.patterns
-        with redis_errors(), self._store.redis.pipeline(transaction=True) as pipe:
-            pipe.zrange(keys.failed, 0, -1)
-            pipe.zrange(keys.queue, 0, -1, withscores=True)
-            failed, queued = pipe.execute()
-        # The score of a failed task changes with each try, so it can't be a part of a cursor.
-        scores = dict.fromkeys(failed, 0) | dict(queued)
+        scores, patterns = unarchived_tasks(self._store.redis, self._store.keys), self._request.patterns
         ids = list(scores)
         if patterns is not None:
             # Not even a cursor may name a task of another job.
@@ -82,13 +75,6 @@ class LiveSearch:
             return self._store.find(query, limit, cursor)
         return StoreRuns(self._store).find_runs(query, self._request.patterns, limit, cursor)
 
-    def _bytes_of(self, tasks: Sequence[Task]) -> int:
-        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
-            for task in tasks:
-                for attempt in range(1, task.attempt + 1):
-                    pipe.strlen(self._store.keys.log(task.task_id, attempt))
-            return sum(pipe.execute())
-
     def _match(self, task: Task) -> Match | None:
         for attempt in range(task.attempt, 0, -1):
             try:
@@ -101,15 +87,13 @@ class LiveSearch:
         return None
 
     def _search(self, task: Task, attempt: int) -> MatchingLine | None:
-        with redis_errors():
-            size = self._store.redis.strlen(self._store.keys.log(task.task_id, attempt))
+        size = log_size(self._store, task.task_id, attempt)
         # An earlier attempt of a task that was retried may be only in the archive.
         size = size or self._store.read_log(task.task_id, attempt, -4, 4).next_offset
         read = partial(self._read, task.task_id, attempt)
         return search_log(self._request.text, size, read, task.spec.output_encoding, attempt)
 
     def _read(self, task_id: str, attempt: int, start: int, end: int) -> bytes:
-        with redis_errors():
-            data = as_bytes(str(self._store.redis.getrange(self._store.keys.log(task_id, attempt), start, end - 1)))
+        data = log_bytes(self._store, task_id, attempt, start, end)
         # A page of a log ends before a character that does not fit, so ask for a little more.
         return data or self._store.read_log(task_id, attempt, start, end - start + 4).data[: end - start]

@@ -12,9 +12,8 @@ from common.domain.task import Task
 from common.domain.timestamps import to_ms_or_zero
 from common.store.search import matches_query
 from common.store.tasks import TaskStore
-from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.reading.source import ArchiveSource
-from stage5_ops.history.archive.reading.tasks import TaskReads
 from stage5_ops.history.archive.sql.search.search_text import SearchRequest
 from stage5_ops.history.log_search.archived import ArchiveSearch
 from stage5_ops.history.log_search.live import LiveSearch
@@ -35,8 +34,8 @@ class OutputSearch:
 
     def __init__(self, store: TaskStore, clock: Clock, request: SearchRequest) -> None:
         self._store, self._clock, self._query = store, clock, request.query
-        source = store.source if isinstance(store, TaskReads) else ArchiveSource(store)
-        self._has_archive = bool(archive_of(store) or source.border())
+        source = source_of(store) or ArchiveSource(store, None)
+        self._has_archive = bool(source.archive or source.border())
         """If this process lacks the archive's settings, the source says so."""
         self._deadline = clock.monotonic() + SECONDS
         self._live = LiveSearch(store, request, self._left)

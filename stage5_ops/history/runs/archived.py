@@ -8,10 +8,13 @@ from common.domain.status import Status
 from common.domain.timestamps import from_ms
 from common.domain.workflows.expansion import name_of
 from common.store.search import IndexEntry, entry_of
+from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.base.runs import Run, RunRef
-from stage5_ops.history.archive.reading.tasks import TaskReads
+from stage5_ops.base.store.runs import read_workflows
+from stage5_ops.history.archive.reading.source import ArchiveSource, key_of
 from stage5_ops.history.archive.sql.records import ArchivedRun, TaskKey
+from stage5_ops.history.archive.store.tasks import MarkedTask, read_marked
 from stage5_ops.history.runs.records import RunPage, RunQuery, decode_run
 
 if TYPE_CHECKING:
@@ -20,9 +23,9 @@ if TYPE_CHECKING:
 Fields = Mapping[str, Any]
 
 
-def with_archived(store: TaskReads, live: dict[str, RunPage], query: RunQuery) -> dict[str, RunPage]:
+def with_archived(source: ArchiveSource, live: dict[str, RunPage], query: RunQuery) -> dict[str, RunPage]:
     """Return the page of each job, given that from Redis. Raises ArchiveUnavailable."""
-    border = store.source.border()
+    border = source.border()
     lacking = [job for job, page in live.items() if border and not _suffices(page, query, border)]
     if not lacking:
         return live
@@ -43,7 +46,34 @@ def with_archived(store: TaskReads, live: dict[str, RunPage], query: RunQuery) -
             for job, (runs, cursor) in merged.items()
         }
 
-    return live | store.source.ask(read)
+    return live | source.ask(read)
+
+
+def jobs_of_run(store: TaskStore, source: ArchiveSource, run: RunRef) -> list[str]:
+    """Return the job of a workflow, or those of a task and of its workflow. Raises ArchiveUnavailable."""
+    if run.kind != "task":
+        return _workflow_job(store, source, run.id, None)
+    (task,) = read_marked(store, [run.id], MarkedTask.created_at, MarkedTask.job_id, MarkedTask.workflow_id)
+    if not task.fields and (row := source.newest([run.id]).get(run.id)):
+        task = MarkedTask(row.fields)
+    if task.is_deleted:
+        return []
+    outer = _workflow_job(store, source, task.workflow_id, key_of(task.workflow_id, task)) if task.workflow_id else []
+    return [task.job_id, *outer] if task.job_id else outer
+
+
+def _workflow_job(store: TaskStore, source: ArchiveSource, workflow_id: str, key: TaskKey | None) -> list[str]:
+    """Return the job of the workflow with this key, or of the newest with this id."""
+    (live,) = read_workflows(store, [workflow_id], StoredWorkflow.created_at, StoredWorkflow.job_id, strict=False)
+    found: StoredWorkflow | None
+    if live.created_at and key in (None, key_of(workflow_id, live)):
+        found = live
+    elif key:
+        row = source.ask(lambda database: database.workflows_by_key([key])).get(key)
+        found = row.stored if row else None
+    else:
+        (found,) = store.workflows([workflow_id])
+    return [found.job_id] if found and found.job_id else []
 
 
 def _with_moved(
@@ -94,26 +124,28 @@ def _details(
 ) -> dict[ArchivedRun, Fields]:
     """Return the hash of each run. `with_causes`: for a workflow, with the reason of a task that failed."""
     keys = {row: TaskKey(RunRef.parse(row.run).id, row.created_ms) for row in rows}
-    stored = database.workflows_by_key([key for row, key in keys.items() if RunRef.parse(row.run).kind == "workflow"])
+    workflows = database.workflows_by_key(
+        [key for row, key in keys.items() if RunRef.parse(row.run).kind == "workflow"]
+    )
     members = {
-        key: [TaskKey(task_id, key.created_ms) for task_id in StoredWorkflow(dict(stored[key].fields)).task_ids]
+        key: [TaskKey(task_id, key.created_ms) for task_id in workflows[key].stored.task_ids]
         for row, key in keys.items()
-        if key in stored and ("hadWarnings" in stored[key].fields or (with_causes and row.status != Status.SUCCESS))
+        if key in workflows and (workflows[key].stored.had_warnings or (with_causes and row.status != Status.SUCCESS))
     }
-    wanted = [task for key in keys.values() for task in (members.get(key, ()) if key in stored else [key])]
+    wanted = [task for key in keys.values() for task in (members.get(key, ()) if key in workflows else [key])]
     tasks = database.tasks(wanted, with_outputs=False)
 
     def fields(key: TaskKey) -> Fields:
-        if key not in stored:
+        if key not in workflows:
             return tasks[key].fields if key in tasks else {}
         own = [tasks[task] for task in members.get(key, ()) if task in tasks]
         cause = next((task.fields for task in own if task.status == Status.FAILED), {})
-        warned = [task for task in own if task.status == Status.SUCCESS and "warnings" in task.fields]
+        warned = [task for task in own if task.status == Status.SUCCESS and task.stored.warnings_json]
         return {
-            **stored[key].fields,
+            **workflows[key].fields,
             "reason": cause.get("reason", ""),
             "exitCode": cause.get("exitCode", ""),
-            "warnedTasks": [(name_of(task.task_id, key.task_id), task.fields["warnings"]) for task in warned],
+            "warnedTasks": [(name_of(task.task_id, key.task_id), task.stored.warnings_json) for task in warned],
         }
 
     return {row: fields(key) for row, key in keys.items()}

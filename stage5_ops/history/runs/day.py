@@ -14,14 +14,15 @@ from common.domain.timestamps import to_ms_or_zero
 from common.service import stage5
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.machines import machines_of
 from stage5_ops.base.runs import shown_state
+from stage5_ops.base.store.jobs import JobHash, read_jobs
+from stage5_ops.base.store.schedules import read_schedules
+from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
-from stage5_ops.history.archive.reading.workflows import WorkflowReads
-from stage5_ops.history.runs.reader import decode_found, read_json
+from stage5_ops.history.runs.reader import decode_found
 from stage5_ops.history.runs.recent import Failure, Owner, RecentTask, by_owner, failures, recent_tasks
+from stage5_ops.history.runs.store import read_json
 
 DAY, PERIOD = 86_400, 1800
 """In seconds. A row shows the newest run of each period, and one that has failed and one that runs."""
@@ -72,7 +73,8 @@ class DayReader:
     def read(self, page: int) -> Day:
         """Rows with failures come first, then those that run, then the others; each group is sorted by id."""
         store, patterns = self._store, self._patterns
-        archived = isinstance(store, WorkflowReads) and store.source.border() > self._since * 1000
+        source = source_of(store)
+        archived = source is not None and source.border() > self._since * 1000
         try:
             tasks, complete = recent_tasks(store, Status.FAILED, self._since, patterns, archived=archived), True
         except ArchiveUnavailable:
@@ -117,11 +119,10 @@ class DayReader:
     def _places(self, owner: Owner) -> list[str]:
         if self._patterns is not None:
             return []
-        keys = self._store.keys
-        key = JobKeys(keys).job(owner.id) if owner.kind == "job" else keys.schedule(owner.id)
-        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
-            pipe.hget(key, "spec")
-            (spec,) = pipe.execute(raise_on_error=False)
+        if owner.kind == "job":
+            spec = read_jobs(self._store, [owner.id], JobHash.spec_json, strict=False)[0].spec_json
+        else:
+            spec = read_schedules(self._store, [owner.id], StoredSchedule.spec_json, strict=False)[0].spec_json
         # A deleted or damaged one names none.
         with suppress(ValueError, TypeError, AttributeError):
             return [place for place in machines_of(json.loads(spec)) if place not in ("", "*")]
@@ -145,7 +146,7 @@ class DayReader:
     def _times(self, stored: StoredSchedule) -> Iterator[int]:
         """Yield the first time in each period."""
         timing = stored.schedule.loaded(self._calendars).timing
-        time = parse_time(stored.fields["next"]) if stored.fields.get("next") else None
+        time = parse_time(stored.next) if stored.next else None
         while time is not None and time < self._now + DAY:
             yield time
             time = timing.next(max(self._now, time - time % PERIOD + PERIOD - 1))

@@ -7,12 +7,13 @@ them, and a runner with few runs would wait for all of them to be read.
 from collections.abc import Iterator, Sequence
 
 from common.domain.query import Query
+from common.domain.workflows.expansion import task_id_of
 from common.store.search import IndexEntry, TaskFinder
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import RunRef
+from stage5_ops.base.store.runs import read_workflows
 
 
 class RunFinder(TaskFinder):
@@ -20,7 +21,7 @@ class RunFinder(TaskFinder):
 
     def __init__(self, store: TaskStore, job_ids: Sequence[str]) -> None:
         super().__init__(store.redis, store.keys)
-        self.job_ids = job_ids
+        self._store, self.job_ids = store, job_ids
         self._indexes = [JobKeys(store.keys).runs(one) for one in job_ids]
 
     def _sources(self, query: Query) -> list[str]:
@@ -45,10 +46,6 @@ class RunFinder(TaskFinder):
         members = [(run.score, RunRef.parse(run.task_id)) for run in runs]
         yield from (IndexEntry(score, run.id) for score, run in members if run.kind == "task")
         workflows = [(score, run.id) for score, run in members if run.kind == "workflow"]
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for _, run_id in workflows:
-                pipe.hget(self._keys.workflow(run_id), "tasks")
-            answers = pipe.execute()
-        for (score, run_id), names in zip(workflows, answers, strict=True):
-            task_ids = StoredWorkflow({"workflowId": run_id, "tasks": names or ""}).task_ids
-            yield from (IndexEntry(score, task_id) for task_id in task_ids)
+        stored = read_workflows(self._store, [run_id for _, run_id in workflows], StoredWorkflow.names)
+        for (score, run_id), workflow in zip(workflows, stored, strict=True):
+            yield from (IndexEntry(score, task_id_of(run_id, name)) for name in workflow.names)

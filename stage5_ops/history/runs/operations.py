@@ -14,12 +14,11 @@ from common.service import codecs
 from common.service.operations import Document, Operations, reads
 from common.service.workflow_samples import Sampler, many_items
 from common.service.workflows import workflow_document
-from common.transports.redis.client import redis_errors
-from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Kind, RunRef
 from stage5_ops.history.runs.day import Day, DayReader
 from stage5_ops.history.runs.finder import RunFinder
 from stage5_ops.history.runs.reader import RunReader
+from stage5_ops.history.runs.store import all_job_ids
 
 
 class StoreRuns(Operations):
@@ -38,12 +37,7 @@ class StoreRuns(Operations):
     @reads(Role.VIEWER, forms={"query": codecs.QUERY}, result=codecs.PAGE)
     def find_runs(self, query: Query, patterns: Sequence[str], limit: int, cursor: str = "") -> Page:
         """Like `find`, among the runs of the jobs that match the patterns, also of deleted ones."""
-        keys = JobKeys(self._store.keys)
-        with redis_errors(), self._store.redis.pipeline(transaction=True) as pipe:
-            pipe.smembers(keys.all)
-            pipe.hkeys(keys.deleted)
-            stored, deleted = pipe.execute()
-        ids = [one for one in {*stored, *deleted} if matches(patterns, one) and matches(query.jobs or ["*"], one)]
+        ids = [one for one in all_job_ids(self._store) if matches(patterns, one) and matches(query.jobs or ["*"], one)]
         # The indexes have chosen the jobs. A task in the workflow of one of them can be a run of any job.
         return self._store.find(replace(query, jobs=("*",)), limit, cursor, RunFinder(self._store, ids))
 

@@ -13,15 +13,16 @@ from common.domain.stage5.approval import WAITING, has_open_request
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import task_id_of
-from common.store.scripts import source
+from common.store.fields import text_field
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.base.store.runs import read_runs
+from stage5_ops.base.store.tasks import StoredTask
+from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
-from stage5_ops.history.archive.reading.workflows import WorkflowReads
-from stage5_ops.history.runs.archived import with_archived
+from stage5_ops.history.runs.archived import jobs_of_run, with_archived
 from stage5_ops.history.runs.records import RunPage, RunQuery, decode_run
+from stage5_ops.history.runs.store import numbered_run, read_json
 
 RUNS_SHOWN = 10
 BATCH = 200
@@ -35,7 +36,7 @@ class RunReader:
     """
 
     def __init__(self, store: TaskStore) -> None:
-        self._store = store
+        self._store, self._source = store, source_of(store)
 
     def page(self, job_id: str, limit: int, cursor: str = "") -> RunPage:
         """Return up to `limit` runs of a job after `cursor`. Raises InvalidTask if the cursor is invalid.
@@ -47,12 +48,12 @@ class RunReader:
             raise InvalidTask(phrase("filter.cursor", "not a cursor: {}", repr(cursor[:100])))
         query = RunQuery("whole", limit, (time, member))
         live = self._in_redis([job_id], query)
-        if not isinstance(self._store, WorkflowReads):
+        if not self._source:
             return live[job_id]
         try:
-            return with_archived(self._store, live, query)[job_id]
+            return with_archived(self._source, live, query)[job_id]
         except ArchiveUnavailable:
-            border = self._store.source.border()
+            border = self._source.border()
             if not (sure := [run for run in live[job_id].runs if live[job_id].place_of(run).score > border]):
                 raise
             return RunPage(sure, str(live[job_id].place_of(sure[-1])))
@@ -89,11 +90,9 @@ class RunReader:
     def numbered(self, job_id: str, number: int) -> RunRef | None:
         """Return the run of a job with this number. Raises CorruptTask."""
         store = self._store
-        with redis_errors():
-            members = store.redis.zrangebyscore(JobKeys(store.keys).numbers(job_id), number, number)
-        ref = RunRef.parse(str(members[0])) if members else None
-        if ref is None and isinstance(store, WorkflowReads) and store.source.border():
-            ref = store.source.ask(lambda database: database.numbered_run(job_id, number))
+        ref = numbered_run(store, job_id, number)
+        if ref is None and self._source and self._source.border():
+            ref = self._source.ask(lambda database: database.numbered_run(job_id, number))
         if ref is None:
             return None
         # A later run can have taken its id.
@@ -102,10 +101,15 @@ class RunReader:
 
     def name_of(self, ref: RunRef) -> str:
         """Return `release#42`, or `release#42.build` for a step; '' if Redis has no number for it."""
-        (own,) = self.fields([ref], "job", "jobNumber", "workflow")
-        if "jobNumber" not in own:
+        (run,) = read_runs(
+            self._store, [ref], StoredTask.job_id, StoredTask.job_number_text, StoredTask.workflow_id, strict=False
+        )
+        if not run.job_number_text:
             return ""
-        name, workflow_id = f"{own['job']}#{own['jobNumber']}", own.get("workflow", "") if ref.kind == "task" else ""
+        name, workflow_id = (
+            f"{run.job_id}#{run.job_number_text}",
+            run.workflow_id if isinstance(run, StoredTask) else "",
+        )
         is_step = workflow_id and self.name_of(RunRef("workflow", workflow_id)) == name
         return name + ref.id.removeprefix(workflow_id) if is_step else name
 
@@ -114,11 +118,8 @@ class RunReader:
 
         Unless `strict`, a key that can't be read counts as missing, so that it doesn't hide the others.
         """
-        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
-            for ref in refs:
-                pipe.hmget(ref.key(self._store.keys), *names)
-            rows = [row if isinstance(row, list) else () for row in pipe.execute(raise_on_error=strict)]
-        return [{name: value for name, value in zip(names, row, strict=False) if value} for row in rows]
+        runs = read_runs(self._store, refs, *map(text_field, names), strict=strict)
+        return [{name: value for name, value in run.fields.items() if value} for run in runs]
 
     def get(self, ref: RunRef, fields: Mapping[str, str]) -> Run | None:
         """Return a run with its tasks, or None if it was deleted. Raises ValueError and CorruptTask if it is damaged.
@@ -128,14 +129,14 @@ class RunReader:
         if ref.kind == "workflow":
             (stored,) = self._store.workflows([ref.id])
             tasks = {task_id_of(ref.id, task.name): task for task in self._store.members(stored)} if stored else {}
-        elif "status" in fields:
-            tasks = {ref.id: WorkflowTaskState("", Status(fields["status"]), finished_at=fields.get("finishedAt", ""))}
+        elif (own := StoredTask(fields)).status:
+            tasks = {ref.id: WorkflowTaskState("", Status(own.status), finished_at=own.finished_at)}
         else:
             tasks = {}
         if not (states := list(tasks.values())):
             return None
         status = states[0].status if ref.kind == "task" else workflow_status(states)
-        finished = {"finishedAt": max(task.finished_at for task in states)}
+        finished = {StoredTask.finished_at.name: max(task.finished_at for task in states)}
         waits = has_open_request(fields) or any(task.approval == WAITING for task in states)
         run = replace(decode_run(ref, status, {**fields, **finished}), tasks=tasks, waits_for_approval=waits)
         return replace(run, warnings=stored.warnings(states)) if ref.kind == "workflow" and stored else run
@@ -145,12 +146,12 @@ class RunReader:
 
         A damaged run has none, because an error would tell a runner that it exists.
         """
-        if isinstance(self._store, WorkflowReads):
-            return self._store.owners(ref)
-        (fields,) = self.fields([ref], "job", "workflow")
-        in_workflow = ref.kind == "task" and "workflow" in fields
-        outer = self.jobs_of(RunRef("workflow", fields["workflow"])) if in_workflow else []
-        return [fields["job"], *outer] if "job" in fields else outer
+        if self._source:
+            return jobs_of_run(self._store, self._source, ref)
+        (run,) = read_runs(self._store, [ref], StoredTask.job_id, StoredTask.workflow_id, strict=False)
+        workflow_id = run.workflow_id if isinstance(run, StoredTask) else ""
+        outer = self.jobs_of(RunRef("workflow", workflow_id)) if workflow_id else []
+        return [run.job_id, *outer] if run.job_id else outer
 
     def _suspects(self, job_ids: Sequence[str]) -> list[str]:
         """Leave out jobs that have no run, or whose newest succeeded, unless their schedule has a problem."""
@@ -158,10 +159,10 @@ class RunReader:
         for batch in batches(job_ids, BATCH):
             places = zip(batch, read_json(store, "last_successes", " ".join(batch)), strict=True)
             well |= {job: place for job, place in places if place is not False}
-        if isinstance(store, WorkflowReads) and (border := store.source.border()):
+        if self._source and (border := self._source.border()):
             older = [job for job, place in well.items() if place <= border]
             with suppress(ArchiveUnavailable):
-                newest = store.source.ask(lambda database: database.runs_of_jobs(older, 1)) if older else {}
+                newest = self._source.ask(lambda database: database.runs_of_jobs(older, 1)) if older else {}
                 for job, rows in newest.items():
                     if rows and rows[0].status != Status.SUCCESS:
                         del well[job]
@@ -170,7 +171,7 @@ class RunReader:
     def _of_jobs(self, job_ids: Sequence[str], query: RunQuery) -> dict[str, RunPage]:
         live = self._in_redis(job_ids, query)
         with suppress(ArchiveUnavailable):
-            return with_archived(self._store, live, query) if isinstance(self._store, WorkflowReads) else live
+            return with_archived(self._source, live, query) if self._source else live
         return live
 
     def _in_redis(self, job_ids: Sequence[str], query: RunQuery) -> dict[str, RunPage]:
@@ -187,14 +188,6 @@ class RunReader:
             )
             for job_id, page in zip(job_ids, found, strict=True)
         }
-
-
-def read_json(store: TaskStore, script: str, *args: str | int) -> Any:
-    """Run a script of this folder. Raises Unavailable."""
-    final = ",".join(status for status in Status if status.final)
-    run = store.redis.register_script(source(script, f"{__package__}.scripts"))
-    with redis_errors():
-        return json.loads(run(store.keys.indexes, [final, "", *args]))
 
 
 def decode_found(found: Mapping[str, Any]) -> Run:

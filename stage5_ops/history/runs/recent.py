@@ -14,8 +14,10 @@ from common.domain.workflows.expansion import name_of
 from common.store.results import FAILURES
 from common.store.tasks import TaskStore
 from stage5_ops.base.runs import RunRef
+from stage5_ops.base.store.runs import read_runs
+from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
-from stage5_ops.history.runs.reader import RunReader, read_json
+from stage5_ops.history.runs.store import read_json
 
 
 class Owner(NamedTuple):
@@ -61,7 +63,7 @@ def recent_tasks(
     if archived:
         tasks = store.find(Query((status,), since=since), FAILURES).tasks
         left = {task.workflow for task in tasks if task.workflow and task.task_id not in rows}
-        jobs = {stored.workflow_id: stored.fields.get("job", "") for stored in store.workflows(list(left)) if stored}
+        jobs = {stored.workflow_id: stored.job_id for stored in store.workflows(list(left)) if stored}
         rows = {task.task_id: _row(task, jobs.get(task.workflow, "")) for task in tasks} | rows
     found = []
     for task_id, at_ms, name, agent, workflow, schedule, job, outer in rows.values():
@@ -98,12 +100,12 @@ def failures(store: TaskStore, groups: Sequence[Sequence[RecentTask]]) -> Iterat
     # A step with items fails after them, and has neither an agent nor output.
     newest = [[task for task in group if task.run == group[0].run and task.agent] or group[:1] for group in groups]
     tasks = store.each([failed[-1].task_id for failed in newest])
-    runs = RunReader(store).fields([group[0].run for group in groups], "jobNumber")
-    for group, failed, task, fields in zip(groups, newest, tasks, runs, strict=True):
+    runs = read_runs(store, [group[0].run for group in groups], StoredTask.job_number_text, strict=False)
+    for group, failed, task, stored in zip(groups, newest, tasks, runs, strict=True):
         if not isinstance(task, Task):
             continue
         owner, run, result = group[0].owner, group[0].run, task.result
-        number = fields.get("jobNumber") or (owner.kind == "job" and _archived_number(store, run, task))
+        number = stored.job_number_text or (owner.kind == "job" and _archived_number(store, run, task))
         in_workflow = run.kind == "workflow"
         name = run.id if in_workflow and owner.kind == "name" else owner.id
         yield Failure(

@@ -10,6 +10,7 @@ from common.domain.status import Status
 from common.domain.timestamps import to_ms_or_zero
 from common.store.search import IndexEntry
 from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.base.store.tasks import StoredTask
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,24 +54,25 @@ class RunPage:
 
 def decode_run(ref: RunRef, status: Status, fields: Mapping[str, Any]) -> Run:
     """Return a run, given fields with the names of its hash, and those that read_runs.lua adds."""
-    own = fields.get("warnings") if ref.kind == "workflow" or status is Status.SUCCESS else ""
+    run = StoredTask(fields)
+    own = run.warnings_json if ref.kind == "workflow" or status is Status.SUCCESS else ""
     of_tasks = [(name, decode_warnings(text)) for name, text in fields.get("warnedTasks", ())]
     return Run(
         ref,
         status,
-        created_at=fields.get("createdAt") or "",
-        started_at=fields.get("startedAt") or "",
-        finished_at=(fields.get("finishedAt") or "") if status.final else "",
+        created_at=run.created_at,
+        started_at=run.started_at,
+        finished_at=run.finished_at if status.final else "",
         deleted="deleted" in fields,
-        late=bool(fields.get("late")),
+        late=bool(fields.get(StoredTask.late.name)),
         warnings=workflow_warnings(own, of_tasks) if own or of_tasks else (),
-        reason=fields.get("reason") or "",
-        exit_code=int(fields["exitCode"]) if fields.get("exitCode") else None,
-        job_id=fields.get("job") or "",
-        number=int(fields.get("jobNumber") or 0),
-        name=fields.get("name") or "",
+        reason=run.reason,
+        exit_code=run.exit_code,
+        job_id=run.job_id,
+        number=run.job_number,
+        name=run.name,
         waits_for_approval=bool(fields.get("waitsForApproval")),
-        revision=int(fields.get("jobRevision") or 0),
-        params=json.loads(fields["jobParams"]) if fields.get("jobParams") else {},
-        started_by=fields.get("jobStartedBy") or "",
+        revision=run.job_revision,
+        params=json.loads(run.job_params_json) if run.job_params_json else {},
+        started_by=run.job_started_by,
     )

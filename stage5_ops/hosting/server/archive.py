@@ -15,8 +15,8 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.base.children import run_in_fork
 from stage5_ops.base.data_directory import DataDirectory
-from stage5_ops.history.archive.binding import bound_id, check_binding
 from stage5_ops.history.archive.opening import open_archive
+from stage5_ops.history.archive.store.binding import bound_id, check_binding
 
 log = logging.getLogger("dts.server")
 

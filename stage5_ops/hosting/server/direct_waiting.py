@@ -18,7 +18,7 @@ from stage5_ops.agents.gateway.operations import Gateway
 from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
 from stage5_ops.agents.presence.store import REACHABLE_EVERY
 from stage5_ops.base.agent_api.protocol import POLL
-from stage5_ops.history.archive.keys import STUB
+from stage5_ops.base.store.tasks import StoredTask
 
 
 class DirectWaiting(RemoteService):
@@ -42,7 +42,7 @@ class DirectWaiting(RemoteService):
         if len(task_ids) == 1:
             key = self._store.keys.task(task_ids[0])
             with redis_errors(), suppress(ResponseError):
-                found: Any = self._store.redis.hmget(key, ["status", "updatedAt", "attempt", STUB])
+                found: Any = self._store.redis.hmget(key, ["status", "updatedAt", "attempt", StoredTask.is_stub.name])
                 status, updated_at, attempt, stub = found
                 if status and stub is None:
                     return [decode_progress(task_ids[0], status, updated_at, attempt)]

@@ -12,9 +12,9 @@ from common.domain.overview import Health
 from common.store.tasks import TaskStore
 from stage5_ops.base.overview import ArchiveState, FullCluster
 from stage5_ops.base.work_watch import WatchedService
-from stage5_ops.history.archive.backlog import Backlog, read_backlog
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.parts import Part
+from stage5_ops.history.archive.store.backlog import Backlog, read_backlog
 
 LOOK_EVERY = 2.0
 """Seconds between two reads of the backlog, and between two probes."""

@@ -15,7 +15,7 @@ from dts_tools.doctor.rules import UNPLACED
 from dts_tools.doctor.verdicts import CheckResult, bad, ok, warn
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind
-from stage5_ops.history.archive.backlog import Backlog, read_backlog
+from stage5_ops.history.archive.store.backlog import Backlog, read_backlog
 from stage5_ops.system.problems.finding import cluster, expiry, late, space
 from stage5_ops.system.problems.finding.survey import Survey
 from stage5_ops.system.problems.operations import StoreProblems

@@ -16,7 +16,8 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.base.machines import machines_of
 from stage5_ops.base.runs import BriefRunDocument, Kind, Run
-from stage5_ops.history.runs.reader import RUNS_SHOWN, RunReader, read_json
+from stage5_ops.history.runs.reader import RUNS_SHOWN, RunReader
+from stage5_ops.history.runs.store import read_json
 
 WORKFLOWS_SHOWN = 3
 """How many workflows of a schedule are listed. Each takes a read of all its tasks."""

@@ -18,8 +18,7 @@ from stage5_ops.automation.jobs.console.listing import StoreJobListing
 from stage5_ops.automation.jobs.console.usual import COMPARED, duration_of, times_usual, usual_duration
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.runs import Run, RunDocument
-from stage5_ops.history.archive.handle import archive_of
-from stage5_ops.history.archive.reading.tasks import TaskReads
+from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.runs.reader import RunReader
 
 SEARCHED = (2, 100)
@@ -112,14 +111,15 @@ class StoreJobYear(Operations):
         return None
 
     def _days(self, job_id: str, first: date, last: date, zone: tzinfo) -> list[JobDay] | None:
-        if not (isinstance(self._store, TaskReads) and archive_of(self._store)):
+        source = source_of(self._store)
+        if not (source and source.archive):
             return None
         # Only task-managers load SQLAlchemy.
         from stage5_ops.history.archive.sql.run_totals import totals_between
 
         days = [first + timedelta(number) for number in range((last - first).days + 2)]
         times = [round(start_of(day, zone) * 1000) for day in days]
-        totals = self._store.source.ask(lambda database: totals_between(database, job_id, times))
+        totals = source.ask(lambda database: totals_between(database, job_id, times))
         return [
             {
                 "day": day.isoformat(),

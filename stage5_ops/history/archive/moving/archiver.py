@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 from common.clock import Clock
 from common.domain.errors import DtsError
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.work_watch import WatchedService
-from stage5_ops.history.archive.binding import OtherArchive, keep_others_out
+from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.moving.link import BATCH
+from stage5_ops.history.archive.store.binding import OtherArchive, keep_others_out
 
 if TYPE_CHECKING:
     from stage5_ops.history.archive.moving.mover import Mover
@@ -45,7 +45,7 @@ class Archiver(WatchedService):
     name = "archiver"
 
     def __init__(self, mover: "Mover", clock: Clock) -> None:
-        super().__init__(mover.link.keys.queue)
+        super().__init__(ArchiveKeys(mover.link.store.keys).queue)
         self._mover, self._clock = mover, clock
         self.refused: Callable[[], object] = lambda: None
         """Called if the archive turns out not to be the store's, so that the process can stop."""
@@ -140,6 +140,5 @@ class Archiver(WatchedService):
             log.info("archiving works again")
         self._logged = bool(error)
         if shared and error != self._stored:
-            with redis_errors():
-                self._mover.link.store.redis.hset(self._mover.link.keys.state, "error", error[:500])
+            self._mover.link.progress.note_error(error)
             self._stored = error

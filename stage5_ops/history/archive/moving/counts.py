@@ -5,14 +5,12 @@ At all other times, the scripts that move a task keep these counts.
 
 import secrets
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any
 
-from common.transports.redis.client import redis_errors
 from stage5_ops.history.archive.moving.link import Link
 from stage5_ops.history.archive.sql import lookups
-from stage5_ops.history.archive.sql.records import TaskKey
+from stage5_ops.history.archive.store.tasks import tasks_by_rank
 
 PAGE = 1000
 
@@ -27,7 +25,7 @@ class Recount:
 
     def step(self) -> bool:
         """Look at the next tasks. Returns whether more follow. Raises Unavailable."""
-        keys = self._next_keys() if self._counts.total() else []
+        keys = tasks_by_rank(self._link.store, self._rank, PAGE) if self._counts.total() else []
         if not keys:
             self._link.call("counts", "counting", self._token, "end", *_flat(+self._counts))
             return False
@@ -35,14 +33,6 @@ class Recount:
             self._counts.subtract(row.status for row in lookups.task_rows(connection, keys).values())
         self._rank += len(keys)
         return True
-
-    def _next_keys(self) -> list[TaskKey]:
-        store = self._link.store
-        with redis_errors():
-            found: Sequence[Any] = store.redis.zrange(
-                store.keys.all, self._rank, self._rank + PAGE - 1, withscores=True
-            )
-        return [TaskKey(task_id, int(created)) for task_id, created in found]
 
 
 @contextmanager

@@ -7,12 +7,16 @@ from dataclasses import dataclass
 
 from common.domain.status import Status
 from common.domain.timestamps import to_ms_or_zero
-from common.transports.redis.client import redis_errors
-from stage5_ops.history.archive.keys import NEEDED_BY, RESULT_LEFT, STUB
+from common.store.workflows import StoredWorkflow
+from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.history.archive.moving.link import Link
 from stage5_ops.history.archive.sql.records import TaskKey
+from stage5_ops.history.archive.store.tasks import MarkedTask, read_with_dependents
 
-_FIELDS = ("status", "createdAt", "workflow", "needs", "when", "reason", "waitsFor", "itemOf", STUB, RESULT_LEFT)
+_FIELDS = (
+    *(MarkedTask.status, MarkedTask.created_at, MarkedTask.workflow_id, MarkedTask.needs_json, MarkedTask.when),
+    *(MarkedTask.reason, MarkedTask.waits_for, MarkedTask.item_of, MarkedTask.is_stub, MarkedTask.result_left),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,35 +24,35 @@ class Found:
     """A task in either place."""
 
     task_id: str
-    fields: dict[str, str]
+    stored: MarkedTask
     needed_by: Sequence[str]
     in_redis: bool
     """Whether Redis has at least its stub."""
 
     @property
     def key(self) -> TaskKey:
-        return TaskKey(self.task_id, to_ms_or_zero(self.fields.get("createdAt")))
+        return TaskKey(self.task_id, to_ms_or_zero(self.stored.created_at))
 
     @property
     def has_left(self) -> bool:
-        return not self.in_redis or STUB in self.fields
+        return not self.in_redis or self.stored.is_stub
 
     @property
     def incomplete(self) -> bool:
         """Whether Redis lacks something that a retry needs."""
-        return self.has_left or RESULT_LEFT in self.fields
+        return self.has_left or self.stored.result_left
 
     @property
     def needs(self) -> list[str]:
         with suppress(ValueError, TypeError):
-            return [str(need) for need in json.loads(self.fields.get("needs") or "[]")]
+            return [str(need) for need in json.loads(self.stored.needs_json or "[]")]
         return []
 
     @property
     def follows(self) -> bool:
         """Whether a retry of a task that it needs goes on to this one."""
-        fields = self.fields
-        return fields.get("reason") == "SKIPPED" or fields.get("when") in ("always", "failure") or "waitsFor" in fields
+        task = self.stored
+        return task.reason == "SKIPPED" or task.when in ("always", "failure") or task.waits_for is not None
 
 
 class TaskGraph:
@@ -68,14 +72,14 @@ class TaskGraph:
             for task in filter(None, map(self._known.get, new)):
                 for need in task.needs if task.follows else ():
                     self._dependents.setdefault(need, []).append(task)
-                if "itemOf" in task.fields and (task.follows or task.fields.get("status") != Status.SUCCESS):
-                    self._dependents.setdefault(task.fields["itemOf"], []).append(task)
+                if task.stored.is_item and (task.follows or task.stored.status != Status.SUCCESS):
+                    self._dependents.setdefault(task.stored.item_of, []).append(task)
         return [found for task_id in ids if (found := self._known[task_id])]
 
     def for_retry(self, task_ids: Sequence[str]) -> list[Found]:
         """Return the tasks that can be retried, their followers, and the tasks they need that have no stub."""
-        level = [task for task in self.find(task_ids) if task.fields.get("status") in (Status.FAILED, Status.CANCELLED)]
-        level += self.find(task.fields["itemOf"] for task in level if "itemOf" in task.fields)
+        level = [task for task in self.find(task_ids) if task.stored.status in (Status.FAILED, Status.CANCELLED)]
+        level += self.find(task.stored.item_of for task in level if task.stored.is_item)
         again: dict[str, Found] = {}
         while level:
             again |= {task.task_id: task for task in level}
@@ -85,39 +89,28 @@ class TaskGraph:
         # A stub says how a task ended, but one that is missing would make those that need it skip.
         needed = self.find(need for task in again.values() for need in task.needs)
         # A step also needs the values of the items that don't run again.
-        again |= {task.task_id: task for task in self._known.values() if task and task.fields.get("itemOf") in again}
+        again |= {task.task_id: task for task in self._known.values() if task and task.stored.item_of in again}
         return [*again.values(), *(task for task in needed if not task.in_redis)]
 
     def _new_members(self, task: Found) -> list[str]:
         """Return the ids in the task's workflow, the first time that it is asked for."""
-        store, workflow = self._link.store, TaskKey(task.fields.get("workflow", ""), task.key.created_ms)
+        store, workflow = self._link.store, TaskKey(task.stored.workflow_id, task.key.created_ms)
         if not workflow.task_id or workflow in self._workflows:
             return []
         self._workflows.add(workflow)
-        with redis_errors():
-            created, names = store.redis.hmget(store.keys.workflow(workflow.task_id), "createdAt", "tasks")
-        if to_ms_or_zero(str(created)) != workflow.created_ms:
-            stored = self._link.archive.tables.workflows([workflow.task_id]).get(workflow.task_id)
-            names = stored.fields.get("tasks") if stored else ""
-        return [f"{workflow.task_id}.{name}" for name in str(names or "").split()]
+        (live,) = read_workflows(store, [workflow.task_id], StoredWorkflow.created_at, StoredWorkflow.names)
+        names = live.names
+        if to_ms_or_zero(live.created_at) != workflow.created_ms:
+            row = self._link.archive.tables.workflows([workflow.task_id]).get(workflow.task_id)
+            names = row.stored.names if row else []
+        return [f"{workflow.task_id}.{name}" for name in names]
 
     def _read(self, task_ids: Sequence[str]) -> dict[str, Found | None]:
-        store = self._link.store
-        with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
-            for task_id in task_ids:
-                pipe.hmget(store.keys.task(task_id), *_FIELDS)
-                pipe.smembers(store.keys.needed(task_id))
-            answers = pipe.execute(raise_on_error=False)
         found: dict[str, Found | None] = dict.fromkeys(task_ids)
-        for task_id, values, others in zip(task_ids, answers[::2], answers[1::2], strict=True):
-            if isinstance(values, Exception):
-                found[task_id] = Found(task_id, {}, (), in_redis=True)
-            elif any(values):
-                fields = {name: value for name, value in zip(_FIELDS, values, strict=True) if value is not None}
-                found[task_id] = Found(
-                    task_id, fields, () if isinstance(others, Exception) else [*others], in_redis=True
-                )
+        for task_id, (task, needed_by) in read_with_dependents(self._link.store, task_ids, *_FIELDS).items():
+            found[task_id] = Found(task_id, task, needed_by, in_redis=True)
         if missing := [task_id for task_id, task in found.items() if task is None]:
             for task_id, row in self._link.archive.tables.newest(missing).items():
-                found[task_id] = Found(task_id, dict(row.fields), row.fields.get(NEEDED_BY, "").split(), in_redis=False)
+                task = MarkedTask(row.fields)
+                found[task_id] = Found(task_id, task, task.needed_by, in_redis=False)
         return found

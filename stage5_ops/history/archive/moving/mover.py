@@ -10,16 +10,15 @@ from common.process.failpoints import failpoint
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from common.store.writing import milliseconds
-from common.transports.redis.client import redis_errors
-from stage5_ops.history.archive.binding import bind
-from stage5_ops.history.archive.keys import STUB
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.archive.moving.counts import Recount, deleting
-from stage5_ops.history.archive.moving.keep import job_keeps
 from stage5_ops.history.archive.moving.link import BATCH, Link, workflow_records
 from stage5_ops.history.archive.moving.writer import QueueWriter
 from stage5_ops.history.archive.opening import Archive
-from stage5_ops.history.archive.sql.records import AuditRecord, ListEntry, TaskKey
+from stage5_ops.history.archive.sql.records import ListEntry, TaskKey
 from stage5_ops.history.archive.sql.retention import Retention
+from stage5_ops.history.archive.store.binding import bind
+from stage5_ops.history.archive.store.keep import job_keeps
 
 DAY = 86_400.0
 SWEEP_BELOW = 10 * BATCH
@@ -111,12 +110,9 @@ class Mover:
 
     def archive_audit(self) -> int:
         """Write new entries of the audit log to the archive, and trim old ones in Redis."""
-        store = self.link.store
-        with redis_errors():
-            last = store.redis.hget(self.link.keys.state, "audit")
-            entries: Any = store.redis.xrange(store.keys.audit, f"({last!s}" if last else "-", count=AUDIT_BATCH)
+        entries = self.link.progress.unarchived_audit(AUDIT_BATCH)
         if entries:
-            self.link.archive.tables.store_audit([AuditRecord(*entry) for entry in entries])
+            self.link.archive.tables.store_audit(entries)
             failpoint("archive-audit-written")
         limits = milliseconds(self.timing.audit), self.timing.audit_entries
         trimmed = self.link.call("audit_archived", entries[-1][0] if entries else "", *limits)
@@ -151,9 +147,8 @@ class Mover:
         self.attach()
         steps = (self.sweep, self.archive, self.archive_audit, self.drop_output, self.evict, self.drop_stubs)
         while True:
-            with redis_errors():
-                counted, pending = self.link.store.redis.hmget(self.link.keys.state, "counted", "deleting")
-            while (not counted or pending) and self.count():
+            needs_count = self.link.progress.needs_count()
+            while needs_count and self.count():
                 pass
             if not sum(step() for step in (*steps, self.delete_expired, self.delete_objects)):
                 return
@@ -169,7 +164,7 @@ class Mover:
             return int(done)
         tables, keys = self.link.archive.tables, [TaskKey(*one) for one in unchecked]
         if workflows:
-            tables.store([], workflow_records(workflows, self.link.now_ms()))
+            tables.store([], workflow_records(workflows, self.link.progress.now_ms()))
         revisions = tables.revisions(keys)
         checked = [text for key in keys for text in (key.task_id, str(revisions.get(key, 0)))]
         self.link.call(script, milliseconds(seconds), BATCH, *checked)
@@ -177,13 +172,10 @@ class Mover:
         return int(done) + len(keys)
 
     def _in_redis(self, entries: Sequence[ListEntry]) -> set[ListEntry]:
-        store = self.link.store
-        with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
-            for entry in entries:
-                pipe.hmget(store.keys.task(entry.task_id), "createdAt", STUB)
-            found = pipe.execute(raise_on_error=False)
+        task_ids = [entry.task_id for entry in entries]
+        found = read_tasks(self.link.store, task_ids, StoredTask.created_at, StoredTask.is_stub, strict=False)
         return {
             entry
-            for entry, fields in zip(entries, found, strict=True)
-            if isinstance(fields, list) and not fields[1] and to_ms_or_zero(fields[0]) == entry.created_ms
+            for entry, task in zip(entries, found, strict=True)
+            if not task.is_stub and to_ms_or_zero(task.created_at) == entry.created_ms
         }

@@ -7,8 +7,8 @@ from common.domain.errors import Unavailable
 from common.domain.status import Answer
 from common.domain.timestamps import to_ms_or_zero
 from common.process.failpoints import failpoint
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.runs import RunRef
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 from stage5_ops.history.archive.keys import NEEDED_BY
 from stage5_ops.history.archive.moving.followers import Found, TaskGraph
 from stage5_ops.history.archive.moving.link import BATCH, Link
@@ -42,9 +42,9 @@ class Restorer:
         tables = self._link.archive.tables
         rows = tables.tasks([task.key for task in tasks])
         parents = {
-            TaskKey(task.fields["workflow"], task.key.created_ms)
+            TaskKey(task.stored.workflow_id, task.key.created_ms)
             for task in tasks
-            if task.has_left and task.key in rows and "workflow" in task.fields
+            if task.has_left and task.key in rows and task.stored.workflow_id
         }
         workflows = tables.workflows([key.task_id for key in parents]) if parents else {}
         for workflow_id, created in parents:
@@ -61,11 +61,12 @@ class Restorer:
             # Their retention in the archive ended just now.
             return Answer.STALE_STATE
         deleted = " ".join(task.task_id for task in tasks if task.key not in rows)
-        items = [row for row in rows.values() if "itemOf" in row.fields]
+        items = [row for row in rows.values() if row.stored.is_item]
+        steps = [row for row in rows.values() if not row.stored.is_item]
         if any(map(self._ids_are_taken, batches(items, BATCH))):
             return Answer.CONFLICT
         # Steps come first, because items stay in Redis as long as their step does.
-        answer = self._write(deleted, workflows.values(), (row for row in rows.values() if "itemOf" not in row.fields))
+        answer = self._write(deleted, workflows.values(), steps)
         for batch in batches(items, BATCH):
             if answer is Answer.OK:
                 answer = self._write("", (), batch)
@@ -73,12 +74,9 @@ class Restorer:
 
     def _ids_are_taken(self, tasks: Sequence[ArchivedTask]) -> bool:
         """Return whether another task in Redis has the id of one of these."""
-        store = self._link.store
-        with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
-            for task in tasks:
-                pipe.hget(store.keys.task(task.task_id), "createdAt")
-            times = pipe.execute(raise_on_error=False)
-        return any(at and to_ms_or_zero(str(at)) != task.created_ms for task, at in zip(tasks, times, strict=True))
+        live = read_tasks(self._link.store, [task.task_id for task in tasks], StoredTask.created_at, strict=False)
+        pairs = zip(tasks, live, strict=True)
+        return any(other.created_at and to_ms_or_zero(other.created_at) != task.created_ms for task, other in pairs)
 
     def _write(self, deleted: str, workflows: Iterable[ArchivedWorkflow], tasks: Iterable[ArchivedTask]) -> Answer:
         answer = self._link.call("bring_back", deleted, *_arguments(workflows, tasks))

@@ -6,12 +6,13 @@ from typing import Any, Self
 
 from common.domain.errors import Unavailable
 from common.domain.output import as_bytes
-from common.transports.redis.client import redis_errors
-from stage5_ops.history.archive.keys import MARKS, NEEDED_BY, OUTPUT_LEFT, RESULT_LEFT, STUB
+from stage5_ops.history.archive.keys import NEEDED_BY, OUTPUT_LEFT
 from stage5_ops.history.archive.moving.link import Link, as_hash
 from stage5_ops.history.archive.objects import StoredOutput, pack_output, read_output, task_prefix
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask, TaskKey
 from stage5_ops.history.archive.sql.search.excerpts import excerpt_of
+from stage5_ops.history.archive.store.logs import log_bytes
+from stage5_ops.history.archive.store.tasks import MARKS, MarkedTask
 
 PAGE = 1_048_576
 """How many bytes of a log to read with one command, so that Redis serves other clients in between."""
@@ -38,21 +39,25 @@ class Snapshot:
         return cls(TaskKey(task_id, created), int(revision), ended, as_hash(flat), *rest)
 
     @property
+    def marked(self) -> MarkedTask:
+        return MarkedTask(self.fields)
+
+    @property
     def partial(self) -> bool:
         """Whether the new row needs a part of the one that is stored."""
-        return bool(self.late) or STUB in self.fields or RESULT_LEFT in self.fields
+        return bool(self.late) or self.marked.is_stub or self.marked.result_left
 
     def row(self, stored: ArchivedTask | None, outputs: Sequence[ArchivedOutput]) -> ArchivedTask | None:
         """Return the new row; None for a stub whose row was deleted."""
         fields, history, ended = self.fields.copy(), self.history, self.ended_ms
         for mark in MARKS:
             fields.pop(mark, None)
-        if STUB in self.fields:
+        if self.marked.is_stub:
             if stored is None:
                 return None
             fields, history, ended = {**stored.fields, **fields}, stored.history, stored.ended_ms
-        elif RESULT_LEFT in self.fields and stored:
-            fields.setdefault("result", stored.fields.get("result", ""))
+        elif self.marked.result_left and stored:
+            fields.setdefault(MarkedTask.output.name, MarkedTask(stored.fields).output)
         if self.needed_by:
             fields[NEEDED_BY] = " ".join(sorted(self.needed_by))
         return ArchivedTask(*self.key, ended, self.revision, fields, history, outputs)
@@ -64,7 +69,7 @@ def pack_logs(
     """Yield each log that may have changed, with the objects to store for it. One log is in memory at a time."""
     if not (task.logs or task.late):
         return
-    prefix, encoding = task_prefix(*task.key), (stored or task).fields.get("outputEncoding", "")
+    prefix, encoding = task_prefix(*task.key), MarkedTask((stored or task).fields).output_encoding
     for attempt, data in _logs(link, task, stored):
         output, objects = pack_output(prefix, attempt, data)
         yield ArchivedOutput(attempt, output.size, output.name, output.inline, _excerpt(data, encoding)), objects
@@ -79,7 +84,7 @@ def _logs(link: Link, task: Snapshot, stored: ArchivedTask | None) -> Iterator[t
     for entry in task.late:
         number, offset, text = entry.split(" ", 2)
         late.setdefault(int(number), []).append((int(offset), as_bytes(text)))
-    latest = int(task.fields["attempt"])
+    latest = task.marked.attempt
     for attempt, length, text in task.logs:
         data = as_bytes(text) if text else _read_log(link, task.key.task_id, attempt, length)
         yield attempt, _appended(data, late.pop(attempt, ()), latest=attempt == latest)
@@ -92,10 +97,9 @@ def _logs(link: Link, task: Snapshot, stored: ArchivedTask | None) -> Iterator[t
 
 def _read_log(link: Link, task_id: str, attempt: int, length: int) -> bytes:
     """Read the first `length` bytes. Logs only grow, so they are those of the snapshot."""
-    key, redis = link.store.keys.log(task_id, attempt), link.store.redis
-    with redis_errors():
-        pages = (redis.getrange(key, at, min(at + PAGE, length) - 1) for at in range(0, length, PAGE))
-        data = b"".join(as_bytes(str(page)) for page in pages)
+    data = b"".join(
+        log_bytes(link.store, task_id, attempt, at, min(at + PAGE, length)) for at in range(0, length, PAGE)
+    )
     if len(data) != length:
         raise Unavailable(f"another task-manager has archived the output of {task_id!r} meanwhile")
     return data

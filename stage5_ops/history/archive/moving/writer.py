@@ -91,6 +91,6 @@ class QueueWriter:
         if objects:
             archive.objects.put_many(objects)
         failpoint("archive-output-written")
-        named = {task.fields.get("workflow") for task in tasks}
+        named = {task.marked.workflow_id for task in tasks}
         archive.tables.store(rows, [one for one in workflows if one.workflow_id in named])
         failpoint("archive-rows-written")

@@ -11,10 +11,11 @@ from common.domain.status import Status
 from common.domain.task import Task
 from common.store.reading import Hash, decode_valid_tasks
 from common.store.search import IndexEntry, TaskFinder, entry_of, matches_query
-from common.transports.redis.client import redis_errors
-from stage5_ops.history.archive.reading.source import ArchiveUnavailable, key_of
-from stage5_ops.history.archive.reading.tasks import TaskReads, has_left, shortened
+from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of
+from stage5_ops.history.archive.reading.tasks import TaskReads, shortened
 from stage5_ops.history.archive.sql.records import ListEntry, ListPage, TaskKey
+from stage5_ops.history.archive.store.live import LiveStore
+from stage5_ops.history.archive.store.tasks import MarkedTask
 
 ROUNDS = 10
 """How often a page is filled up again, if it had rows that are out of date."""
@@ -34,16 +35,19 @@ class _Part(NamedTuple):
     next_cursor: str
 
 
-class TaskLists(TaskReads):
+class TaskLists:
     """While the archive is away, a page ends where Redis alone can't be sure, and the next one is an error."""
 
-    def find(self, query: Query, limit: int = 50, cursor: str = "", finder: TaskFinder | None = None) -> Page:
-        finder, tasks = finder or self._finder, list[Task]()
+    def __init__(self, live: LiveStore, source: ArchiveSource, tasks: TaskReads) -> None:
+        self._live, self._source, self._tasks = live, source, tasks
+
+    def find(self, query: Query, limit: int, cursor: str = "", finder: TaskFinder | None = None) -> Page:
+        finder, tasks = finder or self._live.finder, list[Task]()
         by_status = bool(query.statuses) and not isinstance(finder, FindsRuns)
         for _ in range(ROUNDS):
             try:
                 part = self._part(query, limit - len(tasks), cursor, finder)
-                hashes = self._with_results(self._hashes_of(part, by_status=by_status), or_mark=True)
+                hashes = self._tasks.with_results(self._hashes_of(part, by_status=by_status), or_mark=True)
             except ArchiveUnavailable:
                 if not tasks:
                     raise
@@ -58,7 +62,7 @@ class TaskLists(TaskReads):
         """Return up to `limit` positions from both places."""
         live, rising = finder.find(query, limit, cursor), query.oldest_first
         entries: dict[IndexEntry, ListEntry | None] = dict.fromkeys(live.entries)
-        border = self.source.border()
+        border = self._source.border()
         older = archived_part(query, border, cursor, live.next_cursor)
         if older is None:
             return _Part(entries, live.next_cursor)
@@ -79,58 +83,50 @@ class TaskLists(TaskReads):
 
     def _archived_page(self, query: Query, limit: int, cursor: str, finder: TaskFinder) -> ListPage:
         if isinstance(finder, FindsRuns):
-            return self.source.ask(lambda database: database.find_in_runs(finder.job_ids, query, limit, cursor))
-        return self.source.ask(lambda database: database.find(query, limit, cursor))
+            return self._source.ask(lambda database: database.find_in_runs(finder.job_ids, query, limit, cursor))
+        return self._source.ask(lambda database: database.find(query, limit, cursor))
 
     def _hashes_of(self, part: _Part, *, by_status: bool) -> list[Hash]:
         """Return the hash for each position. Redis wins if it has the same task; its id alone may have recurred."""
         ids = [at.task_id for at in part.entries]
-        in_redis = dict(zip(part.entries, self._listed(ids) if ids else (), strict=True))
+        in_redis = dict(zip(part.entries, self._live.listed(ids) if ids else (), strict=True))
         found: dict[IndexEntry, Hash] = {}
         archived: dict[IndexEntry, TaskKey] = {}
-        just_left: dict[IndexEntry, Mapping[str, str]] = {}
+        just_left: dict[IndexEntry, MarkedTask] = {}
         for at, row in part.entries.items():
             fields = in_redis[at]
             if isinstance(fields, Exception):
                 found[at] = fields
-            elif row and (has_left(fields) or key_of(at.task_id, fields) != row.key):
+                continue
+            task = MarkedTask(fields)
+            if row and (task.has_left or key_of(at.task_id, task) != row.key):
                 archived[at] = row.key
-            elif has_left(fields):
-                just_left[at] = fields
+            elif task.has_left:
+                just_left[at] = task
             else:
                 found[at] = fields
         if by_status:
-            rows = {at: row for at, row in part.entries.items() if row and at in found}
-            for at, still_in_redis in self._outdated(rows).items():
-                del found[at]
+            places = {row: at for at, row in part.entries.items() if row and at in found}
+            for row, still_in_redis in self._live.outdated(list(places)).items():
+                del found[places[row]]
                 if not still_in_redis:
                     # It has left just now, and its row may have been written again. So read that again.
-                    archived[at] = rows[at].key
+                    archived[places[row]] = row.key
         found |= self._archived_hashes(archived, just_left, by_status=by_status)
         return [found[at] for at in part.entries if at in found]
 
     def _archived_hashes(
-        self, keys: Mapping[IndexEntry, TaskKey], stubs: Mapping[IndexEntry, Mapping[str, str]], *, by_status: bool
+        self, keys: Mapping[IndexEntry, TaskKey], stubs: Mapping[IndexEntry, MarkedTask], *, by_status: bool
     ) -> dict[IndexEntry, Hash]:
         """Return the hashes of the rows that still have these positions."""
-        by_key = self.source.tasks(list(keys.values()))
-        by_id = self._rows({at.task_id: stub for at, stub in stubs.items()})
+        by_key = self._source.tasks(list(keys.values()))
+        by_id = self._tasks.rows({at.task_id: stub for at, stub in stubs.items()})
         rows = {at: by_key.get(key) for at, key in keys.items()} | {at: by_id.get(at.task_id) for at in stubs}
         return {
             at: shortened(task.fields)
             for at, task in rows.items()
             if task and (task.ended_ms if by_status else task.created_ms) == at.score
         }
-
-    def _outdated(self, rows: Mapping[IndexEntry, ListEntry]) -> dict[IndexEntry, bool]:
-        """Return the positions that Redis does not have, each with whether it has the task, as after a retry."""
-        with redis_errors(), self._redis.pipeline(transaction=True) as pipe:
-            for row in rows.values():
-                pipe.zscore(self.keys.index(Status(row.status)), row.task_id)
-                pipe.zscore(self.keys.all, row.task_id)
-            scores = pipe.execute()
-        places = zip(rows, scores[::2], scores[1::2], strict=True)
-        return {at: bool(live) for at, own, live in places if own != at.score}
 
 
 def archived_part(query: Query, border: float, start: str = "", end: str = "") -> Query | None:

@@ -1,18 +1,16 @@
 """Internal. ArchiveSource: what readers ask the archive, and whether they have to."""
 
-import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
 from common.domain.errors import Unavailable, Unready
 from common.domain.timestamps import to_ms_or_zero
+from common.store.codec import StoredRun
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from stage5_ops.history.archive.handle import archive_of
-from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.objects import StoredOutput, read_output
 from stage5_ops.history.archive.reading.guard import Guard
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask, TaskKey
+from stage5_ops.history.archive.store.progress import ProgressStore
 
 if TYPE_CHECKING:
     from stage5_ops.history.archive.opening import Archive
@@ -33,8 +31,8 @@ class ArchiveUnavailable(Unready):
 class ArchiveSource:
     """Thread-safe. Raises ArchiveUnavailable, also if this process has no archive; `border` raises Unavailable."""
 
-    def __init__(self, store: TaskStore) -> None:
-        self._store, self._keys = store, ArchiveKeys(store.keys)
+    def __init__(self, store: TaskStore, archive: "Archive | None") -> None:
+        self.archive, self._progress = archive, ProgressStore(store.redis, store.keys)
         self._database, self._objects = Guard("the archive's database"), Guard("the archive's object store")
         self.missed = False
         """Whether a reader has asked for an archive that this process does not have."""
@@ -44,13 +42,7 @@ class ArchiveSource:
 
         Read it after the tasks in Redis. Then each task is among those, or in the archive up to this time.
         """
-        with redis_errors(), self._store.redis.pipeline(transaction=True) as pipe:
-            pipe.exists(self._keys.id)
-            pipe.hget(self._keys.state, "leftUntil")
-            bound, until = pipe.execute()
-        if not bound:
-            return 0
-        return math.inf if until is None else float(until)
+        return self._progress.border()
 
     def ask(self, read: Callable[["ArchiveDatabase"], T]) -> T:
         """Return what a function reads from the database."""
@@ -82,16 +74,15 @@ class ArchiveSource:
             raise ArchiveUnavailable(str(error)) from error
 
     def _archive(self) -> "Archive":
-        archive = archive_of(self._store)
-        if archive is None:
+        if self.archive is None:
             self.missed = True
             raise ArchiveUnavailable(NO_SETTINGS)
-        return archive
+        return self.archive
 
 
-def key_of(own_id: str, fields: Mapping[str, str]) -> TaskKey:
-    """Return the archive's key for the hash of a task or workflow."""
-    return TaskKey(own_id, to_ms_or_zero(fields.get("createdAt")))
+def key_of(run_id: str, run: StoredRun) -> TaskKey:
+    """Return the archive's key for a task or workflow."""
+    return TaskKey(run_id, to_ms_or_zero(run.created_at))
 
 
 def lost_row(task_id: str) -> ArchiveUnavailable:

@@ -1,30 +1,205 @@
-"""Internal. ArchivedStore: a TaskStore whose reading methods also find what has left Redis."""
+"""The stores whose methods also find what has left Redis. Internal.
 
-from collections.abc import Iterator
+    TaskStore        reads and changes only Redis
+      ReadingStore   its reads go on in the archive; the other modules of this folder do that work
+        ArchivedStore  also retries and cancels the tasks that have left Redis
+
+They are subclasses, so that the other methods of TaskStore, like `get` and `cancel_workflow`, find archived tasks too.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from typing import Any
 
 from redis import Redis
 
+from common.domain.audit import AuditQuery
+from common.domain.errors import CorruptTask
+from common.domain.query import Query
+from common.domain.responses import LogPage, Page
+from common.domain.status import Answer, Status
+from common.domain.task import Task
+from common.domain.timestamps import to_ms_or_zero
+from common.domain.workflows.dependencies import WorkflowTaskState
 from common.process.settings import Settings
 from common.startup.resources import Resources
+from common.store.audit import Document, entry_document
 from common.store.keys import Keys
 from common.store.limits import limits_of
+from common.store.reading import Progress
+from common.store.results import FailureGroup, RunState
+from common.store.search import TaskFinder
 from common.store.tasks import TaskStore
-from common.store.writing import ScriptObserver
-from stage5_ops.history.archive.moving.store import RestoringStore
-from stage5_ops.history.archive.opening import open_archive
-from stage5_ops.history.archive.reading.audit import AuditReads
+from common.store.workflows import StoredWorkflow
+from common.store.writing import Limits, ScriptObserver, decode_answers
+from stage5_ops.history.archive.moving.link import Link
+from stage5_ops.history.archive.moving.restorer import Restorer
+from stage5_ops.history.archive.opening import Archive, open_archive
 from stage5_ops.history.archive.reading.counts import TaskCounts
+from stage5_ops.history.archive.reading.lists import TaskLists
 from stage5_ops.history.archive.reading.logs import LogReads
+from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable
+from stage5_ops.history.archive.reading.tasks import TaskReads
 from stage5_ops.history.archive.reading.workflows import WorkflowReads
+from stage5_ops.history.archive.store.live import LiveStore
+
+ARCHIVED = "ARCHIVED"
+"""The answer of retry.lua if a part of a task has left Redis again since it was brought back."""
+TRIES = 5
 
 
-class ReadingStore(TaskCounts, LogReads, WorkflowReads, AuditReads):
-    """Reads Redis first, then the archive. Thread-safe; raises Unavailable if it needs the archive and has none."""
+class ReadingStore(TaskStore):
+    """Holds a plain store and an archive. Thread-safe; raises Unavailable if it needs the archive and has none.
+
+    Redis is always read first. A task is in the archive before it leaves Redis, so none is missed while it moves.
+    """
+
+    def __init__(
+        self,
+        redis: Redis,
+        keys: Keys | None = None,
+        limits: Limits | None = None,
+        *,
+        witness: ScriptObserver | None = None,
+        archive: Archive | None = None,
+    ) -> None:
+        super().__init__(redis, keys, limits, witness=witness)
+        self._live = live = LiveStore(redis, self.keys)
+        self.source = source = ArchiveSource(live, archive)
+        self._task_reads = TaskReads(live, source)
+        self._task_lists = TaskLists(live, source, self._task_reads)
+        self._task_counts = TaskCounts(live, source, self._task_lists)
+        self._log_reads = LogReads(live, source)
+        self._workflow_reads = WorkflowReads(live, source)
+
+    def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
+        return self._task_reads.get_many(task_ids)
+
+    def each(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
+        return self._task_reads.each(task_ids)
+
+    def returned_texts(self, task_ids: Sequence[str]) -> list[str]:
+        return self._task_reads.returned_texts(task_ids)
+
+    def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
+        return self._task_reads.progress(task_ids)
+
+    def history(self, task_id: str) -> list[dict[str, Any]]:
+        return self._task_reads.history(task_id)
+
+    def waiting(self, task_id: str) -> str:
+        return self._task_reads.waiting(task_id)
+
+    def read_log(self, task_id: str, attempt: int, offset: int = 0, limit: int = 65_536) -> LogPage:
+        return self._log_reads.read_log(task_id, attempt, offset, limit)
+
+    def find(self, query: Query, limit: int = 50, cursor: str = "", finder: TaskFinder | None = None) -> Page:
+        return self._task_lists.find(query, limit, cursor, finder)
+
+    def counts(self) -> dict[Status, int]:
+        return self._live.total_counts()
+
+    def count(self, query: Query) -> tuple[int, bool]:
+        return self._task_counts.count(query)
+
+    def failed_lately(self, within: int = 3600) -> int:
+        return self.count(Query((Status.FAILED,), since=int(self.now()) - within))[0]
+
+    def failures(self, since: float) -> tuple[list[FailureGroup], int]:
+        return self._task_counts.failures(since)
+
+    def workflows(self, workflow_ids: Sequence[str]) -> list[StoredWorkflow | None]:
+        return self._workflow_reads.workflows(workflow_ids)
+
+    def members(self, kept: StoredWorkflow) -> list[WorkflowTaskState]:
+        return self.members_of_each([kept])[0]
+
+    def members_of_each(self, workflows: Sequence[StoredWorkflow]) -> list[list[WorkflowTaskState]]:
+        return self._workflow_reads.members_of_each(workflows)
+
+    def workflow_page(self, limit: int, cursor: str = "") -> tuple[list[StoredWorkflow], str]:
+        return self._workflow_reads.workflow_page(limit, cursor)
+
+    def run_states(self, run_ids: Iterable[str]) -> dict[str, RunState]:
+        return self._workflow_reads.run_states(run_ids)
+
+    def audit_page(self, query: AuditQuery, limit: int = 50, cursor: str = "") -> tuple[list[Document], str]:
+        """While the archive is away, a page ends with the last entry in Redis, and the next one is an error."""
+        found, following = super().audit_page(query, limit, cursor)
+        if following or not self._live.audit_may_have_left(to_ms_or_zero(query.since)):
+            return found, following
+        # Not from the end of the stream, because that may have been trimmed while it was read.
+        cursor = found[-1]["entryId"] if found else cursor
+        try:
+            older, following = self.source.ask(lambda database: database.audit_page(query, limit - len(found), cursor))
+        except ArchiveUnavailable:
+            if not found:
+                raise
+            return found, cursor
+        return found + [entry_document(*record) for record in older], following
 
 
-class ArchivedStore(ReadingStore, RestoringStore):
-    """The store of a process that has the archive. Thread-safe."""
+class ArchivedStore(ReadingStore):
+    """The store of a process that has the archive. Thread-safe; raises Unavailable if it needs that and it is away."""
+
+    def __init__(
+        self,
+        redis: Redis,
+        keys: Keys | None = None,
+        limits: Limits | None = None,
+        *,
+        witness: ScriptObserver | None = None,
+        archive: Archive,
+    ) -> None:
+        super().__init__(redis, keys, limits, witness=witness, archive=archive)
+        self.archive = archive
+        self._restorer = Restorer(Link(self, archive, ""))
+
+    def cancel(self, task_ids: Sequence[str], by: str) -> list[Answer]:
+        # First, so that an error means that nothing was cancelled.
+        statuses = self._archived_statuses(task_ids)
+        answers = super().cancel(task_ids, by)
+        ended = {
+            one: Answer.SAME if status == Status.CANCELLED else Answer.TERMINAL for one, status in statuses.items()
+        }
+        return [
+            ended.get(task_id, answer) if answer is Answer.NOT_FOUND else answer
+            for task_id, answer in zip(task_ids, answers, strict=True)
+        ]
+
+    def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:
+        # Of a workflow that is only in the archive, it would create a hash with nothing else.
+        if self._live.has_workflow(workflow_id):
+            super().note_cancelled(workflow_id, cancelled=cancelled)
+
+    def _retried(self, task_ids: Sequence[str], call: Callable[[Sequence[str]], list[str]]) -> list[Answer]:
+        # All that needs the archive comes first, so that an error means that nothing was retried.
+        statuses = self._archived_statuses(task_ids)
+        blocked = set() if self._restorer.bring_back(task_ids, for_retry=True) else self._blocked(task_ids)
+        answers = call(task_ids)
+        for _ in range(TRIES):
+            left = [at for at, answer in enumerate(answers) if answer == ARCHIVED and task_ids[at] not in blocked]
+            if not left:
+                break
+            again = [task_ids[at] for at in left]
+            self._restorer.bring_back(again, for_retry=True)
+            for at, answer in zip(left, call(again), strict=True):
+                answers[at] = answer
+        for at, (task_id, answer) in enumerate(zip(task_ids, answers, strict=True)):
+            if answer == Answer.NOT_FOUND and statuses.get(task_id) == Status.SUCCESS:
+                answers[at] = Answer.TERMINAL
+            elif answer == ARCHIVED or (answer == Answer.NOT_FOUND and task_id in blocked):
+                answers[at] = Answer.STALE_STATE
+        return decode_answers(answers)
+
+    def _blocked(self, task_ids: Sequence[str]) -> set[str]:
+        """Bring the tasks back one by one. Returns those whose workflow's ids belong to newer tasks."""
+        return {task_id for task_id in task_ids if not self._restorer.bring_back([task_id], for_retry=True)}
+
+    def _archived_statuses(self, task_ids: Sequence[str]) -> dict[str, str]:
+        """Return the status of the tasks that only the archive has, without a stub."""
+        missing = self._live.without_hash(task_ids)
+        return {one: row.status for one, row in self.archive.tables.newest(missing).items()} if missing else {}
 
 
 def manager_store(resources: Resources, witness: ScriptObserver | None = None) -> TaskStore:

@@ -2,42 +2,39 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from functools import cached_property
 from typing import Any
 
 from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, as_text
 from common.domain.task import Task
+from common.store.fields import names_of
 from common.store.reading import LISTED, Hash, Progress, decode_hash, decode_progress
 from common.store.reasons import decode_entry
-from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from stage5_ops.history.archive.keys import DELETED, RESULT_LEFT, STUB, ArchiveKeys
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of, lost_row
 from stage5_ops.history.archive.sql.records import ArchivedTask
+from stage5_ops.history.archive.store.live import LiveStore
+from stage5_ops.history.archive.store.tasks import MarkedTask, read_marked
+from stage5_ops.history.archive.store.wanted import WantedStore
 
 UNREAD = "\n... this output is in the archive, which can't be read now ...\n"
 """The `result` of a task in a list, while the archive is away."""
 _SHORTENED = ("content", "args", "kwargs", "env", "returned")
-_PROGRESS = ("status", "updatedAt", "attempt")
+_PROGRESS = (MarkedTask.status, MarkedTask.updated_at, MarkedTask.attempt)
 
 
-class TaskReads(TaskStore):
-    """The base of all reads across both places. Thread-safe; raises Unavailable, also if the archive is away.
+class TaskReads:
+    """Thread-safe; raises Unavailable, also if the archive is away."""
 
-    Redis is always read first. A task is in the archive before it leaves Redis, so none is missed while it moves.
-    """
-
-    @cached_property
-    def source(self) -> ArchiveSource:
-        return ArchiveSource(self)
+    def __init__(self, live: LiveStore, source: ArchiveSource) -> None:
+        self._live, self._source, self._wanted = live, source, WantedStore(live)
 
     def get_many(self, task_ids: Sequence[str]) -> list[Task | None]:
-        return list(map(decode_hash, self._whole(task_ids, self._hashes(task_ids))))
+        hashes = self._without_stubs(task_ids, self._live.hashes(task_ids))
+        return list(map(decode_hash, self.with_results(hashes, or_mark=False)))
 
     def each(self, task_ids: Sequence[str]) -> list[Task | CorruptTask | None]:
         found: list[Task | CorruptTask | None] = []
-        for fields in self._with_results(self._without_stubs(task_ids, self._hashes(task_ids)), or_mark=True):
+        for fields in self.with_results(self._without_stubs(task_ids, self._live.hashes(task_ids)), or_mark=True):
             try:
                 found.append(decode_hash(fields))
             except CorruptTask as error:
@@ -45,64 +42,49 @@ class TaskReads(TaskStore):
         return found
 
     def returned_texts(self, task_ids: Sequence[str]) -> list[str]:
-        hashes = self._without_stubs(task_ids, self._listed(task_ids))
-        return [fields.get("returned", "") if isinstance(fields, dict) else "" for fields in hashes]
+        hashes = self._without_stubs(task_ids, self._live.listed(task_ids))
+        return [MarkedTask(fields).returned_json if isinstance(fields, dict) else "" for fields in hashes]
 
     def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
         # A stub has these fields, so waiting for a task does not depend on the archive.
-        found = self.known_fields(task_ids, *_PROGRESS)
-        rows = self.source.newest([one for one, fields in zip(task_ids, found, strict=True) if not fields])
-        found = [rows[one].fields if one in rows else fields for one, fields in zip(task_ids, found, strict=True)]
+        live = list(zip(task_ids, read_marked(self._live, task_ids, *_PROGRESS), strict=True))
+        rows = self._source.newest([task_id for task_id, task in live if not task.fields])
+        found = [(task_id, MarkedTask(rows[task_id].fields) if task_id in rows else task) for task_id, task in live]
+        names = names_of(_PROGRESS)
         return [
-            None if DELETED in fields else decode_progress(one, *map(fields.get, _PROGRESS))
-            for one, fields in zip(task_ids, found, strict=True)
+            None if task.is_deleted else decode_progress(task_id, *map(task.fields.get, names))
+            for task_id, task in found
         ]
 
     def history(self, task_id: str) -> list[dict[str, Any]]:
-        if entries := super().history(task_id):
+        if entries := self._live.history(task_id):
             return entries
-        (fields,) = self.known_fields([task_id], "createdAt")
-        if fields and STUB not in fields:
+        (task,) = read_marked(self._live, [task_id], MarkedTask.created_at)
+        if not task.has_left:
             # It has just come back for a retry.
-            return super().history(task_id)
-        row = self._rows({task_id: fields}).get(task_id)
+            return self._live.history(task_id)
+        row = self.rows({task_id: task}).get(task_id)
         return list(map(decode_entry, row.history)) if row else []
 
     def waiting(self, task_id: str) -> str:
-        with redis_errors():
-            need = str(self._redis.hget(self.keys.task(task_id), "waitsFor") or "")
-            problem = need and str(self._redis.hget(ArchiveKeys(self.keys).wanted, need) or "")
-        if not problem:
-            return super().waiting(task_id)
+        if not (unreadable := self._wanted.unreadable_need(task_id)):
+            return self._live.waiting(task_id)
+        need, problem = unreadable
         return json.dumps({"because": f"it needs the result of {need}, which can't be read: {problem}", "needs": need})
 
-    def known_fields(self, task_ids: Sequence[str], *names: str) -> list[Mapping[str, str]]:
-        """Return those of these fields that each task or stub has in Redis, and the marks of a stub."""
-        return self._hash_parts(map(self.keys.task, task_ids), *names, STUB, DELETED)
-
-    def _whole(self, task_ids: Sequence[str], hashes: Sequence[Hash]) -> list[Hash]:
-        return self._with_results(self._without_stubs(task_ids, hashes), or_mark=False)
-
-    def _without_stubs(self, task_ids: Sequence[str], hashes: Sequence[Hash]) -> list[Hash]:
-        """Replace stubs and missing hashes by those in the archive."""
-        pairs = list(zip(task_ids, hashes, strict=True))
-        left = {one: fields for one, fields in pairs if isinstance(fields, dict) and has_left(fields)}
-        rows = self._rows(left)
-        return [(dict(rows[one].fields) if one in rows else {}) if one in left else fields for one, fields in pairs]
-
-    def _rows(self, left: Mapping[str, Mapping[str, str]]) -> dict[str, ArchivedTask]:
+    def rows(self, left: Mapping[str, MarkedTask]) -> dict[str, ArchivedTask]:
         """Return the rows for ids that have a stub, or nothing, in Redis."""
-        keys = [key_of(one, stub) for one, stub in left.items() if stub and DELETED not in stub]
-        found = {key.task_id: row for key, row in self.source.tasks(keys).items()}
-        return found | dict(self.source.newest([one for one, stub in left.items() if not stub]))
+        keys = [key_of(task_id, stub) for task_id, stub in left.items() if stub.fields and not stub.is_deleted]
+        found = {key.task_id: row for key, row in self._source.tasks(keys).items()}
+        return found | dict(self._source.newest([task_id for task_id, stub in left.items() if not stub.fields]))
 
-    def _with_results(self, hashes: Sequence[Hash], *, or_mark: bool) -> list[Hash]:
+    def with_results(self, hashes: Sequence[Hash], *, or_mark: bool) -> list[Hash]:
         """Add the `result` where only the archive has it. With `or_mark`, a note takes its place if that is away."""
         found = list(hashes)
-        lacking = {at: one for at, one in enumerate(hashes) if isinstance(one, dict) and RESULT_LEFT in one}
-        keys = {at: key_of(fields.get("taskId", ""), fields) for at, fields in lacking.items()}
+        tasks = {at: MarkedTask(fields) for at, fields in enumerate(hashes) if isinstance(fields, dict)}
+        keys = {at: key_of(task.task_id, task) for at, task in tasks.items() if task.result_left}
         try:
-            rows = self.source.tasks(list(keys.values()))
+            rows = self._source.tasks(list(keys.values()))
         except ArchiveUnavailable:
             if not or_mark:
                 raise
@@ -110,13 +92,17 @@ class TaskReads(TaskStore):
         for at, key in keys.items():
             if key not in rows and not or_mark:
                 raise lost_row(key.task_id)
-            found[at] = lacking[at] | {"result": rows[key].fields.get("result", "") if key in rows else UNREAD}
+            output = rows[key].stored.output if key in rows else UNREAD
+            found[at] = {**tasks[at].fields, MarkedTask.output.name: output}
         return found
 
-
-def has_left(fields: Mapping[str, str]) -> bool:
-    """Return whether these fields from Redis are those of a stub, or of nothing."""
-    return not fields or STUB in fields
+    def _without_stubs(self, task_ids: Sequence[str], hashes: Sequence[Hash]) -> list[Hash]:
+        """Replace stubs and missing hashes by those in the archive."""
+        pairs = list(zip(task_ids, hashes, strict=True))
+        tasks = ((task_id, MarkedTask(fields)) for task_id, fields in pairs if isinstance(fields, dict))
+        left = {task_id: task for task_id, task in tasks if task.has_left}
+        rows = self.rows(left)
+        return [(dict(rows[one].fields) if one in rows else {}) if one in left else fields for one, fields in pairs]
 
 
 def shortened(fields: Mapping[str, str]) -> dict[str, str]:

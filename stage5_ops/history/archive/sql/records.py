@@ -8,6 +8,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from common.store.workflows import StoredWorkflow
+from stage5_ops.base.store.tasks import StoredTask
+
 
 class TaskKey(NamedTuple):
     """Identifies a task or workflow for all time. An id alone can recur."""
@@ -52,7 +55,12 @@ class ArchivedTask:
 
     @property
     def status(self) -> str:
-        return self.fields.get("status", "")
+        return self.stored.status
+
+    @property
+    def stored(self) -> StoredTask:
+        """Its hash, with typed fields."""
+        return StoredTask(self.fields)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +72,11 @@ class ArchivedWorkflow:
     fields: Mapping[str, str]
     revision: int = 0
     """Unlike a task, a workflow is also replaced by an equal revision."""
+
+    @property
+    def stored(self) -> StoredWorkflow:
+        """A copy of its hash, with typed fields."""
+        return StoredWorkflow(dict(self.fields))
 
 
 class ListEntry(NamedTuple):

@@ -57,8 +57,9 @@ def unpack(body: bytes, what: str) -> Any:
 
 def task_row(task: ArchivedTask) -> Row:
     """Return the columns of `tasks`, except `id`."""
+    stored = task.stored
     type_, name, agent, job, workflow = (
-        task.fields.get(field, "")[:MAX_INDEXED] for field in ("type", "name", "agent", "job", "workflow")
+        text[:MAX_INDEXED] for text in (stored.type, stored.name, stored.agent, stored.job_id, stored.workflow_id)
     )
     return {
         "task_id": task.task_id,
@@ -84,9 +85,9 @@ def tag_text(name: str, value: str) -> str:
 
 def tags_of(task: ArchivedTask) -> set[str]:
     """Return a task's rows in `task_tags`. As in Redis, tags that can't be read match no filter."""
-    bundle = {task.fields.get("files", "")[:MAX_INDEXED]} - {""}
+    bundle = {task.stored.files[:MAX_INDEXED]} - {""}
     try:
-        tags = dict(json.loads(task.fields.get("tags") or "{}"))
+        tags = dict(json.loads(task.stored.tags_json or "{}"))
         return bundle | {tag_text(name, value) for name, value in tags.items()}
     except (ValueError, TypeError, RecursionError):
         return bundle
@@ -94,8 +95,8 @@ def tags_of(task: ArchivedTask) -> set[str]:
 
 def task_run(task: ArchivedTask, workflow_job: str | None) -> Row | None:
     """Return a task's row in `runs`, or None if it is not a run. A step of a workflow can be a run of another job."""
-    job = task.fields.get("job", "")[:MAX_INDEXED]
-    schedule = None if task.fields.get("workflow") else _schedule_of(task.task_id)
+    job = task.stored.job_id[:MAX_INDEXED]
+    schedule = None if task.stored.workflow_id else _schedule_of(task.task_id)
     owners = {"job": job if job and job != workflow_job else None, "schedule": schedule}
     if not any(owners.values()):
         return None
@@ -110,11 +111,11 @@ def task_run(task: ArchivedTask, workflow_job: str | None) -> Row | None:
 def workflow_run(workflow: ArchivedWorkflow, members: Sequence[ArchivedTask], count: int) -> Row:
     """Return a workflow's row in `runs`, given its archived steps, and the `count` of all its archived tasks."""
     run = {"run": RunRef("workflow", workflow.workflow_id).member, "created_ms": workflow.created_ms, "status": ""}
-    run |= {"job": workflow.fields.get("job", "")[:MAX_INDEXED] or None, "schedule": _schedule_of(workflow.workflow_id)}
-    if count < len(workflow.fields.get("tasks", "").split()) or not members:
+    run |= {"job": workflow.stored.job_id[:MAX_INDEXED] or None, "schedule": _schedule_of(workflow.workflow_id)}
+    if count < len(workflow.stored.names) or not members:
         return run | _times(members) | {"finished_ms": None}
     states = [
-        WorkflowTaskState("", Status(task.status), 1, task.fields.get("cause", ""))
+        WorkflowTaskState("", Status(task.status), 1, task.stored.cause)
         for task in members
         if task.status in Status.__members__
     ]
@@ -136,6 +137,6 @@ def _schedule_of(run_id: str) -> str | None:
 
 
 def _times(tasks: Sequence[ArchivedTask]) -> Row:
-    started = [ms for task in tasks if (ms := to_ms_or_zero(task.fields.get("startedAt")))]
-    finished = [to_ms_or_zero(task.fields.get("finishedAt")) or task.ended_ms for task in tasks]
+    started = [ms for task in tasks if (ms := to_ms_or_zero(task.stored.started_at))]
+    finished = [to_ms_or_zero(task.stored.finished_at) or task.ended_ms for task in tasks]
     return {"started_ms": min(started, default=None), "finished_ms": max(finished, default=None)}

@@ -5,19 +5,20 @@ would need a new schema, which the task-managers of 0.6.0 refuse during an upgra
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 import sqlalchemy as sa
 
+from common.store.codec import StoredRun
 from stage5_ops.base.runs import KINDS, Kind, RunRef
 from stage5_ops.history.archive.sql.rows import MAX_INDEXED, Row
 from stage5_ops.history.archive.sql.schema import task_tags, tasks
 
 
-def tag_rows(kind: Kind, fields: Mapping[str, str], row_id: int) -> Iterator[Row]:
-    """Yield the row for the run with this hash, if it has a number. `row_id` is that of any of its tasks."""
-    if (number := fields.get("jobNumber", "")[:15]).isdecimal():
-        yield {"task": row_id, "tag": _tag(fields.get("job", "")[:MAX_INDEXED], int(number), kind)}
+def tag_rows(kind: Kind, run: StoredRun, row_id: int) -> Iterator[Row]:
+    """Yield the row for a run, if it has a number. `row_id` is that of any of its tasks."""
+    if (number := run.job_number_text[:15]).isdecimal():
+        yield {"task": row_id, "tag": _tag(run.job_id[:MAX_INDEXED], int(number), kind)}
 
 
 def find(connection: sa.Connection, job_id: str, number: int) -> RunRef | None:

@@ -48,7 +48,7 @@ def _store_workflows(connection: sa.Connection, workflows: Sequence[ArchivedWork
             "workflow_id": one.workflow_id,
             "created_ms": one.created_ms,
             "revision": one.revision,
-            "job": one.fields.get("job", "")[: rows.MAX_INDEXED] or None,
+            "job": one.stored.job_id[: rows.MAX_INDEXED] or None,
             "body": rows.pack(dict(one.fields)),
         }
         for one in sorted(workflows, key=lambda one: one.revision)
@@ -92,7 +92,7 @@ def _store_tasks(
 
 def _store_runs(connection: sa.Connection, tasks: Mapping[int, ArchivedTask], workflows: set[TaskKey]) -> None:
     """Write the runs among these tasks and workflows, and those that the tasks are a part of."""
-    parents = {task.key: TaskKey(task.fields.get("workflow", ""), task.created_ms) for task in tasks.values()}
+    parents = {task.key: TaskKey(task.stored.workflow_id, task.created_ms) for task in tasks.values()}
     touched = workflows | {key for key in parents.values() if key.task_id}
     stored = lookups.workflow_rows(connection, (key.task_id for key in touched))
     jobs = {key: row.job for key, row in stored.items()}
@@ -103,20 +103,20 @@ def _store_runs(connection: sa.Connection, tasks: Mapping[int, ArchivedTask], wo
         if rows.is_run(key.task_id, jobs[key])
     }
     upsert(connection, schema.runs, [*runs.values(), *_workflow_runs(connection, whole)])
-    numbers = [row for at in runs for row in run_numbers.tag_rows("task", tasks[at].fields, at)]
+    numbers = [row for at in runs for row in run_numbers.tag_rows("task", tasks[at].stored, at)]
     # Of those just stored, because storing a task again has deleted its tags.
     a_task = {parents[task.key]: at for at, task in tasks.items()}
     for key in whole.keys() & a_task.keys():
-        numbers += run_numbers.tag_rows("workflow", whole[key].fields, a_task[key])
+        numbers += run_numbers.tag_rows("workflow", whole[key].stored, a_task[key])
     upsert(connection, schema.task_tags, numbers)
 
 
 def _workflow_runs(connection: sa.Connection, workflows: Mapping[TaskKey, ArchivedWorkflow]) -> list[rows.Row]:
     """Return their rows in `runs`. The items of `forEach` are only counted, or each batch of them would read all."""
-    members = lookups.member_rows(connection, (key for key, one in workflows.items() if "steps" not in one.fields))
+    members = lookups.member_rows(connection, (key for key, one in workflows.items() if one.stored.step_names is None))
     sizes = {key: len(group) for key, group in members.items()}
     for key in workflows.keys() - members.keys():
-        steps = [TaskKey(f"{key.task_id}.{name}", key.created_ms) for name in workflows[key].fields["steps"].split()]
+        steps = [TaskKey(f"{key.task_id}.{name}", key.created_ms) for name in workflows[key].stored.step_names or ()]
         members[key] = list(lookups.task_rows(connection, steps).values())
         sizes[key] = lookups.count_members(connection, key)
     every = [row for group in members.values() for row in group]

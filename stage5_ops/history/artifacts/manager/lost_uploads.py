@@ -2,13 +2,10 @@
 
 from common.clock import Clock
 from common.domain.errors import DtsError
-from common.domain.stage5.run_warnings import upload_lost
 from common.process.service import Service
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH, milliseconds
-from common.transports.redis.client import redis_errors
-from stage5_ops.history.archive.keys import ArchiveKeys
+from common.store.writing import BATCH
+from stage5_ops.history.artifacts.manager.upload_store import UploadStore
 
 EVERY = 30.0
 
@@ -19,17 +16,14 @@ class LostUploadScan(Service):
     name = "lost-uploads"
 
     def __init__(self, store: TaskStore, wait: float, clock: Clock) -> None:
-        self._redis, self._key = store.redis, ArchiveKeys(store.keys).uploads
-        self._scripts = Scripts(store.redis, store.keys, "stage5_ops.history.artifacts.scripts")
+        self._uploads = UploadStore(store)
         self._wait, self._clock, self._working_since = wait, clock, clock.monotonic()
 
     def step(self) -> float:
         try:
-            with redis_errors():
-                if not self._redis.exists(self._key) or self._clock.monotonic() - self._working_since < self._wait:
-                    return EVERY
-            text = upload_lost("<agent>").split("<agent>")
-            checked = self._scripts.call("lost_uploads", "", [self._key], [milliseconds(self._wait), BATCH, *text])
+            if not self._uploads.any_files_due() or self._clock.monotonic() - self._working_since < self._wait:
+                return EVERY
+            checked = self._uploads.warn_of_lost_files(self._wait, BATCH)
         except DtsError:
             self._working_since = self._clock.monotonic()
             raise

@@ -21,11 +21,11 @@ from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from stage5_ops.base.agent_api.artifact_protocol import PIECE, FileList, Limits, State
-from stage5_ops.history.archive.handle import archive_of
+from stage5_ops.base.store.tasks import StoredTask
+from stage5_ops.history.archive.handle import archive_of, source_of
 from stage5_ops.history.archive.objects import DamagedObject, ObjectStore, task_prefix
 from stage5_ops.history.archive.opening import ArtifactLimits
 from stage5_ops.history.archive.reading.guard import Guard
-from stage5_ops.history.archive.reading.store import ArchivedStore
 
 FIELD = "artifacts:"
 NO_FILES = ArtifactLimits(size=0, files=0, wait=Settings.model_fields["artifacts_wait"].default)
@@ -60,7 +60,7 @@ class TaskFiles:
 
 def stored_objects(task_id: str, fields: Mapping[str, str]) -> Iterator[str]:
     """Yield the names of the objects that a task's hash counts as stored. Unreadable fields count none."""
-    task = TaskFiles(task_id, fields.get("createdAt", ""), 0, "", "", {})
+    task = TaskFiles(task_id, StoredTask(fields).created_at, 0, "", "", {})
     for name in [name for name in fields if name.startswith(FIELD)]:
         with suppress(ValueError, KeyError, TypeError):
             attempt, stored = int(name.removeprefix(FIELD)), json.loads(fields[name])["stored"]
@@ -72,7 +72,7 @@ class ArtifactStore:
     """Thread-safe; raises Unavailable. Without an archive it only knows that no task has files."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store, self._archive = store, archive_of(store)
+        self._store, self._archive, self._source = store, archive_of(store), source_of(store)
         self._scripts = Scripts(store.redis, store.keys, "stage5_ops.history.artifacts.scripts")
         limits = self._archive.artifact_limits if self._archive else NO_FILES
         self.limits, self.wait = Limits(size=limits.size, files=limits.files), limits.wait
@@ -89,8 +89,8 @@ class ArtifactStore:
             now, *found = self._scripts.call("read_uploads", "", keys, [])
             hashes += [dict(zip(flat[::2], flat[1::2], strict=True)) for flat in found]
         left = [task_id for task_id, fields in zip(task_ids, hashes, strict=True) if not fields]
-        if left and isinstance(self._store, ArchivedStore):
-            rows = self._store.source.newest(left)
+        if left and self._archive and self._source:
+            rows = self._source.newest(left)
             hashes = [rows[one].fields if one in rows else own for one, own in zip(task_ids, hashes, strict=True)]
         return [self._task(one, own, int(now)) if own else None for one, own in zip(task_ids, hashes, strict=True)]
 
@@ -142,10 +142,10 @@ class ArtifactStore:
                 for name, text in fields.items()
                 if self._archive and name.startswith(FIELD)
             }
-            attempt, created = int(fields.get("attempt") or 0), fields.get("createdAt", "")
+            task = StoredTask(fields)
+            return TaskFiles(task_id, task.created_at, task.attempt, task.status, task.reason, uploads)
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             raise CorruptTask(f"task {task_id}: its fields about attempts and files can't be read") from error
-        return TaskFiles(task_id, created, attempt, fields.get("status", ""), fields.get("reason", ""), uploads)
 
     def _upload(self, text: str, now: int) -> Upload:
         noted = json.loads(text)

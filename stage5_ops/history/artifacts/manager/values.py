@@ -5,27 +5,20 @@ from hashlib import sha256
 
 from pydantic_core import from_json
 
-from common.domain.output import as_bytes
 from common.domain.result import LARGEST_RETURN
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from dts_client.outcomes import DEEPEST, returned_json
 from stage5_ops.base.agent_api.artifact_protocol import ValuePieceAnswer, ValuePieceRequest
 from stage5_ops.base.agent_api.needs import running_fields
 from stage5_ops.base.agent_api.protocol import Refused
-from stage5_ops.history.artifacts.keys import VALUE
-
-KEPT = 86_400_000
-"""How many ms an upload waits for its result."""
+from stage5_ops.history.artifacts.manager.upload_store import UploadStore
 
 
 class ValueUploads:
     """Thread-safe; raises Refused and Unavailable."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store = store
-        self._scripts = Scripts(store.redis, store.keys, "stage5_ops.history.artifacts.scripts")
+        self._store, self._uploads = store, UploadStore(store)
 
     def append(self, agent: str, request: ValuePieceRequest) -> ValuePieceAnswer:
         """Store a piece. After the last one, check the value, because every reader of the task parses it."""
@@ -36,12 +29,9 @@ class ValueUploads:
             raise Refused("INVALID_BODY", "dataBase64: is not Base64") from None
         if not request.offset + len(piece) <= request.size <= LARGEST_RETURN:
             raise Refused("INVALID_BODY", f"size: must include this piece, and be at most {LARGEST_RETURN:,}")
-        key = f"{self._store.keys.namespace}{VALUE}{request.task_id}:{request.attempt}"
-        stored = self._scripts.call("append_value", agent, [key], [request.sha256, request.offset, piece, KEPT])
+        stored = self._uploads.append_value(agent, request, piece)
         if stored >= request.size:
-            with redis_errors():
-                data = as_bytes(str(self._store.redis.hget(key, "data") or ""))
-                self._store.redis.hset(key, "checked", _checked(data, request.sha256))
+            self._uploads.accept_value(request, _checked(self._uploads.value(request), request.sha256))
         return ValuePieceAnswer(stored=stored)
 
 

@@ -9,8 +9,8 @@ from common.domain.errors import DtsError
 from common.process.settings import Settings
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.base.target import Target
-from stage5_ops.history.archive.binding import bound_id
 from stage5_ops.history.archive.opening import Archive, open_archive
+from stage5_ops.history.archive.store.binding import bound_id
 from stage5_ops.hosting.backup.errors import BackupError
 from stage5_ops.hosting.backup.file import Manifest, Progress
 

@@ -17,7 +17,7 @@ from stage5_ops.history.archive.sql import audit, counts, dump
 from stage5_ops.history.archive.sql.migrations import VERSIONS
 from stage5_ops.history.archive.sql.records import ArchivedTask, AuditRecord, TaskKey
 from stage5_ops.history.artifacts.manager.store import stored_objects
-from stage5_ops.history.bundles.index import BundleObject
+from stage5_ops.history.bundles.store import BundleObject
 from stage5_ops.hosting.backup.archive.objects import write_objects
 from stage5_ops.hosting.backup.archive.rows import Row, line_of
 from stage5_ops.hosting.backup.errors import BackupError

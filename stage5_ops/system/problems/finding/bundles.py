@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from common.domain.phrases import phrase
 from stage5_ops.base.problems import Problem, ProblemKind
-from stage5_ops.history.bundles.index import BundleIndex
-from stage5_ops.history.bundles.references import definitions_with
+from stage5_ops.history.bundles.reference_store import definitions_with
+from stage5_ops.history.bundles.store import BundleIndex
 from stage5_ops.system.problems.finding.survey import Survey, listed
 
 

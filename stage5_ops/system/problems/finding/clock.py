@@ -6,8 +6,9 @@ from common.domain.phrases import phrase
 from common.domain.schedules.runs import PendingRun
 from common.domain.timestamps import from_seconds
 from common.store.clock import ClockJump
-from common.transports.redis.client import redis_errors
+from common.store.scheduling import StoredSchedule
 from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.base.store.schedules import read_schedules
 from stage5_ops.system.problems.finding.survey import DAY, Survey, listed, minute, sentences
 
 SHOWN_FOR = 3600.0
@@ -64,10 +65,7 @@ def _summary(found: ClockJump) -> str:
 
 def _ran_early(survey: Survey) -> list[tuple[PendingRun, str]]:
     """Return the times that have run but not come yet, earliest first, with their schedules."""
-    store, ids = survey.store, survey.store.schedule_ids()
-    with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
-        for schedule_id in ids:
-            pipe.hget(store.keys.schedule(schedule_id), "ranEarly")
-        found = zip(ids, pipe.execute(), strict=True)
-    runs = ((PendingRun.parse(time), schedule_id) for schedule_id, times in found for time in (times or "").split())
+    ids = survey.store.schedule_ids()
+    found = zip(ids, read_schedules(survey.store, ids, StoredSchedule.early_runs), strict=True)
+    runs = ((run, schedule_id) for schedule_id, stored in found for run in stored.early_runs)
     return sorted(entry for entry in runs if entry[0].time > survey.now)

@@ -11,21 +11,17 @@ from common.domain.phrases import decode_phrases, phrase, with_phrases
 from common.domain.stage5.trust import kinds_refused
 from common.domain.versions import fields_lacking
 from common.domain.workflows.expansion import AGENT_LABEL
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.base.problems import ProblemKind
+from stage5_ops.system.problems.finding.store import AgentRow, SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey
 
-SCRIPTS = f"{__package__}.scripts"
 RETURNS_WITHIN = 60.0
 """How many seconds a joined agent has to come back after an outage of the server."""
 PROBATION = 120.0
 """For how many seconds the problem of a quarantine outlasts it, because the next one often follows."""
 QUARANTINED = phrase("found.quarantined", "it is in quarantine, because it keeps crashing or starts no tasks")
-_LEASE = ("boot", "host", "joined", "labels", "types", "users", "fields", "version", "untrusted")
-_HEALTH = ("unready", "unreadyId", "silent", "revoked")
 
 
 class State(Enum):
@@ -79,21 +75,20 @@ class FleetReader:
     """Decodes only the records that have changed since the last round."""
 
     def __init__(self, store: TaskStore) -> None:
-        keys, self._scripts = store.keys, Scripts(store.redis, store.keys, SCRIPTS)
-        self._keys = [keys.seen_agents, keys.drained, keys.quarantined, GatewayKeys(keys).leases, keys.agent("")]
-        self._decoded: dict[tuple[str, ...], tuple[Agent, float]] = {}
+        self._store = SurveyStore(store)
+        self._decoded: dict[AgentRow, tuple[Agent, float]] = {}
 
     def read(self, survey: Survey) -> Fleet:
-        drained, quarantined, *rows = self._scripts.call("agents", "", self._keys, [*_LEASE, *_HEALTH])
-        self._decoded = {row: self._decoded.get(row) or (_agent(*row), survey.now) for row in map(tuple, sorted(rows))}
+        rows, drained, quarantined = self._store.agents()
+        self._decoded = {row: self._decoded.get(row) or (_agent(*row), survey.now) for row in rows}
         agents = {}
         for agent, since in self._decoded.values():
             # The leader gives no agent up while the API is down.
             overdue = agent.state is State.UNKNOWN and agent.seen_at and abs(survey.now - since) > RETURNS_WITHIN
             agents[agent.name] = replace(agent, state=State.LOST) if overdue else agent
-        for name, until in zip(quarantined[::2], quarantined[1::2], strict=True):
+        for name, until in quarantined.items():
             known = survey.earlier(ProblemKind.AGENT_UNREADY, name)
-            lasts = float(until) / 1000 + (PROBATION if known else 0) > survey.now
+            lasts = until + (PROBATION if known else 0) > survey.now
             if lasts and name in agents and agents[name].state in (State.READY, State.UNKNOWN, State.LOST):
                 agents[name] = replace(agents[name], state=State.UNREADY, unready=QUARANTINED)
         for name in agents.keys() & drained:
@@ -102,7 +97,7 @@ class FleetReader:
         return Fleet(agents)
 
 
-def _agent(name: str, lease: str, seen: str = "", expected: str = "") -> Agent:
+def _agent(name: str, lease: str, seen: str, expected: str) -> Agent:
     fields = {field: str(value) for field, value in json_object(lease or seen).items() if value}
     unready = with_phrases(fields.get("unready", ""), decode_phrases(fields.get("unreadyId")))
     if "revoked" in fields:

@@ -3,21 +3,18 @@
 from collections.abc import Iterator
 
 from common.domain.phrases import decode_phrases, phrase
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.flows.followers import DueStart
-from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey
 
 
 def stuck(survey: Survey) -> Iterator[Problem]:
     """One problem for each job, with the reason of its oldest start."""
-    with redis_errors():
-        troubles = survey.store.redis.hgetall(JobKeys(survey.store.keys).after_troubles)
     by_job: dict[str, list[tuple[str, str, str]]] = {}
-    for member, why in troubles.items():
-        due = DueStart.parse(str(member))
-        by_job.setdefault(due.follower, []).append((due.created_at, due.run.id, str(why)))
+    for member, why in SurveyStore(survey.store).follower_troubles().items():
+        due = DueStart.parse(member)
+        by_job.setdefault(due.follower, []).append((due.created_at, due.run.id, why))
     for job_id, starts in by_job.items():
         _, run_id, why = min(starts)
         why = next(iter(decode_phrases(why)), why)

@@ -3,12 +3,11 @@
 from collections.abc import Iterator
 
 from common.domain.phrases import phrase
-from common.transports.redis.client import redis_errors
-from stage5_ops.automation.late_runs.keys import LateKeys
 from stage5_ops.automation.late_runs.model import LateRun
 from stage5_ops.automation.late_runs.store import LateStore
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.runs import RunRef
+from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey, listed
 from stage5_ops.system.problems.finding.waiting import MOST_RUNS
 
@@ -18,8 +17,7 @@ MOST = 300
 
 def late_runs(survey: Survey) -> Iterator[Problem]:
     """Yield one problem for each job, and one for all other runs."""
-    with redis_errors():
-        names = list(map(str, survey.store.redis.zrange(LateKeys(survey.store.keys).open, 0, 10 * MOST)))
+    names = SurveyStore(survey.store).late_names(10 * MOST + 1)
     # Explained runs come last, so that they don't crowd out the others.
     names.sort(key=survey.explained.__contains__)
     entries = LateStore(survey.store).entries(names[:MOST])

@@ -1,18 +1,15 @@
 """NotificationCheck: finds the receivers that don't accept their messages. Internal."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from common.domain.phrases import phrase
-from common.domain.timestamps import to_seconds_or_zero
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.hashes import read_hashes
-from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.operations import redact_url
 from stage5_ops.automation.notifications.streaks import TEST
 from stage5_ops.base.problems import Problem, ProblemKind
+from stage5_ops.system.problems.finding.store import Delivery, SurveyStore
 from stage5_ops.system.problems.finding.survey import DAY, Survey
 
 NEWEST = 500
@@ -35,7 +32,7 @@ class NotificationCheck:
     """A receiver fails until it accepts a message, or nothing was sent to it for a day."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._redis, self._keys = store.redis, NotificationKeys(store.keys)
+        self._store = SurveyStore(store)
         self._ended: set[str] = set()
         self._receivers: dict[tuple[str, str], Receiver] = {}
 
@@ -51,30 +48,23 @@ class NotificationCheck:
                 yield Problem(ProblemKind.NOTIFICATIONS_FAILING, receiver.name, summary, advice, page="/notifications")
 
     def _read(self) -> None:
-        keys = self._keys
-        with redis_errors():
-            ids = set(map(str, self._redis.zrange(keys.notifications, -NEWEST, -1)))
-            if len(ids) == NEWEST:
-                for due in (keys.notifications_due, keys.notifications_due_0_3, keys.notifications_due_0_6):
-                    ids.update(map(str, self._redis.zrange(due, -NEWEST, -1)))
+        ids = self._store.notification_ids(NEWEST)
         self._ended &= ids
-        unread = sorted(ids - self._ended)
-        for name, fields in zip(unread, read_hashes(self._redis, [*map(keys.notification, unread)]), strict=True):
-            if isinstance(fields, dict):
-                if fields.get("state") != "waiting":
-                    self._ended.add(name)
-                self._note(fields)
+        for name, delivery in self._store.deliveries(sorted(ids - self._ended)).items():
+            if delivery.state != "waiting":
+                self._ended.add(name)
+            self._note(delivery)
 
-    def _note(self, fields: Mapping[str, str]) -> None:
-        url, tried_at = fields.get("url", ""), to_seconds_or_zero(fields.get("triedAt"))
+    def _note(self, delivery: Delivery) -> None:
+        url, tried_at = delivery.url, delivery.tried_at
         try:
             name = urlsplit(url).hostname or redact_url(url)
         except ValueError:
             return
-        receiver = self._receivers.setdefault((url, fields.get("default", "")), Receiver(name))
+        receiver = self._receivers.setdefault((url, delivery.default), Receiver(name))
         receiver.tried_at = max(receiver.tried_at, tried_at)
-        if fields.get("state") == "sent":
+        if delivery.state == "sent":
             receiver.accepted_at = max(receiver.accepted_at, tried_at)
         # Whoever sends a test sees its error.
-        elif fields.get("error") and fields.get("event") != TEST:
-            receiver.refused = max(receiver.refused, (to_seconds_or_zero(fields.get("createdAt")), fields["error"]))
+        elif delivery.error and delivery.event != TEST:
+            receiver.refused = max(receiver.refused, (delivery.created_at, delivery.error))

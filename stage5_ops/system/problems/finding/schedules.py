@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import NamedTuple
 
 from common.domain.errors import Rejected
 from common.domain.formatting import json_object
@@ -10,47 +9,25 @@ from common.domain.phrases import decode_phrases, find_phrase, phrase, with_phra
 from common.domain.timestamps import to_seconds_or_zero
 from common.domain.workflows.workflow import Workflow
 from common.service.admission import scheduled_run
-from common.store.agents import scored_members
 from common.store.scheduling import StoredSchedule
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.base.runs import RunRef
 from stage5_ops.system.problems.finding.agents import AT_FAULT, AgentCheck, nearest_of
-from stage5_ops.system.problems.finding.fleet import SCRIPTS
+from stage5_ops.system.problems.finding.store import SurveyStore, Suspect
 from stage5_ops.system.problems.finding.survey import DAY, Survey, listed, minute, sentences
 from stage5_ops.system.problems.finding.waiting import cancel_command
 
 OVERDUE = 120
 """After how many seconds the leader should have started or skipped a time."""
-PART = 500
-"""How many schedules one script reads. Redis serves nobody else meanwhile."""
-
-
-class Suspect(NamedTuple):
-    """A schedule with `trouble`, one that skips times while `run` has not ended, or else one with an overdue time."""
-
-    id: str
-    paused: str
-    """As JSON: true, false, or until when."""
-    trouble: str
-    trouble_id: str
-    run: str = ""
-    created_at: str = ""
-    job: str = ""
-    started: str = ""
-
-    def is_paused(self, now: float) -> bool:
-        return self.paused != "false" and (self.paused == "true" or to_seconds_or_zero(self.paused.strip('"')) > now)
 
 
 class ScheduleCheck:
     """Runs after `agents`, and leaves out what their problems explain."""
 
     def __init__(self, store: TaskStore, agents: AgentCheck) -> None:
-        self._store, self._agents, self._scripts = store, agents, Scripts(store.redis, store.keys, SCRIPTS)
+        self._store, self._agents, self._records = store, agents, SurveyStore(store)
         self._first_skips: dict[str, float] = {}
         self._next_checks: dict[str, float] = {}
         self._suspects: dict[str, Suspect] = {}
@@ -67,18 +44,13 @@ class ScheduleCheck:
         yield from _overdue(survey, sorted(suspect.id for suspect in suspects if not (suspect.run or suspect.trouble)))
 
     def _read(self, survey: Survey) -> None:
-        keys = self._store.keys
-        with redis_errors():
-            next_checks = dict(scored_members(self._store.redis.zrange(keys.schedules, 0, -1, withscores=True)))
+        next_checks = self._records.next_checks()
         # Each skipped time and each trouble moves the leader's next check, so the other schedules need not be read.
         overdue = 1000 * (survey.now - OVERDUE)
         same = {name for name, at in next_checks.items() if self._next_checks.get(name) == at and at > overdue}
         suspects = {name: old for name, old in self._suspects.items() if name in same and old.run in survey.explained}
         ids = [name for name in next_checks if name not in same or (name in self._suspects and name not in suspects)]
-        prefixes = [keys.schedule_prefix, keys.task_prefix, keys.workflow_prefix]
-        for first in range(0, len(ids), PART):
-            rows = self._scripts.call("schedules", "", prefixes, [1000 * OVERDUE, *ids[first : first + PART]])
-            suspects |= {row[0]: Suspect(*row) for row in rows}
+        suspects |= {suspect.id: suspect for suspect in self._records.suspects(ids, OVERDUE)}
         self._next_checks, self._suspects = next_checks, suspects
 
     def _stuck(self, survey: Survey, suspect: Suspect) -> Iterator[Problem]:
@@ -111,10 +83,8 @@ class ScheduleCheck:
         if now - created < DAY:
             return False
         if suspect.run not in self._first_skips:
-            with redis_errors():
-                history = self._store.redis.lrange(self._store.keys.schedule_history(suspect.id), 0, -1)
             first = now
-            for entry in map(json_object, reversed(history)):
+            for entry in reversed(self._records.schedule_history(suspect.id)):
                 if entry.get("outcome") == "fired":
                     break
                 if entry.get("outcome") in ("skipped", "missed"):

@@ -6,15 +6,13 @@ from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from redis.exceptions import ResponseError
-
 from common.domain.formatting import format_size
 from common.domain.phrases import phrase
 from common.process.settings import Settings
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.sqlite_urls import sqlite_file
 from stage5_ops.system.problems.finding.fleet import Fleet, State
+from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey
 
 LOW_SHARE, LOW_BYTES = 0.1, 2 * 2**30
@@ -54,17 +52,12 @@ def disks(survey: Survey, fleet: Fleet) -> Iterator[Problem]:
 
 def memory(survey: Survey) -> Iterator[Problem]:
     """Check the store's memory against its maxmemory, or else that of its machine."""
-    try:
-        with redis_errors():
-            info = survey.store.redis.info("memory")
-    except ResponseError:
-        # INFO may be forbidden, or not supported by an imitation of Redis.
-        return
-    used, limit = info.get("used_memory", 0), info.get("maxmemory") or info.get("total_system_memory")
+    found = SurveyStore(survey.store).memory()
+    used, limit = found.used, found.maxmemory or found.of_machine
     if limit and limit - used < limit * LOW_MEMORY * (RECOVERED if survey.earlier(ProblemKind.MEMORY_FULL) else 1):
         text = "The store's memory is nearly full: {} of {} used."
         summary = phrase("found.memory", text, format_size(used), format_size(limit))
-        if info.get("maxmemory"):
+        if found.maxmemory:
             advice = phrase("found.maxmemory-do", "Raise maxmemory of Redis, or shorten DTS_RETENTION.")
         else:
             advice = phrase("found.memory-do", "Give its machine more memory, or shorten DTS_RETENTION.")

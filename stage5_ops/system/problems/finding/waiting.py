@@ -3,18 +3,15 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from common.domain.formatting import json_object
 from common.domain.phrases import phrase
 from common.domain.schedules.runs import TAG
 from common.domain.task import Task
-from common.store.reading import SEEN_WITHIN
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.strategies.pool import Requirements, requirements_of
 from stage5_ops.access.secrets.placement import SecretLabels
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.runs import RunRef
-from stage5_ops.system.problems.finding.fleet import SCRIPTS
+from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey, listed, sentences
 
 MOST_TASKS = 2000
@@ -44,15 +41,13 @@ class WaitingReader:
     """Reads a task again only after it has changed."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store, self._scripts = store, Scripts(store.redis, store.keys, SCRIPTS)
+        self._store, self._records = store, SurveyStore(store)
         self._narrow = SecretLabels(store)
         self._read: dict[tuple[str, str], Waiting] = {}
 
     def read(self) -> tuple[list[Waiting], set[str]]:
         """Return the tasks, oldest first, and the ids of those that can't be read."""
-        keys = self._store.keys
-        lists = [keys.pending, keys.delayed, keys.unplaceable, keys.unreachable, keys.task_prefix]
-        rows = json_object(self._scripts.call("waiting", "", lists, [MOST_TASKS, SEEN_WITHIN * 1000]))
+        rows = self._records.waiting_tasks(MOST_TASKS)
         self._read = {row: self._read[row] for row in rows.items() if row in self._read}
         unread = {task_id for task_id, version in rows.items() if (task_id, version) not in self._read}
         for task in self._store.summaries(list(unread)):

@@ -9,11 +9,10 @@ from common.contracts import Registry
 from common.domain.term import Term
 from common.process.service import Service
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.notifications.delivery.addresses import parse_networks
 from stage5_ops.automation.notifications.delivery.proxies import Proxies
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent, WebhookClient
-from stage5_ops.system.problems.outside.probe import check_writable
+from stage5_ops.system.problems.outside.store import check_writable, first_due_schedule
 
 log = logging.getLogger("dts.ping")
 
@@ -59,9 +58,7 @@ class Ping(Service):
 
     def _schedules_stalled(self) -> bool:
         """Return whether the schedule that was due first at the last check is still due."""
-        store, before = self._store, self._first_due
-        with redis_errors():
-            due = store.redis.zrangebyscore(store.keys.schedules, "-inf", store.now() * 1000, 0, 1, withscores=True)
+        before, due = self._first_due, first_due_schedule(self._store)
         self._first_due = due
         return bool(due) and due == before
 

@@ -20,7 +20,7 @@ from stage5_ops.automation.notifications.store import TRIED_FOR
 from stage5_ops.system.problems.messages import PROBLEM, REMIND_AFTER, RESOLVED, problem_body, receivers_of
 from stage5_ops.system.problems.outside.kept_secrets import KeptSecrets
 from stage5_ops.system.problems.outside.outage import LONGEST_ERROR, Outage, OutageFile
-from stage5_ops.system.problems.outside.probe import check_writable
+from stage5_ops.system.problems.outside.store import check_writable
 from stage5_ops.system.problems.scan import SETTLED
 
 log = logging.getLogger("dts.problems")

@@ -9,8 +9,8 @@ import pytest
 from common.domain.versions import STAGE_5_FEATURES
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
-from stage5_ops.history.archive.binding import bind
 from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.store.binding import bind
 from stage5_ops.history.bundles.cleanup import GRACE, BundleCleanup
 from stage5_ops.history.bundles.operations import Bundles, read_file
 from tests.stage5.history.artifacts.conftest import MakeSystem, System, make_system

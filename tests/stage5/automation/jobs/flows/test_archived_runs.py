@@ -27,7 +27,7 @@ class Archiving(Nesting):
         super().settle()
         assert isinstance(self.store, ArchivedStore)
         while self.store.redis.exists("archive:wanted"):
-            NeedsRestorer(self.store).step()
+            NeedsRestorer(self.store, self.store.archive).step()
             super().settle()
         self.mover.settle()
 

@@ -169,7 +169,7 @@ def test_an_archived_run_is_resolved_again(redis: Redis, local_archive: Archive)
     assert world.store.retry(["w.gate"], ANN) == [Answer.OK]
     flows.finish("w.gate")
     world.settle()
-    NeedsRestorer(world.store).step()
+    NeedsRestorer(world.store, world.store.archive).step()
     flows.let_time_pass()
     assert (flows.ready(), flows.task("w.install").spec.env) == (["w.install"], {"PARAM_TAG": "v1"})
 

@@ -15,11 +15,11 @@ from common.domain.versions import ARCHIVE, STAGE_5_FEATURES
 from common.process.settings import Settings
 from common.store.limits import limits_of
 from common.store.tasks import TaskStore
-from stage5_ops.history.archive.backlog import Backlog, read_backlog
-from stage5_ops.history.archive.binding import check_binding, switch_off
 from stage5_ops.history.archive.commands import off
 from stage5_ops.history.archive.moving.archiver import Archiver
 from stage5_ops.history.archive.moving.mover import Timing
+from stage5_ops.history.archive.store.backlog import Backlog, read_backlog
+from stage5_ops.history.archive.store.binding import check_binding, switch_off
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, KEEP_ALL, LONG, World
 from tests.support.servers import SharedDatabase
 

@@ -12,9 +12,9 @@ from common.domain.task import Submission
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.store.writing import Limits
-from stage5_ops.history.archive.backlog import read_backlog
 from stage5_ops.history.archive.moving import mover as mover_module
 from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.store.backlog import read_backlog
 from tests.stage5.history.archive.moving.world import (
     ALL_LEAVES,
     HASH_LEAVES,

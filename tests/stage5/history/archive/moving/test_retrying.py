@@ -133,7 +133,7 @@ def test_a_workflow_does_not_hide_a_newer_task_that_is_archived_too(world: World
     world.workflow("w", a={}, b={"needs": ["a"]})
     world.run("w.a", fails=True)
     world.settle(STUB_LEAVES)
-    until(lambda: world.mover().link.now_ms() > world.row("w.b").created_ms)
+    until(lambda: world.mover().link.progress.now_ms() > world.row("w.b").created_ms)
     world.ended("w.b", content="newer")
     world.settle(STUB_LEAVES)
     assert world.store.retry(["w.a"], "ann") == [Answer.STALE_STATE]

@@ -37,7 +37,7 @@ def _is_ready(history: History, task_id: str) -> bool:
 
 def _restore(history: History, store: ArchivedStore) -> None:
     """Do what the service of a task-manager does."""
-    restorer = NeedsRestorer(store)
+    restorer = NeedsRestorer(store, store.archive)
     for _ in range(3):
         history.store.promote("leader")
         history.moves.archive()

@@ -49,7 +49,7 @@ class Busy(ConsoleBackend):
         self.workflows: set[Key] = set()
         self.changed: set[Key] = set()
         reading = ArchivedStore(redis, self.keys, archive=archive)
-        for part, names in ((reading.source, ("border", "ask")), (reading, ("_listed", "_outdated"))):
+        for part, names in ((reading.source, ("border", "ask")), (reading._live, ("listed", "outdated"))):
             for name in names:
                 setattr(part, name, self._disturbed(getattr(part, name)))
         self.reader = StoreService(reading, IdGenerator(SystemClock()))
@@ -204,13 +204,13 @@ def test_a_retried_task_that_leaves_redis_while_it_is_listed_is_only_in_its_new_
     world.settle(HASH_LEAVES)
     world.store.retry(["retried"], "ada")
     world.run("retried")
-    outdated = world.store._outdated
+    outdated = world.store._live.outdated
 
     def leave_first(rows: Any) -> Any:
         world.settle(HASH_LEAVES)
         return outdated(rows)
 
-    monkeypatch.setattr(world.store, "_outdated", leave_first)
+    monkeypatch.setattr(world.store._live, "outdated", leave_first)
     page = world.store.find(Query((Status.FAILED, Status.SUCCESS), oldest_first=True))
 
     assert [task.task_id for task in page.tasks] == ["other", "retried"]

@@ -13,12 +13,12 @@ from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore, Writer
 from stage5_ops.base.job_keys import JobKeys
-from stage5_ops.history.archive.moving.keep import DeletedJob, Keeps, job_keeps
 from stage5_ops.history.archive.objects.names import task_prefix
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.sql.records import ArchivedOutput, AuditRecord
 from stage5_ops.history.archive.sql.retention import Retention
 from stage5_ops.history.archive.sql.schema import metadata
+from stage5_ops.history.archive.store.keep import DeletedJob, Keeps, job_keeps
 from tests.stage5.history.archive.sql.made import DAY, NOW, task, workflow
 
 SECONDS = 30 * 86_400

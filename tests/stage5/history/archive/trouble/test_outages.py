@@ -13,7 +13,7 @@ from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.until import until
-from stage5_ops.history.archive.backlog import read_backlog
+from stage5_ops.history.archive.store.backlog import read_backlog
 from tests.stage5.history.archive.trouble.system import WITHIN, System, noise, running
 from tests.support.archives import archive_variables
 from tests.support.servers import SharedDatabase

@@ -1,14 +1,17 @@
 """Reads from Redis how much waits to be archived. Internal; needs neither the database nor its libraries."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from redis import Redis
 
 from common.domain.overview import Health
+from common.store.fields import names_of
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.overview import ArchiveState
+from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.keys import ArchiveKeys
 
 SAMPLE = 200
@@ -61,7 +64,7 @@ def read_backlog(redis: Redis, keys: Keys) -> Backlog | None:
         if not archive_id:
             return None
         for task_id, _ in first:
-            pipe.hmget(keys.task(task_id), "outputBytes", "outputLimit")
+            pipe.hmget(keys.task(task_id), names_of([StoredTask.output_bytes, StoredTask.output_limit]))
         sizes = [_stored_bytes(fields) for fields in pipe.execute(raise_on_error=False)]
     return Backlog(
         archive_id,
@@ -73,6 +76,20 @@ def read_backlog(redis: Redis, keys: Keys) -> Backlog | None:
         state.get("error", ""),
         state.get("failure", "") if failed else "",
     )
+
+
+def unarchived_tasks(redis: Redis, keys: Keys) -> Mapping[str, float]:
+    """Return since when (ms) each ended task waits to be archived, by its id. Raises Unavailable.
+
+    The time is 0 for tasks that could not be archived, because their score changes with each try, and so
+    can't be a part of a cursor.
+    """
+    own = ArchiveKeys(keys)
+    with redis_errors(), redis.pipeline(transaction=True) as pipe:
+        pipe.zrange(own.failed, 0, -1)
+        pipe.zrange(own.queue, 0, -1, withscores=True)
+        failed, queued = pipe.execute()
+    return dict.fromkeys(failed, 0) | dict(queued)
 
 
 def _stored_bytes(fields: Any) -> int:

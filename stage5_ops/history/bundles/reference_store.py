@@ -7,12 +7,16 @@ import re
 from collections.abc import Callable, Iterator
 from itertools import islice
 
+from common.store.fields import Field
+from common.store.scheduling import StoredSchedule
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from common.transports.redis.client import redis_errors
 from dts_client.bundle_format import ID
 from stage5_ops.base.job_keys import JobKeys, field_of_jobs
+from stage5_ops.base.store.jobs import JobHash
+from stage5_ops.base.store.tasks import StoredTask
 
 _ids_in = re.compile(ID).findall
 
@@ -25,9 +29,12 @@ def named_in_store(store: TaskStore) -> Iterator[list[str]]:
     keys, jobs = store.keys, JobKeys(store.keys)
     with redis_errors():
         for job_id in store.redis.sscan_iter(jobs.all, count=BATCH):
-            yield _ids_in(str(store.redis.hget(jobs.job(job_id), "spec")))
+            yield _ids_in(str(store.redis.hget(jobs.job(job_id), JobHash.spec_json.name)))
             yield [found for _, text in store.redis.hscan_iter(jobs.revisions(job_id)) for found in _ids_in(text)]
-        for source in ((keys.schedules, keys.schedule, "spec"), (keys.all, keys.task, "files")):
+        for source in (
+            (keys.schedules, keys.schedule, StoredSchedule.spec_json),
+            (keys.all, keys.task, StoredTask.files),
+        ):
             yield from (_ids_in(" ".join(batch.values())) for batch in _field_of_each(store, *source))
 
 
@@ -38,14 +45,16 @@ def definitions_with(store: TaskStore, bundle_ids: set[str]) -> tuple[list[str],
         return sorted(name for name, spec in specs.items() if bundle_ids.intersection(_ids_in(spec)))
 
     with redis_errors():
-        batches = _field_of_each(store, store.keys.schedules, store.keys.schedule, "spec")
+        batches = _field_of_each(store, store.keys.schedules, store.keys.schedule, StoredSchedule.spec_json)
         schedules = {name: spec for batch in batches for name, spec in batch.items()}
     return naming(field_of_jobs(store, "spec")), naming(schedules)
 
 
-def _field_of_each(store: TaskStore, index: str, key: Callable[[str], str], field: str) -> Iterator[dict[str, str]]:
+def _field_of_each(
+    store: TaskStore, index: str, key: Callable[[str], str], field: Field[str]
+) -> Iterator[dict[str, str]]:
     """Yield batches of an index's members, with a field of each. Unlike a range, a scan skips no member that stays."""
     members = store.redis.zscan_iter(index, count=BATCH)
     scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
     while names := [name for name, _ in islice(members, BATCH)]:
-        yield dict(zip(names, scripts.call("read_field", "", list(map(key, names)), [field]), strict=True))
+        yield dict(zip(names, scripts.call("read_field", "", list(map(key, names)), [field.name]), strict=True))

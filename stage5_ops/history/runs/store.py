@@ -1,0 +1,36 @@
+"""Reads from Redis which runs the jobs have. Internal. All functions raise Unavailable, and write nothing."""
+
+import json
+from typing import Any
+
+from common.domain.status import Status
+from common.store.scripts import source
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.runs import RunRef
+
+
+def read_json(store: TaskStore, script: str, *args: str | int) -> Any:
+    """Run a script of this folder, and decode its answer."""
+    final = ",".join(status for status in Status if status.final)
+    run = store.redis.register_script(source(script, f"{__package__}.scripts"))
+    with redis_errors():
+        return json.loads(run(store.keys.indexes, [final, "", *args]))
+
+
+def numbered_run(store: TaskStore, job_id: str, number: int) -> RunRef | None:
+    """Return the run that has this number in the job's index."""
+    with redis_errors():
+        members = store.redis.zrangebyscore(JobKeys(store.keys).numbers(job_id), number, number)
+    return RunRef.parse(str(members[0])) if members else None
+
+
+def all_job_ids(store: TaskStore) -> set[str]:
+    """Return the ids of the stored jobs, and of the deleted ones whose runs are still listed."""
+    keys = JobKeys(store.keys)
+    with redis_errors(), store.redis.pipeline(transaction=True) as pipe:
+        pipe.smembers(keys.all)
+        pipe.hkeys(keys.deleted)
+        stored, deleted = pipe.execute()
+    return {*stored, *deleted}

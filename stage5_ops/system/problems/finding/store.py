@@ -1,0 +1,170 @@
+"""SurveyStore: what the checks for problems read from Redis, beside the methods of other stores. Internal."""
+
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from redis.exceptions import ResponseError
+
+from common.domain.formatting import json_object
+from common.domain.timestamps import to_seconds_or_zero
+from common.store.agents import scored_members
+from common.store.reading import SEEN_WITHIN
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from common.transports.redis.hashes import read_hashes
+from stage5_ops.agents.presence.keys import GatewayKeys
+from stage5_ops.automation.late_runs.keys import LateKeys
+from stage5_ops.automation.notifications.keys import NotificationKeys
+from stage5_ops.base.job_keys import JobKeys
+
+PART = 500
+"""How many schedules one script reads. Redis serves nobody else meanwhile."""
+_LEASE = ("boot", "host", "joined", "labels", "types", "users", "fields", "version", "untrusted")
+_HEALTH = ("unready", "unreadyId", "silent", "revoked")
+
+
+class AgentRow(NamedTuple):
+    """An agent as agents.lua returns it. `lease` and `seen` are JSON objects, or ''."""
+
+    name: str
+    lease: str
+    seen: str = ""
+    expected: str = ""
+
+
+class AgentRows(NamedTuple):
+    """All agents, those that are drained, and until when (seconds since 1970) some are in quarantine."""
+
+    agents: list[AgentRow]
+    drained: list[str]
+    quarantined: dict[str, float]
+
+
+class Suspect(NamedTuple):
+    """A schedule with `trouble`, one that skips times while `run` has not ended, or else one with an overdue time."""
+
+    id: str
+    paused: str
+    """As JSON: true, false, or until when."""
+    trouble: str
+    trouble_id: str
+    run: str = ""
+    created_at: str = ""
+    job: str = ""
+    started: str = ""
+
+    def is_paused(self, now: float) -> bool:
+        return self.paused != "false" and (self.paused == "true" or to_seconds_or_zero(self.paused.strip('"')) > now)
+
+
+class Delivery(NamedTuple):
+    """How the delivery of a notification has gone so far. Times are in seconds since 1970."""
+
+    url: str
+    default: str
+    """The index of its receiver in DTS_NOTIFY_URL, if it has no `url`."""
+    event: str
+    state: str
+    error: str
+    created_at: float
+    tried_at: float
+
+
+class Memory(NamedTuple):
+    """The memory of Redis in bytes; 0 if a value is not set or not known."""
+
+    used: int = 0
+    maxmemory: int = 0
+    of_machine: int = 0
+
+
+class SurveyStore:
+    """Thread-safe; raises Unavailable. It writes nothing."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._redis, self._keys = store.redis, store.keys
+        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    def agents(self) -> AgentRows:
+        """Return all agents that ever ran here, sorted by name."""
+        keys = self._keys
+        sources = [keys.seen_agents, keys.drained, keys.quarantined, GatewayKeys(keys).leases, keys.agent("")]
+        drained, flat, *rows = self._scripts.call("agents", "", sources, [*_LEASE, *_HEALTH])
+        quarantined = {name: float(until) / 1000 for name, until in zip(flat[::2], flat[1::2], strict=True)}
+        return AgentRows([AgentRow(*row) for row in sorted(rows)], drained, quarantined)
+
+    def waiting_tasks(self, limit: int) -> dict[str, str]:
+        """Return up to `limit` tasks of each queue: by its id, a text that changes whenever the task does."""
+        keys = self._keys
+        queues = [keys.pending, keys.delayed, keys.unplaceable, keys.unreachable, keys.task_prefix]
+        return json_object(self._scripts.call("waiting", "", queues, [limit, SEEN_WITHIN * 1000]))
+
+    def next_checks(self) -> dict[str, float]:
+        """Return when (ms) the leader checks each schedule next."""
+        with redis_errors():
+            return dict(scored_members(self._redis.zrange(self._keys.schedules, 0, -1, withscores=True)))
+
+    def suspects(self, schedule_ids: Sequence[str], overdue: int) -> list[Suspect]:
+        """Return the suspects among these schedules. A time is overdue after so many seconds."""
+        prefixes = [self._keys.schedule_prefix, self._keys.task_prefix, self._keys.workflow_prefix]
+        return [
+            Suspect(*row)
+            for first in range(0, len(schedule_ids), PART)
+            for row in self._scripts.call(
+                "schedules", "", prefixes, [1000 * overdue, *schedule_ids[first : first + PART]]
+            )
+        ]
+
+    def schedule_history(self, schedule_id: str) -> list[dict[str, Any]]:
+        """Return the history of a schedule, oldest first. An entry that can't be read is empty."""
+        with redis_errors():
+            return list(map(json_object, self._redis.lrange(self._keys.schedule_history(schedule_id), 0, -1)))
+
+    def follower_troubles(self) -> dict[str, str]:
+        """Return why each due start of a job with `after` has failed, by its member of `after:due`."""
+        with redis_errors():
+            troubles = self._redis.hgetall(JobKeys(self._keys).after_troubles)
+        return {str(member): str(why) for member, why in troubles.items()}
+
+    def late_names(self, limit: int) -> list[str]:
+        """Return the names of up to `limit` late runs that have not ended."""
+        with redis_errors():
+            return list(map(str, self._redis.zrange(LateKeys(self._keys).open, 0, limit - 1)))
+
+    def notification_ids(self, count: int) -> set[str]:
+        """Return the ids of the newest `count` notifications, and of as many in each queue."""
+        keys = NotificationKeys(self._keys)
+        with redis_errors():
+            ids = set(map(str, self._redis.zrange(keys.notifications, -count, -1)))
+            if len(ids) == count:
+                for due in (keys.notifications_due, keys.notifications_due_0_3, keys.notifications_due_0_6):
+                    ids.update(map(str, self._redis.zrange(due, -count, -1)))
+        return ids
+
+    def deliveries(self, notification_ids: Sequence[str]) -> dict[str, Delivery]:
+        """Return the delivery of each notification. Those whose key has another type are left out."""
+        hashes = read_hashes(self._redis, [*map(NotificationKeys(self._keys).notification, notification_ids)])
+        return {
+            name: Delivery(
+                url=fields.get("url", ""),
+                default=fields.get("default", ""),
+                event=fields.get("event", ""),
+                state=fields.get("state", ""),
+                error=fields.get("error", ""),
+                created_at=to_seconds_or_zero(fields.get("createdAt")),
+                tried_at=to_seconds_or_zero(fields.get("triedAt")),
+            )
+            for name, fields in zip(notification_ids, hashes, strict=True)
+            if isinstance(fields, dict)
+        }
+
+    def memory(self) -> Memory:
+        """Return how much memory Redis uses, and may use."""
+        try:
+            with redis_errors():
+                info = self._redis.info("memory")
+        except ResponseError:
+            # INFO may be forbidden, or not supported by an imitation of Redis.
+            return Memory()
+        return Memory(*(info.get(name) or 0 for name in ("used_memory", "maxmemory", "total_system_memory")))

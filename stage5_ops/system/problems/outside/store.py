@@ -1,0 +1,19 @@
+"""Checks that the store accepts writes, and that the leader handles its schedules. Internal."""
+
+from common.store.agents import scored_members
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+
+
+def check_writable(store: TaskStore) -> None:
+    """Raise Unavailable if the store is away, full or read-only. Changes nothing."""
+    with redis_errors():
+        # The key never exists, so XX writes nothing. Redis refuses the command like any other write.
+        store.redis.set(f"{store.keys.namespace}problems:probe", "", xx=True)
+
+
+def first_due_schedule(store: TaskStore) -> tuple[str, float] | None:
+    """Return the schedule that the leader should have checked first, and since when (ms). Raises Unavailable."""
+    with redis_errors():
+        due = store.redis.zrangebyscore(store.keys.schedules, "-inf", store.now() * 1000, 0, 1, withscores=True)
+    return next(iter(scored_members(due)), None)
