@@ -1,12 +1,37 @@
-"""Internal. The background service that watches the uploads of files."""
+"""Internal. LostUploadScan: adds a warning to successful tasks whose files have not arrived."""
 
 from collections.abc import Sequence
 
+from common.clock import Clock
+from common.domain.errors import DtsError
 from common.process.service import Service
 from common.startup.resources import Resources
 from common.store.tasks import TaskStore
+from common.store.writing import BATCH
 from stage5_ops.history.archive.handle import archive_of
-from stage5_ops.history.artifacts.manager.lost_uploads import LostUploadScan
+from stage5_ops.history.artifacts.manager.upload_store import UploadStore
+
+EVERY = 30.0
+
+
+class LostUploadScan(Service):
+    """All task-managers run it. After a start or an outage, agents get the whole `wait` (seconds) to go on."""
+
+    name = "lost-uploads"
+
+    def __init__(self, store: TaskStore, wait: float, clock: Clock) -> None:
+        self._uploads = UploadStore(store)
+        self._wait, self._clock, self._working_since = wait, clock, clock.monotonic()
+
+    def step(self) -> float:
+        try:
+            if not self._uploads.any_files_due() or self._clock.monotonic() - self._working_since < self._wait:
+                return EVERY
+            checked = self._uploads.warn_of_lost_files(self._wait, BATCH)
+        except DtsError:
+            self._working_since = self._clock.monotonic()
+            raise
+        return 0.0 if checked == BATCH else EVERY
 
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:

@@ -62,7 +62,7 @@ tasks = Table(
     _partial("tasks_by_workflow", "workflow", "created_ms"),
     _partial("tasks_by_prefix", "prefix"),
 )
-"""The migration also indexes the trigrams of `folded`, as `task_names`; see name_index.py."""
+"""The migration also indexes the trigrams of `folded`, as `task_names`; see lists/finding.py."""
 
 task_bodies = Table("task_bodies", metadata, _task(), Column("body", LargeBinary, nullable=False))
 """The hash and the history. They are apart from `tasks`, so that filters read few pages."""

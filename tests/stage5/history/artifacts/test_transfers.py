@@ -13,7 +13,7 @@ from common.domain.errors import Unavailable
 from stage5_ops.automation.notifications.store import NotificationStore
 from stage5_ops.base.agent_api.artifact_protocol import PIECE
 from stage5_ops.history.archive.opening import Archive
-from stage5_ops.history.artifacts.manager.lost_uploads import LostUploadScan
+from stage5_ops.history.artifacts.services import LostUploadScan
 from tests.stage5.agents.gateway.rig import Document
 from tests.stage5.history.artifacts.conftest import MakeSystem, System, files
 

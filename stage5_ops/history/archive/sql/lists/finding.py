@@ -16,7 +16,8 @@ import sqlalchemy as sa
 
 from common.domain.query import Query
 from common.store.search import COUNTED
-from stage5_ops.history.archive.sql.lists import filters, name_index
+from stage5_ops.history.archive.sql.columns import safe_text
+from stage5_ops.history.archive.sql.lists import filters
 from stage5_ops.history.archive.sql.lists.filters import Condition
 from stage5_ops.history.archive.sql.records import ListEntry, ListPage
 from stage5_ops.history.archive.sql.rows import tag_text
@@ -28,6 +29,8 @@ LIKELY = 16
 """Step 1 reads on if it has filled 1/LIKELY of the page. In a large archive, an index would name too many rows."""
 FEW = 5000
 """The most rows that step 2 reads."""
+MAX_TRIGRAMS = 12
+"""How many trigrams of a text are looked up. More of them would hardly narrow the candidates."""
 WINDOWS = (8000, 32_000)
 """How many tasks step 3 reads, in turn."""
 MAX_RANGES = 12
@@ -169,10 +172,26 @@ def _candidates(query: Query, dialect: str) -> Iterator[Select]:
     ids = sa.select(tasks.c.id)
     for name, value in query.tags.items():
         yield sa.select(task_tags.c.task).where(task_tags.c.tag == tag_text(name, value))
-    if (containing := name_index.candidates(dialect, query.search)) is not None:
+    if (containing := _containing(dialect, query.search)) is not None:
         yield containing
     if query.name:
         yield ids.where(filters.begins_with(tasks.c.name, query.name))
     for column, values in ((tasks.c.job, query.jobs), (tasks.c.agent, query.agents), (tasks.c.type, query.types)):
         if values:
             yield ids.where(column.in_(values))
+
+
+def _containing(dialect: str, part: str) -> sa.Select[int] | None:
+    """Return the ids of the tasks whose name or id may contain the text; None if it is too short for the index."""
+    text = safe_text(part.casefold())
+    trigrams = list(dict.fromkeys(text[at : at + 3] for at in range(len(text) - 2)))
+    if not trigrams:
+        return None
+    # From the end, where the ids of a schedule's runs differ.
+    trigrams = trigrams[:: -((len(trigrams) - 1) // MAX_TRIGRAMS + 1)]
+    if dialect == "sqlite":
+        index = sa.table("task_names", sa.column("rowid", sa.Integer), sa.column("task_names"))
+        words = " ".join('"{}"'.format(one.replace('"', '""')) for one in trigrams)
+        return sa.select(index.c.rowid).where(index.c.task_names.op("MATCH")(words))
+    wanted = sa.literal(trigrams, sa.ARRAY(sa.Text))
+    return sa.select(tasks.c.id).where(sa.func.dts_name_trigrams(tasks.c.folded).op("@>")(wanted))
