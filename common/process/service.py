@@ -37,8 +37,8 @@ class Service(ABC):
     def close(self) -> None:  # noqa: B027 - most duties have nothing to finish
         """Finish started work. May block for as long as the service's settings allow."""
 
-    def after_crash(self) -> None:  # noqa: B027 - most services have neither
-        """Release the sockets and threads that would end with a crashed process. Only simulated crashes need this."""
+    def after_crash(self) -> None:  # noqa: B027 - most services have none
+        """Release the files, sockets and threads that end with a crashed process. Only simulated crashes need this."""
 
 
 def interrupt_of(source: object) -> Callable[[], None] | None:

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from contextlib import ExitStack, closing
 from typing import Any
 
+import pytest
+
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, InvalidTask
 from common.domain.formatting import json_object
@@ -16,7 +18,8 @@ from common.store.keys import Keys
 from common.store.limits import limits_of
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
-from dts_client import Client
+from dts_client import Client, Task
+from dts_client.function_task import default_client
 from dts_tools.demo.engine.worlds import World, in_process
 from dts_tools.lab.aliases import LEADER
 from dts_tools.lab.errors import NoSuchMember, WrongState
@@ -25,6 +28,7 @@ from dts_tools.lab.until import until
 
 SETTINGS = {"DTS_LEASE": "5", "DTS_SESSION": "5", "DTS_GRACE": "1", "DTS_HEARTBEAT": "0.5"}
 """A dead role is noticed after five seconds. With shorter times, a busy machine would lose live roles too."""
+COUNTS = ("agents", "schedulers", "managers", "apis")
 WITHIN = 30.0
 ENDED = [status for status in Status if status.final]
 
@@ -55,12 +59,14 @@ class FakeStage:
         with redis_errors():
             return [json_object(str(entry)) for entry in self.redis.lrange(self._keys.history(task_id), 0, -1)]
 
-    def wait(self, task_id: str, status: str = "SUCCESS", *, within: float = WITHIN) -> dict[str, str]:
+    def wait(self, task_id: str | Task, status: str = "SUCCESS", *, within: float = WITHIN) -> dict[str, str]:
         """Wait up to `within` seconds until the task has this status, and return its hash.
 
         Raises AssertionError after that time, or at once if the task has ended with another status.
         """
         __tracebackhide__ = True
+        if isinstance(task_id, Task):
+            task_id = task_id.task_id
         if status not in list(Status):
             raise ValueError(f"{status!r} is not a status; use one of {', '.join(Status)}")
 
@@ -149,13 +155,26 @@ class StageFactory(ExitStack):
         known = {PREFIX + name.upper() for name in Settings.model_fields}
         if unknown := sorted(variables.keys() - known):
             raise BadSetting(f"{unknown[0]} is not a setting; `dts docs configuration` lists them, like DTS_SLOTS")
+        if unknown := sorted(counts.keys() - set(COUNTS)):
+            raise TypeError(f"dts_stage has no argument {unknown[0]!r}; it takes settings, {', '.join(COUNTS)}")
         if any(count < 1 for count in counts.values()):
             raise BadSetting("a stage starts with at least one of each role; stop those that the test doesn't need")
         world = self.enter_context(in_process(stage(str(number)), variables, RoleCounts(**counts)))
         running = FakeStage(world, Settings.load(variables), self)
         if world.registry:
             running.leader()
+        if world.api.url:
+            self._send_functions_to(running)
         return running
+
+    def _send_functions_to(self, running: FakeStage) -> None:
+        """Make the stage the server of `Client()` and of functions with `@submittable`, until the test ends."""
+        variables = self.enter_context(pytest.MonkeyPatch.context())
+        variables.setenv("DTS_API_URL", running.url)
+        variables.setenv("DTS_API_TOKEN", running.token)
+        variables.delenv("DTS_API_TOKEN_FILE", raising=False)
+        default_client.cache_clear()
+        self.callback(default_client.cache_clear)
 
 
 def _described(task: Mapping[str, str]) -> str:

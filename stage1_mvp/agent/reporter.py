@@ -90,6 +90,11 @@ class Spooler(Service):
             self._keep(self._runs.take_ended())
             self._spool.close()
 
+    def after_crash(self) -> None:
+        # The next boot reads the file only after it is unlocked.
+        with self._turn:
+            self._spool.close()
+
 
 class ResultSender:
     """Internal. Sends results, and only then removes them from the outbox. After an error they are sent again."""

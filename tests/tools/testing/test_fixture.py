@@ -1,7 +1,9 @@
 """The fixture `dts_stage`, and the tests that the documentation shows for it."""
 
+import os
 import re
 import threading
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -42,6 +44,8 @@ def test_mistakes_in_the_choice_of_a_stage_are_named(dts_stage: StageFactory) ->
         dts_stage(1, settings={"DTS_SLOT": 1})
     with pytest.raises(BadSetting, match="DTS_SLOTS"):
         dts_stage(1, settings={"DTS_SLOTS": "many"})
+    with pytest.raises(TypeError, match="no argument 'agent'; it takes settings, agents"):
+        dts_stage(2, agent=2)
     with pytest.raises(BadSetting, match="at least one"):
         dts_stage(2, agents=0)
     with pytest.raises(BadSetting, match="stage 2 has no task-manager"):
@@ -124,7 +128,45 @@ def test_a_stage_with_servers_leaves_no_port_open() -> None:
     assert listening() <= before
 
 
+@pytest.mark.timed
+def test_the_next_boot_reports_the_result_that_a_killed_agent_has_on_disk(
+    dts_stage: StageFactory, tmp_path: Path
+) -> None:
+    stage = dts_stage(1)
+    task = stage.submit(f"until [ -e {tmp_path}/go ]; do sleep 0.02; done")
+    stage.wait(task, "RUNNING", within=60)
+    stage.kill("redis")
+    (tmp_path / "go").touch()
+    until(lambda: any(file.stat().st_size for file in stage._world.home.glob("*/spool/*/*")), within=60)
+
+    stage.kill("agent-1")
+    stage.start("redis")
+    stage.start("agent-1")
+
+    until(lambda: "1 results of an earlier boot are reported now" in stage.log("agent-1"), within=60)
+    stage.wait(task, within=60)
+
+
+@pytest.mark.long
+def test_functions_go_to_the_stage_of_each_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    code = "from dts_client import submittable\n@submittable(files=['words.py'])\ndef count(text): return len(text)"
+    (tmp_path / "words.py").write_text(code)
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("DTS_API_URL", raising=False)
+    count = import_module("words").count
+    for folder in (tmp_path / "first", tmp_path / "second"):
+        folder.mkdir()
+        archive = {"DTS_ARCHIVE_URL": f"sqlite:///{folder}/archive.db", "DTS_ARCHIVE_FILES": folder / "files"}
+        with StageFactory() as factory:
+            stage = factory(5, agents=1, schedulers=1, managers=1, settings=archive | LONG_LEASES)
+            task = count.submit("four")
+            assert stage.wait(task, within=60)["status"] == "SUCCESS"
+            assert task.get() == 4
+        assert "DTS_API_URL" not in os.environ
+
+
 def _example(page: Path) -> str:
     blocks = re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)
-    (example,) = (block for block in blocks if "dts_stage" in block)
+    (example,) = (block for block in blocks if "(dts_stage)" in block)
     return example

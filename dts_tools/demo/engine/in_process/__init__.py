@@ -118,6 +118,8 @@ class InProcessWorld:
         return [member for member in self._members.values() if isinstance(member, Role)]
 
     def _kill_all(self) -> None:
+        # Each role would warn that Redis is away, and that would look like the cause of a failed test.
+        self._logs.mute()
         # All at once, because each waits for its threads.
         with ThreadPoolExecutor(len(self._members)) as pool, suppress(StopTimeout):
             list(pool.map(Role.close, self._roles()))

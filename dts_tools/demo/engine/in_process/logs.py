@@ -35,6 +35,11 @@ class MemberLogs(logging.Handler):
         """Return the member's last lines, oldest first. Thread-safe."""
         return list(self._lines[member])
 
+    def mute(self) -> None:
+        """Let dts log only errors until the end of `collecting`."""
+        for name in LOGGERS:
+            logging.getLogger(name).setLevel(logging.ERROR)
+
     @contextmanager
     def collecting(self) -> Iterator[None]:
         """Collect the lines of dts during the block."""

@@ -89,3 +89,6 @@ class _Recorder(Service):
     def close(self) -> None:
         self.note_end()
         self._records.leave()
+
+    def after_crash(self) -> None:
+        self._records.leave()
