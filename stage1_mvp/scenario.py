@@ -1,6 +1,6 @@
 """Stage 1 as a lesson: its beats, in order. Their texts are in lesson/<language>.toml."""
 
-from dts_tools.demo.engine.actions import InjectFault, Push
+from dts_tools.demo.engine.actions import InjectFault, Push, Release, TakeLease
 from dts_tools.demo.engine.probe import all_of
 from dts_tools.demo.engine.scenario import (
     A_WHILE,
@@ -18,9 +18,10 @@ from dts_tools.demo.engine.scenario import (
     Guarantees,
     Scenario,
 )
+from dts_tools.demo.probes.api import answered
 from dts_tools.demo.probes.bus import dead_letter, queue_length
 from dts_tools.demo.probes.logs import agent_logged
-from dts_tools.demo.probes.members import lease, lease_lasts, member, process
+from dts_tools.demo.probes.members import lease, lease_lasts, member, process, spooled
 from dts_tools.demo.probes.tasks import fields, has_authors, output, same_field, status_sequence, verbs
 
 AGENT = "agent-1"
@@ -84,6 +85,8 @@ BEATS = (
         Do(Push("report", "echo attempt $TASK_ATTEMPT; [ $TASK_ATTEMPT -gt 1 ] || exec sleep 600")),
         Claim("running", fields("report", status="RUNNING", attempt="1")),
         Claim("process", process("report", 1, lives=True)),
+        Do(TakeLease("twin", AGENT)),
+        Claim("lease", answered("twin", "refused"), shows="attempts-never-overlap"),
         look=(TASKS, PROCESSES),
         private=True,
     ),
@@ -127,7 +130,11 @@ BEATS = (
     ),
     Beat(
         "outage",
+        Do(Push("saved", "echo saved", held=True)),
+        Claim("running", fields("saved", status="RUNNING")),
         Disrupt(InjectFault("stop", "redis")),
+        Do(Release("saved")),
+        Claim("spooled", spooled(AGENT, "saved"), shows="waits-for-redis"),
         Claim("says", agent_logged(AGENT, "Redis is away"), shows="waits-for-redis"),
         Claim("alive", member(AGENT, "running"), shows="waits-for-redis", lasts=A_WHILE),
         look=(PROCESSES, LOGS),
@@ -142,6 +149,7 @@ BEATS = (
             all_of(fields("later", status="SUCCESS"), lease_lasts(AGENT, LEASE - A_WHILE)),
             shows="waits-for-redis",
         ),
+        Claim("saved", fields("saved", status="SUCCESS", result="saved\n"), shows="waits-for-redis"),
         Claim(
             "kept",
             fields("hello", status="SUCCESS", result="working\nhello, world\n"),

@@ -143,6 +143,8 @@ BEATS = (
         Claim("runs", fields("target", status="RUNNING", attempt="1"), shows="stale-agent-is-refused"),
         Do(SendRequest("finish", "DELETE", ONE, "target")),
         Claim("stopped", fields("target", status="CANCELLED")),
+        Do(RequestStart("too-late", "target")),
+        Claim("ended", answered("too-late", "TERMINAL"), shows="stale-agent-is-refused"),
         look=(MANAGERS, TASKS),
         private=True,
     ),

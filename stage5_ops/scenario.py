@@ -2,7 +2,7 @@
 
 from dts_tools.demo.engine.actions import InjectFault
 from dts_tools.demo.engine.api_actions import SendRequest, SubmitInBackground
-from dts_tools.demo.engine.browsing import Browse
+from dts_tools.demo.engine.browsing import Browse, LogIn
 from dts_tools.demo.engine.probe import all_of
 from dts_tools.demo.engine.scenario import (
     AGENTS,
@@ -75,6 +75,8 @@ BEATS = (
         "console",
         Do(Browse("page", "/")),
         Claim("page", answered("page", "text/html"), shows="people-can-look"),
+        Do(LogIn("agents", "/agents")),
+        Claim("agents", answered("agents", "/agents"), shows="people-can-look"),
         look=(MANAGERS,),
     ),
     Beat(

@@ -13,6 +13,7 @@ from common.domain.formatting import json_object
 from common.domain.messages import StartedAttempt, StatusUpdate
 from common.domain.result import Reason, failure
 from common.store.attempts import Assignment
+from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.names import ScenarioNames
@@ -98,6 +99,22 @@ class Cancel:
 
     def perform(self, world: World, names: ScenarioNames) -> None:
         TaskStore(world.redis, names.keys).cancel([names.id(self.task)], "person")
+
+
+@dataclass(frozen=True, slots=True)
+class TakeLease:
+    """Asks for an agent's lease, like a second process with the same id. The answer is recorded under `name`."""
+
+    name: str
+    agent: str
+
+    def command(self, names: ScenarioNames) -> str:
+        return f"{names.redis_cli('EVALSHA')} …   # lease.lua for {self.agent}, as another boot"
+
+    def perform(self, world: World, names: ScenarioNames) -> None:
+        names.answers.ask(self.name, self.command(names))
+        taken = Leases(world.redis, names.keys).take(self.agent, "another-boot", 1.0, {})
+        names.answers.note(self.name, RecordedResponse("taken" if taken else "refused"))
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,10 @@
-"""Browse: opens a page of the console in the browser of the person who watches the lesson."""
+"""Acts that request pages of the console."""
 
+import re
 from dataclasses import dataclass
+from http.cookiejar import CookieJar
 from urllib.error import URLError
+from urllib.parse import urlencode, urlsplit
 from urllib.request import Request
 
 from dts_tools.demo.engine.names import ScenarioNames
@@ -14,7 +17,7 @@ WITHIN = 15.0
 
 @dataclass(frozen=True, slots=True)
 class Browse:
-    """Requests a page like a browser, and stores the answer under `name`."""
+    """Requests a page like a browser, and stores the answer under `name`. It also opens the page for the viewer."""
 
     name: str
     path: str
@@ -32,3 +35,29 @@ class Browse:
         except URLError as error:
             names.answers.note(self.name, RecordedResponse(getattr(error, "code", 0)))
         names.show_page(url)
+
+
+@dataclass(frozen=True, slots=True)
+class LogIn:
+    """Logs in to the console with the API's token, and opens a page. Its path, or an error, is stored under `name`."""
+
+    name: str
+    path: str
+
+    def command(self, names: ScenarioNames) -> str:
+        return f"xdg-open {names.door.url}{self.path}   # after the login"
+
+    def perform(self, world: World, names: ScenarioNames) -> None:
+        names.answers.ask(self.name, self.command(names))
+        url, cookies = f"{world.api.url}/login", CookieJar()
+        headers = {"Accept": "text/html", "Origin": world.api.url}
+        try:
+            with open_url(Request(url, headers=headers), WITHIN, cookies) as answer:  # noqa: S310
+                keys = re.findall(r'name="form_key" value="([^"]*)"', answer.read().decode())
+            form = {"form_key": keys[0] if keys else "", "token": world.api.token, "back": self.path}
+            # An API without tokens has no login.
+            target, body = (url, urlencode(form).encode()) if world.api.token else (world.api.url + self.path, None)
+            with open_url(Request(target, body, headers), WITHIN, cookies) as answer:  # noqa: S310
+                names.answers.note(self.name, RecordedResponse(urlsplit(answer.url).path))
+        except URLError as error:
+            names.answers.note(self.name, RecordedResponse(getattr(error, "code", 0)))

@@ -1,5 +1,7 @@
 """Probes for processes, leases and registrations."""
 
+from contextlib import suppress
+
 from common.domain.status import Status
 from dts_tools.demo.engine.probe import NO_REGISTRY, Probe
 from dts_tools.demo.engine.snapshot import SystemSnapshot
@@ -67,6 +69,20 @@ def lease_lasts(agent: str, seconds: float) -> Probe:
         lambda picture: agent in picture.leases and picture.leases[agent].left > seconds,
         True,
         lambda names: names.redis_cli("PTTL", names.keys.agent(agent)),
+    )
+
+
+def spooled(agent: str, task: str) -> Probe:
+    """The agent's spool, a file on its disk, has a result of this task."""
+
+    def see(picture: SystemSnapshot) -> bool:
+        wanted = f'"{picture.names.id(task)}"'.encode()
+        with suppress(FileNotFoundError):
+            return any(wanted in file.read_bytes() for file in picture.names.home.glob(f"**/spool/{agent}/*"))
+        return False
+
+    return Probe(
+        see, True, lambda names: f"cat {names.home}/cluster.data/{agent}/spool/{agent}/*", local=True, nearby=True
     )
 
 

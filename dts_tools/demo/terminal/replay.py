@@ -1,5 +1,6 @@
 """Plays the demo of a stage on fakeredis, and prints one line for each claim."""
 
+import os
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -20,6 +21,8 @@ from dts_tools.lab.stages import StageSpec
 from dts_tools.lab.until import WaitTimeout
 
 SERVERS = {"kafka": "Kafka", "zookeeper": "ZooKeeper"}
+BUSY = 4
+"""With a higher load for each core, roles may miss the short leases of a demo."""
 WARNINGS = 10
 """How many of the roles' last warnings and errors are shown after a failure."""
 
@@ -103,6 +106,8 @@ class StageReplay(QuietListener):
         else:
             self._result.failure = str(error)
             self._print(Text(f"✗ {error}", "red"), indent=4)
+        if (busy := os.getloadavg()[0]) > BUSY * (os.cpu_count() or 1):
+            self._print(Text(self._phrases("replay.busy", load=busy, number=self._spec.number), "yellow"), indent=4)
         if warnings := self._warnings(world):
             self._print(Text(self._phrases("replay.warnings")), *(Text(line, "dim") for line in warnings), indent=4)
 

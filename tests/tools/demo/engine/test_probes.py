@@ -5,6 +5,7 @@ import pkgutil
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from importlib import import_module
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -227,6 +228,16 @@ def test_an_agent_is_busy_only_after_three_heartbeats_and_beside_others() -> Non
 
     assert judged(x=3, y=0) == [False, False, True]
     assert judged(x=3) == judged(x=3, y=3) == [False] * 3
+
+
+def test_a_result_is_spooled_only_if_the_file_of_that_agent_names_the_task(tmp_path: Path) -> None:
+    now, file = SystemSnapshot(ScenarioNames(KEYS, home=tmp_path)), tmp_path / "x/spool/x/boot"
+    assert not members.spooled("x", "a").passes(now)
+    file.parent.mkdir(parents=True)
+    file.write_text('{"taskId":"a"}\n')
+    assert members.spooled("x", "a").passes(now)
+    assert not members.spooled("x", "b").passes(now)
+    assert not members.spooled("y", "a").passes(now)
 
 
 def test_every_probe_is_tested_here() -> None:

@@ -23,7 +23,7 @@ DTS = str(Path(sys.executable).with_name("dts"))
 LEFT_OUT = {"3": {"no-broker": "kafka"}, "5": {"no-broker": "kafka", "no-registry": "zookeeper"}}
 """The only steps that a replay may leave out, with the servers that they stop."""
 BROKEN_GUARDS = [
-    ("1", "twice.refused", "common/store/scripts/submit.lua", "same and 'SAME' or 'CONFLICT'", "'SAME'"),
+    ("1", "long.lease", "common/store/scripts/lease.lua", "if holder and holder ~= boot or not", "if not"),
     ("2", "stale-leader.refused", "common/store/scripts/prelude.lua", "if asked < newest then", "if false then"),
     ("3", "forged.refused", "common/store/scripts/report.lua", "elseif not mine then", "elseif false then"),
     ("4", "stale.refused", "common/store/scripts/start.lua", " or its_boot ~= boot or not leased", " and false"),
