@@ -1,6 +1,6 @@
 """Checks that a scheduler leads, and that task-managers and task-apis run. Agents are checked with the store."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 
 from common.contracts import Registry
@@ -32,7 +32,7 @@ def role_checks(store: TaskReader, registry: Registry, api_url: str = "") -> Ite
     with suppress(Unavailable):
         if old := unannounced_processes(registry):
             yield _versions(store, old)
-        if isinstance(store, Features) and DEPENDENCIES in store.used_features():
+        if DEPENDENCIES in _used_features(store):
             yield _uv(store)
 
 
@@ -80,15 +80,20 @@ def _api(store: TaskReader, registry: Registry, api_url: str) -> CheckResult:
     return bad(NAMES[2], f"no task-api runs, but DTS_API_URL is {api_url}", advice)
 
 
+def _used_features(store: TaskReader) -> Collection[str]:
+    """Programs may pass a plain TaskReader, which can't read the features."""
+    return store.used_features() if isinstance(store, Features) else ()
+
+
 def _has_joined_agents(store: TaskReader) -> bool:
-    return isinstance(store, Features) and JOINED_AGENTS in store.used_features()
+    return JOINED_AGENTS in _used_features(store)
 
 
 def _versions(store: TaskReader, old: Sequence[str]) -> CheckResult:
     seen = f"older than 0.3.0: {_some(old)}"
     if store.hold():
         return bad("versions", f"{seen}, which don't know the hold", "stop or upgrade them: `dts docs backup`")
-    if isinstance(store, Features) and store.used_features():
+    if _used_features(store):
         return bad("versions", f"{seen}, but newer features are in use", "stop or upgrade them: `dts docs upgrade`")
     return warn("versions", f"{seen}; newer features are refused", "finish the upgrade: `dts docs upgrade`")
 
