@@ -101,11 +101,10 @@ def compose_agent(
 
 
 def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> RegisteredProcess:
-    """Create one boot of a scheduler. For `client` see above."""
+    """Create one boot of a scheduler. `client` is the same as in `compose_agent`."""
     if settings.ping_url:
         # Imported here, because other processes and schedulers need no client for webhooks.
-        pass
-    from stage5_ops.system.problems.outside.ping import Ping
+        from stage5_ops.system.problems.outside.ping import Ping
 
     resources = Resources(settings, client, settings.scheduler)
     metrics, first = process_metrics(resources, "scheduler")
@@ -133,7 +132,10 @@ def compose_scheduler(settings: Settings, client: Callable[..., Redis]) -> Regis
 
 
 def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdog: bool = True) -> RegisteredProcess:
-    """Create one boot of a task-manager. For `client` see above. `dts server` has a `watchdog` of its own."""
+    """Create one boot of a task-manager. `client` is the same as in `compose_agent`.
+
+    `dts server` turns `watchdog` off, because it has one of its own.
+    """
     # Imported here, because the other processes need no calendars, late runs or webhooks.
     from stage5_ops.automation.late_runs.overview import with_late_runs
     from stage5_ops.automation.webhooks.metrics import HookMetrics
@@ -185,7 +187,7 @@ def compose_api(
     *,
     task_service: Callable[[ManagerClient, Resources], RemoteService] = lambda managers, _: RemoteService(managers),
 ) -> RegisteredProcess:
-    """Create one boot of a task-api. For `client` see above; only a registry in Redis needs it.
+    """Create one boot of a task-api. `client` is the same as in `compose_agent`; only a registry in Redis needs it.
 
     Each function in `beside` gets the application, and returns a service that runs beside its server.
     """
