@@ -30,6 +30,7 @@ from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
 from tests.stage5.shared import *  # noqa: F403  fixtures
 from tests.support.archives import *  # noqa: F403  fixtures
+from tests.support.caches import cache_templates, cache_url_rules
 from tests.support.forks import load_more
 from tests.support.patience import LIMITS, PATIENCE
 from tests.support.reusable_stage import ReusableStage
@@ -44,6 +45,7 @@ AddressOf = Callable[[str], str]
 ReusableStages = Callable[[str, str, float], ReusableStage]
 SHARED = pytest.StashKey[SharedServers | RemoteSharedServers]()
 LOGIN = pytest.StashKey[Path]()
+TEMPLATES = pytest.StashKey[str]()
 ALL_LONG = re.compile(rb"^pytestmark = \[?pytest\.mark\.long\b", re.MULTILINE)
 
 
@@ -60,6 +62,7 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ["HYPOTHESIS_NO_PLUGINS"] = "1"
     _hide_the_users_login(config)
     ForkServer.load = load_more  # type: ignore[assignment,method-assign]
+    cache_url_rules()
     logging.root.manager.loggerDict = _Loggers(logging.root.manager.loggerDict)
     if worker := getattr(config, "workerinput", None):
         config.stash[SHARED] = RemoteSharedServers(worker["servers"])
@@ -68,6 +71,9 @@ def pytest_configure(config: pytest.Config) -> None:
     config.option.loadscopereorder = False
     config.stash[SHARED] = shared = SharedServers()
     config.add_cleanup(shared.close)
+    templates = tempfile.TemporaryDirectory(prefix="dts-templates-")
+    config.add_cleanup(templates.cleanup)
+    config.stash[TEMPLATES] = templates.name
 
 
 def _hide_the_users_login(config: pytest.Config) -> None:
@@ -82,22 +88,32 @@ def _hide_the_users_login(config: pytest.Config) -> None:
     config.stash[LOGIN] = Path(directory.name, "dts", "login.json")
 
 
-@pytest.fixture(autouse=True)
-def _no_login_of_an_earlier_test(pytestconfig: pytest.Config) -> None:
-    pytestconfig.stash[LOGIN].unlink(missing_ok=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """No test finds the login of an earlier one."""
+    item.config.stash[LOGIN].unlink(missing_ok=True)
 
 
 @pytest.fixture(autouse=True)
-def _slow_answers_are_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    for limit in LIMITS:
-        if limit.rpartition(".")[0] in sys.modules:
-            monkeypatch.setattr(limit, PATIENCE)
+def _patience_and_signals(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Wait for slow answers, and let signals reach children. It is one fixture, because each one costs all tests time.
+
+    Children inherit ignored signals. SIGINT is ignored if the tests run in the background of a script.
+    """
+    for module, _, name in (limit.rpartition(".") for limit in LIMITS):
+        if module in sys.modules:
+            monkeypatch.setattr(sys.modules[module], name, PATIENCE)
+    before = {number: signal.signal(number, signal.SIG_DFL) for number in (signal.SIGHUP, signal.SIGTERM)}
+    before[signal.SIGINT] = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    for number, handler in before.items():
+        signal.signal(number, handler)
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
     """xdist calls this before it starts a worker."""
     node.workerinput["servers"] = node.config.stash[SHARED].address
+    node.workerinput["templates"] = node.config.stash[TEMPLATES]
 
 
 def skip_or_fail(missing: MissingServer) -> NoReturn:
@@ -105,16 +121,6 @@ def skip_or_fail(missing: MissingServer) -> NoReturn:
     if os.environ.get("CI") or os.environ.get("DTS_REQUIRE_SERVERS"):
         pytest.fail(str(missing))
     pytest.skip(str(missing))  # noqa: TID251
-
-
-@pytest.fixture(autouse=True)
-def _signals_reach_children() -> Iterator[None]:
-    """Children inherit ignored signals. SIGINT is ignored if the tests run in the background of a script."""
-    before = {number: signal.signal(number, signal.SIG_DFL) for number in (signal.SIGHUP, signal.SIGTERM)}
-    before[signal.SIGINT] = signal.signal(signal.SIGINT, signal.default_int_handler)
-    yield
-    for number, handler in before.items():
-        signal.signal(number, handler)
 
 
 @pytest.fixture(scope="session")
@@ -304,8 +310,10 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.enable()
 
 
-def pytest_collection_finish() -> None:
-    """Hypothesis would parse all loaded modules for constants. That takes seconds, and changes its fixed examples."""
+def pytest_collection_finish(session: pytest.Session) -> None:
+    if worker := getattr(session.config, "workerinput", None):
+        cache_templates(Path(worker["templates"]))
+    # Hypothesis would parse all loaded modules for constants. That takes seconds, and changes its fixed examples.
     if providers := sys.modules.get("hypothesis.internal.conjecture.providers"):
         vars(providers)["_get_local_constants"] = lambda: providers._local_constants
 
