@@ -8,7 +8,10 @@ S3. All tests of a run share those two servers. A test that kills or freezes one
     cluster.fault("freeze", "s3")
 """
 
+import functools
 import secrets
+import sqlite3
+import tempfile
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -43,6 +46,23 @@ def archive_variables(cluster: Cluster) -> dict[str, str]:
 def local_variables(folder: Path) -> dict[str, str]:
     """Return the variables for SQLite and files in this folder, which exists."""
     return {"DTS_ARCHIVE_URL": f"sqlite:///{folder}/archive.db", "DTS_ARCHIVE_FILES": f"{folder}/files"}
+
+
+def _create_tables(path: Path) -> None:
+    """Copy an empty database, and give it a new id. A migration would take ten times as long."""
+    path.touch(0o600)
+    path.write_bytes(_empty_database())
+    with closing(sqlite3.connect(path, isolation_level=None)) as database:
+        database.execute("PRAGMA synchronous = OFF")
+        database.execute("UPDATE properties SET value = ? WHERE name = 'id'", [secrets.token_hex(16)])
+
+
+@functools.cache
+def _empty_database() -> bytes:
+    with tempfile.TemporaryDirectory() as folder:
+        with closing(opened(local_variables(Path(folder)))) as found:
+            found.tables.prepare()
+        return Path(folder, "archive.db").read_bytes()
 
 
 @contextmanager
@@ -93,6 +113,8 @@ def archive(archive_settings: Mapping[str, str]) -> Iterator[Archive]:
 
 @pytest.fixture
 def local_archive(local_archive_settings: Mapping[str, str]) -> Iterator[Archive]:
-    """An empty archive in SQLite and a folder, opened."""
+    """An empty archive in SQLite and a folder, opened. Unlike `archive`, it has its tables already."""
     with closing(opened(local_archive_settings)) as found:
+        assert found.tables.connections.path
+        _create_tables(found.tables.connections.path)
         yield found
