@@ -7,6 +7,9 @@ import os
 import pkgutil
 import re
 import sys
+import tempfile
+from contextlib import closing
+from pathlib import Path
 
 import dts_start
 from common.process import failpoints
@@ -20,10 +23,25 @@ for package in map(importlib.import_module, ("stage5_ops", "stage4_api.api", "dt
     for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
         if not re.search(r"\.(__main__|lesson|pytest_plugin|migrations\.)", module.name):
             importlib.import_module(module.name)
-for name in ("stage5_ops.__main__", "alembic.command", "psycopg", "sqlalchemy.dialects.sqlite"):
+for name in ("stage5_ops.__main__", "alembic.command", "psycopg", "sqlalchemy.dialects.sqlite", "encodings.idna"):
     importlib.import_module(name)
 for module_name, _, name in (limit.rpartition(".") for limit in LIMITS):
     setattr(sys.modules[module_name], name, PATIENCE)
+
+
+def _warm_up() -> None:
+    """Fill the caches that each server would fill at its start: those of a first migration, and the Lua scripts."""
+    # Only now, because a module binds its crash points when it is imported.
+    from common.store import scripts
+    from stage5_ops.history.archive.sql.database import ArchiveDatabase
+
+    with tempfile.TemporaryDirectory() as folder, closing(ArchiveDatabase(f"sqlite:///{folder}/a.db")) as database:
+        database.prepare()
+    for script in Path(scripts.__file__).parent.glob("*.lua"):
+        scripts.source(script.stem, scripts.__name__)
+
+
+_warm_up()
 
 
 def main() -> None:
