@@ -92,9 +92,11 @@ def test_a_delayed_take_after_a_timeout_loses_nothing(
 
 @pytest.mark.long
 def test_a_take_that_arrives_after_the_repeated_one_loses_nothing(
-    queue_client: QueueClient, thread_agents: StartThreadAgent
+    queue_client: QueueClient, thread_agents: StartThreadAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Like in a network failure, where delayed commands arrive long after their repetition."""
+    # The agent looks for such messages after several waits in which none came.
+    monkeypatch.setattr("stage1_mvp.agent.intake.LONG_WAIT", 0.05)
     thread_agents()
     queue_client.works()
     held = queue_client.keys.held(queue_client.keys.tasks_queue, "agent-1")
