@@ -29,7 +29,7 @@ from common.store.scheduling import ScheduleChange, ScheduleWrite
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage4_api.manager.cluster_state import ClusterState, Sources
-from stage5_ops.agents.gateway.scheduling.roster import Roster
+from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.valkey import Valkey

@@ -4,7 +4,7 @@ from typing import Any
 
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.base.agent_api.protocol import credential_hash

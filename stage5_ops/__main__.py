@@ -47,7 +47,7 @@ from stage5_ops.agents.artifacts.wiring import support_artifacts
 from stage5_ops.agents.bundles.wiring import support_bundles
 from stage5_ops.agents.dependencies.wiring import support_dependencies
 from stage5_ops.agents.gateway.scheduling.duties import JoinedScheduling
-from stage5_ops.agents.gateway.scheduling.roster import Roster
+from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.sandbox.wiring import support_sandbox
 from stage5_ops.agents.secrets.wiring import support_secrets
 from stage5_ops.agents.unreachable.agent.wiring import support_wait

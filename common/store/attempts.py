@@ -345,7 +345,8 @@ class AttemptOperations(TaskWriter):
         ):
             if status:
                 code = int(exit_code) if exit_code else None
-                output = marked_end(as_bytes(str(end)), size) if gives(needing.get("input"), trusted) else b""
+                given = gives(needing.get("input"), trusted == "1")
+                output = marked_end(as_bytes(str(end)), size) if given else b""
                 yield DependencyResult(name_of(task_id, workflow_id), Status(status), code, output)
 
     def begun(self, attempts: Sequence[tuple[Task | Attempt, float]], by: str) -> list[Answer]:

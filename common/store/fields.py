@@ -51,6 +51,17 @@ def optional_field(name: str) -> Field[str | None]:
     return Field(name, lambda value: value)
 
 
+def required_field(name: str) -> Field[str]:
+    """Declare a text that every valid hash has. Reading it from another one raises KeyError."""
+
+    def parse(value: str | None) -> str:
+        if value is None:
+            raise KeyError(name)
+        return value
+
+    return Field(name, parse)
+
+
 def number_field(name: str) -> Field[int]:
     """Declare an integer that is 0 if the hash lacks it. Reading an invalid one raises ValueError."""
     return Field(name, lambda value: int(value or 0))
@@ -75,6 +86,12 @@ def decode_row(fields: Sequence[Field[object]], row: Any) -> dict[str, str]:
     """Convert the reply to an HMGET for these fields. Missing fields are left out; an error has none."""
     values = () if isinstance(row, Exception) else row
     return {field.name: value for field, value in zip(fields, values, strict=False) if value is not None}
+
+
+def read_row(redis: Redis, key: str, fields: Sequence[Field[object]]) -> dict[str, str]:
+    """Return some fields of one hash, without the cost of a pipeline. Raises Unavailable and CorruptTask."""
+    with redis_errors():
+        return decode_row(fields, redis.hmget(key, names_of(fields)))
 
 
 def read_fields(

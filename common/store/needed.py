@@ -71,7 +71,7 @@ class NeededResults:
         if not status or stub:
             return NeededResult(name, None)
         code = int(exit_code) if exit_code else None
-        if not gives(wanted, trusted):
+        if not gives(wanted, trusted == "1"):
             return NeededResult(name, Status(status), code)
         # A task that was skipped after a retry still has the log of its earlier run.
         ran = Status(status).final and reason != Reason.SKIPPED

@@ -16,7 +16,7 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import caller
 from common.domain.workflows.workflow import Workflow
-from common.store.fields import Field, mark_field, text_field
+from common.store.fields import Field, mark_field, required_field, text_field
 from common.store.reasons import decode_entry
 from common.store.results import ResultReader
 from common.store.writing import BATCH, encode_epoch
@@ -34,6 +34,10 @@ class StoredSchedule:
 
     schedule_id = text_field("scheduleId")
     spec_json = text_field("spec")
+    revision = required_field("revision")
+    updated_at = required_field("updatedAt")
+    source = text_field("source")
+    """Where `dts apply` took it from; '' if it was written by hand. Internal."""
     next = text_field("next")
     """The schedule's next time; '' if it has none."""
     paused = Field[bool | str]("paused", lambda paused: json.loads(paused or "false"))

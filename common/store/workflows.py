@@ -65,9 +65,11 @@ class StoredWorkflow(StoredRun):
     """The names of its tasks."""
     step_names = Field("steps", lambda names: None if names is None else names.split())
     """The names of its tasks without the items of `forEach`; None if the workflow has no items. Internal."""
+    spec_json = text_field("spec")
     created_by = text_field("createdBy")
     parent = optional_field("parent")
     """The step that started it, if it is a child run. Internal."""
+    parent_round = text_field("parentRound")
     had_warnings = mark_field("hadWarnings")
     """Whether one of its tasks has ended with warnings. Internal."""
     lineage_json = text_field("lineage")
@@ -101,7 +103,7 @@ class StoredWorkflow(StoredRun):
     @property
     def workflow(self) -> Workflow:
         """The workflow as it was submitted. Raises InvalidWorkflow if this version can't read it."""
-        return Workflow.parse(self.fields.get("spec", ""))
+        return Workflow.parse(self.spec_json)
 
     def only_steps(self) -> "StoredWorkflow":
         """Return the workflow without the items of `forEach`. Internal.

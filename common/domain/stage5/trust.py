@@ -70,9 +70,9 @@ def callers_trust() -> Trust:
     return trust_of(by_admin=caller.get().trusted)
 
 
-def gives(wanted: str | None, trusted: str | None) -> bool:
-    """Return whether a task with this `input` gets the results of a task with this field `trusted`."""
-    return not wanted or (wanted == FROM_TRUSTED and trusted == "1")
+def gives(wanted: str | None, trusted: bool) -> bool:
+    """Return whether a task with this `input` gets the results of a task that is `trusted`, or is not."""
+    return not wanted or (wanted == FROM_TRUSTED and trusted)
 
 
 def kinds_refused(lease: Mapping[str, str]) -> frozenset[str]:

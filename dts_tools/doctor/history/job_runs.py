@@ -13,6 +13,7 @@ from redis import Redis
 from common.domain.schedules.runs import SCHEDULED_AT
 from common.domain.stage5.parameter_values import as_text
 from common.domain.stage5.references import ITEM, BadValue, reference_in
+from common.domain.stage5.steps import UNRESOLVED
 from common.domain.workflows.expansion import SHARD, SHARDS
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
@@ -24,7 +25,7 @@ Fields = Mapping[str, str]
 _TEXTS, _JSON = ("cwd", "user", "files", "dependencies"), ("args", "secrets", "secretFiles")
 _READ = (
     *("job", "jobRevision", "jobParams", "createdAt", "workflow", "content", "argv", "type", "env", "kwargs"),
-    *(*_TEXTS, *_JSON, "approval", "step", "attempt", "unresolved"),
+    *(*_TEXTS, *_JSON, "approval", "step", "attempt", UNRESOLVED),
 )
 _CONTENT = _READ.index("content")
 """A task that has just left Redis for the archive has none."""
@@ -89,7 +90,7 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
     if not revision["since"] <= task["createdAt"] <= (revision["until"] or task["createdAt"]):
         yield f"that was not the newest revision at {task['createdAt']}, when the run was created"
     params, plan = json.loads(task["jobParams"]), json.loads(task.get("step") or "{}")
-    filled = not (plan.get("kind") or "unresolved" in task or task.get("attempt") == "0")
+    filled = not (plan.get("kind") or UNRESOLVED in task or task.get("attempt") == "0")
     late = _late_params(plan) if plan.get("named") and not filled else set()
     yield from _wrong_params(params, job.get("params", {}), late)
     name = task_id.removeprefix(f"{task.get('workflow')}.").partition(".")[0]

@@ -56,9 +56,9 @@ def _stuck(stored: StoredTask, agents: AvailableAgents) -> str:
         return "" if held == stored.boot else f"boot {stored.boot} of {stored.agent} has no lease"
     if stored.status is not Status.PENDING:
         return f"{stored.agent} has not started it, and it was not taken back"
-    if stored.held or stored.unresolved == OPEN:
+    if stored.held or stored.phase == OPEN:
         # That depends on other tasks: see step_waits.py.
         return ""
-    if stored.unresolved and not stored.waits_for:
+    if stored.phase and not stored.waits_for:
         return "no task-manager has resolved it"
     return f"{agents.room} slots are free" if agents.room > 0 and not (stored.waiting or stored.waits_for) else ""

@@ -9,6 +9,7 @@ from redis import Redis
 
 from common.domain.batches import batches
 from common.domain.stage5.run_limit import TO_FILL_NEEDS, TO_START
+from common.domain.stage5.steps import UNRESOLVED
 from common.domain.stage5.trust import REFUSE
 from common.domain.status import Status
 from common.domain.timestamps import to_seconds, to_seconds_or_zero
@@ -41,7 +42,7 @@ _FIELDS = (
     "waitUntil",
     *("job", "jobStartedBy", "jobRequest", "approval", "lateAfter", "lateAt"),
     *("jobRevision", "approvalAfter", "trusted", "input", "maxLost"),
-    *("createdAt", "step", "unresolved", "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
+    *("createdAt", "step", UNRESOLVED, "group", "atOnce", "stopAfter", "held", "itemOf", "follows"),
     *("child", "childRound", "stepRound"),
 )
 _TEXTS = {
@@ -55,7 +56,7 @@ _TEXTS = {
     "started_by": "jobStartedBy",
     "job": "job",
     "input": "input",
-    "unresolved": "unresolved",
+    "phase": UNRESOLVED,
     "item_of": "itemOf",
     "follows": "follows",
 }

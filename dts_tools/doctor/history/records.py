@@ -135,7 +135,7 @@ class StoredTask:
     """Whether it is a server step: one with `forEach`, or with a child run."""
     child: str = ""
     """The child run that it waits for."""
-    unresolved: str = ""
+    phase: str = ""
     group: Group | None = None
     held: bool = False
     """Whether it waits for a place in its group."""

@@ -51,7 +51,7 @@ class StepWaits:
             work.unfinished += unfinished
             work.placed += unfinished and not stored.held
             work.uncancelled += unfinished and not (stored.held or last.flags) and last.at < self.now
-        if unfinished and stored.unresolved == OPEN:
+        if unfinished and stored.phase == OPEN:
             self._open[life.task_id] = stored, last
         if unfinished and group and stored.held:
             self._held.setdefault(group.step, (life.task_id, stored, group.at_once or math.inf))

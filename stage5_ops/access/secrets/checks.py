@@ -9,9 +9,8 @@ from common.domain.stage5.job_patterns import matches
 from common.domain.stage5.job_run import JobRun
 from common.domain.task import TaskSpec
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.access.secrets.store import Secret, SecretStore
-from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.store.jobs import JobHash, read_job
 
 
 def check_secrets(store: TaskStore, tasks: Iterable[tuple[TaskSpec, str]], refusal: type[Rejected]) -> None:
@@ -28,9 +27,8 @@ def check_secrets(store: TaskStore, tasks: Iterable[tuple[TaskSpec, str]], refus
 
 def present_revision(store: TaskStore, run: JobRun, since: str = "") -> str:
     """Return the revision that the run's job has now; '' if it was removed, or written after the timestamp `since`."""
-    with redis_errors():
-        revision, written = store.redis.hmget(JobKeys(store.keys).job(run.job_id), "revision", "updatedAt")
-    return "" if since and str(written or "") > since else str(revision or "")
+    job = read_job(store, run.job_id, JobHash.revision_text, JobHash.updated_at)
+    return "" if since and job.updated_at > since else job.revision_text
 
 
 def why_outdated(store: TaskStore, task_id: str, spec: TaskSpec, run: JobRun | None, created_at: str = "") -> str:

@@ -19,6 +19,8 @@ from stage5_ops.access.secrets.checks import present_revision, why_outdated
 from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.access.secrets.store import SecretError
 from stage5_ops.access.secrets.vault import Vault
+from stage5_ops.base.store.leases import StoredLease
+from stage5_ops.base.store.tasks import StoredTask
 
 log = logging.getLogger("dts.secrets")
 
@@ -74,26 +76,26 @@ class SecretGate:
                 "`dts docs secrets` says where it is needed"
             )
         why = why_outdated(self._store, task.task_id, task.spec, task.job, task.created_at)
-        if why and not self._may_be_outdated(task, fields):
+        if why and not self._may_be_outdated(task, StoredTask(fields)):
             raise SecretError(why)
         return self._vault.reveal(names, task.job.job_id if task.job else "", agent, labels)
 
-    def _may_be_outdated(self, task: Task, fields: Mapping[str, str]) -> bool:
+    def _may_be_outdated(self, task: Task, stored: StoredTask) -> bool:
         """Return whether no operator has brought an old revision back, or has kept it waiting."""
         if task.failures or task.lost:
             return True
-        if fields.get("vouched") == "0":
+        if stored.vouched == "0":
             return False
         # An admin's retry does not cover what is changed after it.
-        if not (task.workflow and task.job) or fields.get("vouchedRevision") == present_revision(self._store, task.job):
+        if not (task.workflow and task.job) or stored.vouched_revision == present_revision(self._store, task.job):
             return True
-        (stored,) = self._store.workflows([task.workflow])
-        return bool(stored and (stored.trust.trusted or stored.fields.get("job") == task.job.job_id))
+        (workflow,) = self._store.workflows([task.workflow])
+        return bool(workflow and (workflow.trust.trusted or workflow.job_id == task.job.job_id))
 
     def _labels(self, agent: str) -> dict[str, str]:
         """The server writes the lease of a joined agent, with the labels of its join token."""
         try:
-            labels = dict(json.loads(self._store.leases([agent])[agent].get("labels", "{}")))
+            labels = dict(json.loads(StoredLease(self._store.leases([agent])[agent]).labels_json or "{}"))
         except (ValueError, TypeError):
             labels = {}
         return labels | {AGENT_LABEL: agent}

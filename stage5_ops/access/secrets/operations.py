@@ -12,7 +12,6 @@ from common.service.audit import Audited
 from common.service.codecs import Codec
 from common.service.operations import Operations, changes, reads
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from dts_client.secrets import KEY_PATH, PATH
 from stage5_ops.access.secrets.documents import ListedSecret, RotationState, SecretList, SecretRemoval, StoredSecret
 from stage5_ops.access.secrets.flaws import flaws_of
@@ -23,6 +22,7 @@ from stage5_ops.access.secrets.rotation import Rotation
 from stage5_ops.access.secrets.store import SecretError, SecretStore
 from stage5_ops.access.secrets.users import losses, users_of
 from stage5_ops.access.secrets.vault import Vault
+from stage5_ops.base.store.leases import has_joined
 
 CHANGE = Codec(SecretChange.document, SecretChange.of)
 
@@ -39,8 +39,7 @@ def _storable(store: TaskStore, name: str, change: SecretChange, _by: str) -> No
 
 def _check_agent(store: TaskStore, agent: str) -> None:
     """A machine that joins can pick any free name. That of an earlier agent needs a join token with --reuse."""
-    with redis_errors():
-        taken = store.redis.hexists(store.keys.joined_agents, agent) or agent in store.agents()
+    taken = has_joined(store, agent) or agent in store.agents()
     if not taken:
         english = (
             "no agent is named {0}, so any machine that joins could take this name and get the secret. Let {0} join "

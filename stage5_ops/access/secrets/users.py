@@ -10,18 +10,18 @@ from common.domain.stage5.job_patterns import matches
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.checks import job_options
 from stage5_ops.access.secrets.store import Record
-from stage5_ops.base.job_keys import field_of_jobs
+from stage5_ops.base.store.jobs import JobHash, field_of_jobs
 
 BATCH = 200
 
 
 def users_of(store: TaskStore, name: str) -> dict[str, list[str]]:
     """Return the ids of its `jobs` and `schedules`. Raises Unavailable."""
-    jobs = [job_id for job_id, spec in field_of_jobs(store, "spec").items() if _names(spec, name)]
+    jobs = [job_id for job_id, spec in field_of_jobs(store, JobHash.spec_json).items() if _names(spec, name)]
     schedule_ids, schedules = store.schedule_ids(), list[str]()
     for batch in batches(schedule_ids, BATCH):
         found = zip(batch, store.schedules(batch), strict=True)
-        schedules += [key for key, stored in found if stored and _names(stored.fields.get("spec", ""), name)]
+        schedules += [key for key, stored in found if stored and _names(stored.spec_json, name)]
     return {"jobs": jobs, "schedules": sorted(schedules)}
 
 
@@ -42,7 +42,7 @@ def losses(store: TaskStore, name: str, before: Record, after: Record) -> Iterat
 def _without_access(store: TaskStore, ids: list[str], record: Record, reported: list[str]) -> list[str]:
     """A schedule that runs a job has the access of that job."""
     found = zip(ids, store.schedules(ids), strict=True)
-    jobs = {key: json.loads(stored.fields["spec"]).get("job") for key, stored in found if stored}
+    jobs = {key: json.loads(stored.spec_json).get("job") for key, stored in found if stored}
     return [key for key, job in jobs.items() if not (job and (job in reported or matches(record.jobs, job)))]
 
 

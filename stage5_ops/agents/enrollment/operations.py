@@ -20,11 +20,12 @@ from stage5_ops.agents.enrollment.documents import (
     LabelResult,
     ListedJoinToken,
 )
-from stage5_ops.agents.enrollment.identities import Identities
-from stage5_ops.agents.enrollment.join_tokens import MAX_TOKENS, JoinTokens
+from stage5_ops.agents.enrollment.identity_store import Identities
+from stage5_ops.agents.enrollment.join_token_store import MAX_TOKENS, JoinTokens
 from stage5_ops.agents.enrollment.models import MAX_LABELS, LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.token_format import ID_LENGTH, JoinToken
 from stage5_ops.agents.presence.store import Presence
+from stage5_ops.base.store.leases import StoredLease, read_lease
 
 _CREATED = Audited(
     "join-token.create",
@@ -98,7 +99,8 @@ class Enrollment(Operations):
         """Change the labels of a joined agent. `change` has the fields of a LabelChange."""
         try:
             # Older schedulers read the labels of a boot only once.
-            self._store.require([AGENT_LABELS] if self._store.leases([agent])[agent].get("joined") else [], Rejected)
+            lease = read_lease(self._store, agent, StoredLease.joined)
+            self._store.require([AGENT_LABELS] if lease.joined else [], Rejected)
         except Rejected as error:
             return {"answer": str(error), "labels": None}
         answer, found = self._identities().label(agent, LabelChange.model_validate(change), by)

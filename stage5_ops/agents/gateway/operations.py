@@ -7,11 +7,11 @@ from typing import Any
 from common.process.tokens import Role
 from common.service import codecs
 from common.service.operations import Operations, changes, reads
-from stage5_ops.agents.enrollment.identities import Identities, Identity
+from stage5_ops.agents.enrollment.identity_store import Identities, Identity
 from stage5_ops.agents.gateway.manager.attempts import JoinedAttempts
 from stage5_ops.agents.gateway.manager.leases import JoinedLeases
 from stage5_ops.agents.gateway.manager.needs import JoinedNeeds
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import REACHABLE_EVERY, Presence
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.calls import CALLS

@@ -1,7 +1,7 @@
 """Presence: what task-managers store about joined agents, so that schedulers see them. Internal."""
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
 from redis import Redis
 
@@ -12,6 +12,7 @@ from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.store.writing import milliseconds
 from stage5_ops.agents.presence.keys import GatewayKeys
+from stage5_ops.base.store.leases import StoredLease
 
 SCRIPTS = f"{__package__}.scripts"
 REACHABLE_EVERY = 1.0
@@ -25,11 +26,6 @@ SILENT = phrase("silent", "does not renew its lease; check the machine and its c
 def renew_every(lease: float) -> float:
     """Return the seconds between two renewals of a lease of this length."""
     return lease / 3
-
-
-def stray_attempts(lease: Mapping[str, str]) -> list[tuple[str, int]]:
-    """Return the attempts that the boot with this lease must stop, because they are not its own any more."""
-    return [(task_id, attempt) for task_id, attempt in json.loads(lease.get("strays") or "[]")]
 
 
 class Presence:
@@ -58,7 +54,9 @@ class Presence:
 
     def revoked(self, agent: str) -> None:
         """Let schedulers give this agent no more tasks. Its lease runs out as usual."""
-        self._scripts.call("note", agent, self._keys_of(agent), ["", "", "revoked", "1", *_unready(REVOKED)])
+        self._scripts.call(
+            "note", agent, self._keys_of(agent), ["", "", StoredLease.revoked.name, "1", *_unready(REVOKED)]
+        )
 
     def reachable(self) -> None:
         """Note that agents can reach the server now. Call it for each request of a task-api for wake-ups.
@@ -74,15 +72,19 @@ class Presence:
 
     def silent(self, agent: str, boot: str, expiry: int) -> None:
         """Mark a boot as silent until its next renewal, unless its lease does not end at `expiry` (ms) any more."""
-        self._scripts.call("note", agent, self._keys_of(agent), [boot, expiry, "silent", "1", *_unready(SILENT)])
+        self._scripts.call(
+            "note", agent, self._keys_of(agent), [boot, expiry, StoredLease.silent.name, "1", *_unready(SILENT)]
+        )
 
     def strays(self, agent: str, boot: str, attempts: Iterable[tuple[str, int]]) -> None:
-        """Store what `stray_attempts` returns for this boot."""
-        self._scripts.call("note", agent, self._keys_of(agent), [boot, "", "strays", json.dumps(sorted(attempts))])
+        """Store the attempts that this boot must stop, because they are not its own any more."""
+        self._scripts.call(
+            "note", agent, self._keys_of(agent), [boot, "", StoredLease.strays.name, json.dumps(sorted(attempts))]
+        )
 
     def _keys_of(self, agent: str) -> list[str]:
         return [self._keys.agent(agent), self._own.leases, self._own.boots, self._own.heartbeats]
 
 
 def _unready(why: str) -> list[str]:
-    return ["unready", why, "unreadyId", encode_phrases([why])]
+    return [StoredLease.unready.name, why, StoredLease.unready_id.name, encode_phrases([why])]

@@ -5,10 +5,9 @@ from common.domain.task import Task
 from common.process.tokens import Role
 from common.service.audit import Audited
 from common.service.operations import Operations, changes, reads
-from common.store.attempts import EVICTED_FOR
-from common.store.scripts import Scripts
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.agents.unreachable.documents import LostAgent, WaitingTask
+from stage5_ops.agents.unreachable.store import UnreachableStore
 
 PATH = "/api/v1/agents/{agent}/lost"
 _DECLARED = Audited("agent.lost", lambda agent, result: [agent] if result and result["declared"] else [])
@@ -35,9 +34,7 @@ class LostAgents(Operations):
             return None
         # Read first, because the leader may take them back at once.
         waiting = self._waiting(agent)
-        used = [keys.agent(agent), keys.held_tasks(agent), keys.evicted, keys.task_prefix]
-        scripts = Scripts(store.redis, keys, f"{__package__}.scripts")
-        answer, *task_ids = scripts.call("declare_lost", by, used, [agent, EVICTED_FOR * 1000])
+        answer, task_ids = UnreachableStore(store).declare_lost(agent, by)
         released = [task for task in waiting if task.task_id in task_ids]
         for boot in {task.boot for task in released}:
             # After an outage of the server, a joined agent would otherwise get time to come back.

@@ -2,13 +2,10 @@
 
 from collections.abc import Sequence
 
-from common.domain.batches import batches
 from common.process.service import UNTIL_WOKEN, Service
 from common.startup.resources import Resources
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import BATCH
-from common.transports.redis.client import redis_errors
+from stage5_ops.agents.unreachable.store import UnreachableStore
 from stage5_ops.base.work_watch import WatchedService
 
 EVERY = 2.0
@@ -22,15 +19,10 @@ class UnreachableScan(WatchedService):
 
     def __init__(self, store: TaskStore) -> None:
         super().__init__(store.keys.unreachable)
-        self._store, self._scripts = store, Scripts(store.redis, store.keys, f"{__package__}.scripts")
+        self._store = UnreachableStore(store)
 
     def step(self) -> float:
-        keys = self._store.keys
-        with redis_errors():
-            task_ids = [str(task_id) for task_id in self._store.redis.zrange(keys.unreachable, 0, -1)]
-        used = [keys.unreachable, keys.task_prefix, keys.agent("")]
-        for batch in batches(task_ids, BATCH):
-            self._scripts.call("forget_unreachable", "", used, batch)
+        self._store.forget_returned()
         return UNTIL_WOKEN if self.may_rest else EVERY
 
 

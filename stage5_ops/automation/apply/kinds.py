@@ -214,9 +214,7 @@ class Schedules(Kind):
         found = [one for one in store.schedules(ids) if one and not one.owned_by_job]
         return [
             {
-                **self._stored(
-                    one.due.schedule_id, one.due.revision, one.fields.get("source", ""), _readable(one, "schedule")
-                ),
+                **self._stored(one.due.schedule_id, one.due.revision, one.source, _readable(one, "schedule")),
                 "trusted": one.trusted,
             }
             for one in found
@@ -254,7 +252,7 @@ class Calendars(Kind):
 
     def read(self, store: TaskStore, ids: Sequence[str]) -> list[Stored]:
         return [
-            self._stored(one.name, one.fields["revision"], one.fields.get("source", ""), _readable(one, "calendar"))
+            self._stored(one.name, one.revision, one.source, _readable(one, "calendar"))
             for one in CalendarStore(store).read(ids)
         ]
 

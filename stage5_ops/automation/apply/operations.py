@@ -22,10 +22,8 @@ from common.service.audit import audit_entry
 from common.service.codecs import Codec, many
 from common.service.operations import Operations, changes, reads
 from common.store.features import only_checking
-from common.store.scripts import Scripts
-from common.transports.redis.client import redis_errors
-from stage5_ops.automation.apply.keys import lock_key
 from stage5_ops.automation.apply.kinds import KINDS, Caller, Step, Stored, put_schedules, reference_problems
+from stage5_ops.automation.apply.store import ApplyLock
 from stage5_ops.automation.jobs.references.checks import BrokenReference
 
 LOCK_SECONDS = 15
@@ -87,8 +85,7 @@ class StoreApply(Operations):
     @reads(Role.VIEWER)
     def running_apply(self) -> dict[str, str] | None:
         """Return the fields of the lock; None if no apply is under way."""
-        with redis_errors():
-            return dict(self._store.redis.hgetall(lock_key(self._store.keys))) or None  # type: ignore[arg-type]
+        return ApplyLock(self._store).read() or None
 
     @changes(None, Role.OPERATOR)
     def lock_apply(self, apply_id: str, fields: dict[str, str]) -> bool:
@@ -155,9 +152,7 @@ class StoreApply(Operations):
         return _problem_of(step, answer)
 
     def _lock(self, verb: str, apply_id: str, *fields: str | int) -> bool:
-        keys = self._store.keys
-        scripts = Scripts(self._store.redis, keys, f"{__package__}.scripts")
-        return bool(scripts.call("lock", "", [lock_key(keys)], [verb, apply_id, LOCK_SECONDS * 1000, *fields]))
+        return ApplyLock(self._store).change(verb, apply_id, LOCK_SECONDS, *fields)
 
 
 def _puts_schedule(step: Step) -> bool:

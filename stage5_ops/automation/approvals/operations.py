@@ -13,12 +13,11 @@ from common.domain.task import Task
 from common.process.tokens import Role
 from common.service.audit import Audited, AuditRecorder, audit_entry
 from common.service.operations import Document, Operations, changes, reads
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from stage5_ops.automation.approvals import refusals
-from stage5_ops.automation.approvals.keys import waiting_key
 from stage5_ops.automation.approvals.refusals import Refusal
 from stage5_ops.automation.approvals.requests import RequestReader
+from stage5_ops.automation.approvals.store import ApprovalStore
 
 PATH = "/api/v1/tasks/{taskId}"
 LONGEST_COMMENT = 500
@@ -42,7 +41,7 @@ class StoreApprovals(Operations):
     def __init__(self, store: TaskStore, recorder: AuditRecorder | None = None) -> None:
         super().__init__(store, recorder)
         self._requests = RequestReader(store)
-        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+        self._approvals = ApprovalStore(store)
 
     @reads(Role.VIEWER, "GET /api/v1/approvals", fresh=1.0)
     def approvals(self, limit: int, cursor: str = "", by: str = "", admin: bool = False) -> Document:
@@ -92,11 +91,10 @@ class StoreApprovals(Operations):
         tasks = self._requests.candidates(run_id)
         if tasks is None or len(tasks) != 1:
             return self._noted(_without_request(tasks), run_id, by, decision)
-        task_id, keys = tasks[0].task_id, self._store.keys
+        task_id = tasks[0].task_id
         before = self._requests.details(tasks[0])
-        used = [keys.task(task_id), keys.delayed, keys.pending, keys.bell, keys.expiring, waiting_key(keys)]
         seen = asked_at or before["askedAt"] or ""
-        answer = self._scripts.call("decide", by, used, [task_id, decision, comment, seen, int(admin)])
+        answer = self._approvals.decide(task_id, decision, comment, seen, by=by, admin=admin)
         # Not the script's NOT_FOUND: a task that has left Redis can be in the archive.
         task = self._store.get(task_id)
         if task is None:

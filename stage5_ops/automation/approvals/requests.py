@@ -10,8 +10,7 @@ from common.domain.task import Task
 from common.domain.workflows.expansion import AGENT_LABEL, SHARD, SHARDS, name_of
 from common.service.operations import Document
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from stage5_ops.automation.approvals.keys import waiting_key
+from stage5_ops.automation.approvals.store import ApprovalStore
 from stage5_ops.automation.jobs.flows.review import review_step
 from stage5_ops.automation.jobs.values import variable_of
 
@@ -40,23 +39,17 @@ class RequestReader:
     """A request is named by any of its waiting tasks. Thread-safe; raises Unavailable and CorruptTask."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store = store
+        self._store, self._approvals = store, ApprovalStore(store)
 
     def waiting(self) -> list[tuple[str, str]]:
         """Return when each open request was made, and one of its tasks; the oldest first."""
-        redis, keys = self._store.redis, self._store.keys
-        with redis_errors(), redis.pipeline(transaction=False) as pipe:
-            ids = list(map(str, redis.zrange(waiting_key(keys), 0, MOST_WAITING - 1)))
-            for task_id in ids:
-                pipe.hmget(keys.task(task_id), "status", "approval", "workflow")
-            rows = pipe.execute(raise_on_error=False)
         found: dict[tuple[str, str], tuple[str, str]] = {}
-        for task_id, row in zip(ids, rows, strict=True):
+        for task_id, task in self._approvals.waiting(MOST_WAITING).items():
             # The index is only a hint, and one damaged task must not hide the others.
             with suppress(ValueError, TypeError, KeyError):
-                status, text, workflow = row
-                if (approval := decode_approval(text, status))["state"] == WAITING:
-                    found.setdefault(_group(task_id, workflow, approval["scope"]), (approval["askedAt"], task_id))
+                if (approval := decode_approval(task.approval_json, task.status))["state"] == WAITING:
+                    group = _group(task_id, task.workflow_id, approval["scope"])
+                    found.setdefault(group, (approval["askedAt"], task_id))
         return sorted(found.values())
 
     def summaries(self, task_ids: Sequence[str]) -> list[Document]:

@@ -99,11 +99,11 @@ class StoreCalendars(Operations):
             "workdays": written["workdays"],
             "weekend": list(calendar.weekend),
             "validUntil": calendar.valid_until,
-            "revision": stored.fields.get("revision", ""),
-            "createdAt": stored.fields.get("createdAt", ""),
-            "updatedAt": stored.fields.get("updatedAt", ""),
-            "updatedBy": stored.fields.get("updatedBy", ""),
-            "source": stored.fields.get("source") or None,
+            "revision": stored.revision,
+            "createdAt": stored.created_at,
+            "updatedAt": stored.updated_at,
+            "updatedBy": stored.updated_by,
+            "source": stored.source or None,
             "schedules": CalendarStore(self._store).schedules(stored.name),
             "warnings": [warning] if warning else [],
         }
@@ -117,14 +117,14 @@ def _change_warnings(store: TaskStore, name: str, new: Calendar) -> Iterator[str
     calendars = CalendarStore(store)
     users = filter(None, store.schedules(calendars.schedules(name)))
     # Reading all definitions would be slow.
-    moving = [user for user in users if '"onDayOff"' in user.fields.get("spec", "") and user.fields.get("next")]
+    moving = [user for user in users if '"onDayOff"' in user.spec_json and user.next]
     # A damaged calendar must stay replaceable.
     with suppress(InvalidCalendar, InvalidSchedule):
         if moving and (stored := calendars.read([name])):
             old, now = stored[0].calendar, int(store.now())
             for user in moving:
                 if warning := MovedRuns(old, user.schedule.timing).change_warning(new, now):
-                    yield phrase("calendar.of-schedule", "schedule {}: {}", user.fields["scheduleId"], warning)
+                    yield phrase("calendar.of-schedule", "schedule {}: {}", user.schedule_id, warning)
 
 
 def _without_days(shown: CalendarShown) -> CalendarListed:

@@ -6,8 +6,12 @@ from dataclasses import dataclass
 from datetime import date
 from typing import Any
 
+from redis import Redis
+
 from common.domain.errors import InvalidCalendar
 from common.domain.status import Answer
+from common.store.fields import read_row, text_field
+from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -23,11 +27,19 @@ class StoredCalendar:
     name: str
     fields: Mapping[str, str]
 
+    revision = text_field("revision")
+    """Empty if the calendar does not exist."""
+    spec_json = text_field("spec")
+    source = text_field("source")
+    created_at = text_field("createdAt")
+    updated_at = text_field("updatedAt")
+    updated_by = text_field("updatedBy")
+
     @property
     def calendar(self) -> Calendar:
         """Its definition. Raises InvalidCalendar if this version can't read it."""
         try:
-            return Calendar.parse(self.fields.get("spec", ""))
+            return Calendar.parse(self.spec_json)
         except InvalidCalendar as error:
             raise InvalidCalendar(f"the calendar {self.name!r} can't be read back: {error}. Write it again") from None
 
@@ -55,7 +67,11 @@ class CalendarStore:
     def read(self, names: Sequence[str]) -> list[StoredCalendar]:
         """Return those of the calendars that exist."""
         found = zip(names, read_hashes(self._redis, [self._keys.calendar(name) for name in names]), strict=True)
-        return [StoredCalendar(name, one) for name, one in found if isinstance(one, dict) and "revision" in one]
+        return [
+            StoredCalendar(name, one)
+            for name, one in found
+            if isinstance(one, dict) and StoredCalendar.revision.name in one
+        ]
 
     def schedules(self, name: str) -> list[str]:
         """Return the ids of the schedules that use a calendar, sorted."""
@@ -90,6 +106,12 @@ class CalendarStore:
         scripts = Scripts(self._redis, self._store.keys, f"{__package__}.scripts")
         answer: Sequence[str] = scripts.call(script, by, keys, [name, *args])
         return answer
+
+
+def read_definition(redis: Redis, keys: Keys, name: str) -> StoredCalendar:
+    """Return only the revision and the definition of a calendar. Raises Unavailable."""
+    fields = StoredCalendar.revision, StoredCalendar.spec_json
+    return StoredCalendar(name, read_row(redis, CalendarKeys(keys).calendar(name), fields))
 
 
 def _score(day: str | None) -> str:

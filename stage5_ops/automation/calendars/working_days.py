@@ -14,12 +14,10 @@ from common.domain.phrases import phrase
 from common.domain.schedules.timing import END_OF_TIME, LAST_DAY, Timing
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.calendars.expiry import WARN_DAYS, expiry_warning, utc_day
-from stage5_ops.automation.calendars.keys import CalendarKeys
 from stage5_ops.automation.calendars.model import WEEKDAYS, Calendar
 from stage5_ops.automation.calendars.moved_runs import DAY, FARTHEST, MovedRuns
-from stage5_ops.automation.calendars.store import CalendarStore
+from stage5_ops.automation.calendars.store import CalendarStore, read_definition
 
 PATIENCE = timedelta(days=4 * 365)
 """How far to search beyond the last listed day. Within that time, long months begin with each day of the week."""
@@ -163,12 +161,11 @@ class WorkingDays:
 
 def read_calendar(redis: Redis, keys: Keys, name: str) -> WorkingDays:
     """Return a stored calendar. Raises InvalidSchedule if it is missing or damaged, and Unavailable."""
-    with redis_errors():
-        revision, spec = redis.hmget(CalendarKeys(keys).calendar(name), "revision", "spec")
-    if not revision:
+    stored = read_definition(redis, keys, name)
+    if not stored.revision:
         raise InvalidSchedule(no_calendar(name))
     try:
-        return _working_days(name, revision, spec or "")
+        return _working_days(name, stored.revision, stored.spec_json)
     except InvalidCalendar as error:
         raise InvalidSchedule(f"calendar: {name!r} can't be read back: {error}. Write it again") from None
 

@@ -11,7 +11,7 @@ from common.domain.work import Way, Work
 from common.domain.workflows.expansion import Agent
 from common.store.left_out import EXPECTED_FOR, agent_of
 from common.store.tasks import TaskStore
-from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.automation.jobs.documents import AllowedAgent
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.parameters import an_agent, shown

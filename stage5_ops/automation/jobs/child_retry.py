@@ -7,16 +7,15 @@ from common.domain.phrases import phrase
 from common.domain.stage5.steps import OPEN
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
-from stage5_ops.base.runs import RunRef
-from stage5_ops.history.runs.reader import RunReader
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 
 def why_not_alone(store: TaskStore, task_id: str) -> str:
     """Return which run to retry instead of this task's; '' if no step around it has ended. Raises Unavailable."""
     own = run = _run_of(store, task_id)
-    while run and (step_id := run.fields.get("parent")):
-        (step,) = RunReader(store).fields([RunRef("task", step_id)], "child", "unresolved")
-        if step == {"child": run.workflow_id, "unresolved": OPEN}:
+    while run and (step_id := run.parent):
+        (step,) = read_tasks(store, [step_id], StoredTask.child_id, StoredTask.phase, strict=False)
+        if (step.child_id, step.phase) == (run.workflow_id, OPEN):
             break
         outer = _run_of(store, step_id)
         if not outer or all(task.child != run.workflow_id for task in store.members(outer)):

@@ -132,7 +132,7 @@ class StoreJobs(Operations):
         stored = self._jobs.get(job_id)
         job = _with_stored_headers(job, stored)
         # Repeating a request is no change, even if the job has become protected since.
-        same = stored is not None and stored.fields.get("digest") == job.digest() and source in (None, stored.source)
+        same = stored is not None and stored.digest == job.digest() and source in (None, stored.source)
         with acting_as(admin=admin or same):
             check_job(self._store, job_id, job)
         check_job_change(self._store, job_id, job)
@@ -189,7 +189,7 @@ def _has_words(stored: StoredJob, words: Sequence[str]) -> bool:
 
 
 def _origin(stored: StoredJob) -> documents.Origin:
-    created, updated, by = (stored.fields.get(name, "") for name in ("createdAt", "updatedAt", "updatedBy"))
+    created, updated, by = stored.created_at, stored.updated_at, stored.updated_by
     source = stored.source or None
     return {"revision": stored.revision, "source": source, "createdAt": created, "updatedAt": updated, "updatedBy": by}
 

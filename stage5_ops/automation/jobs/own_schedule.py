@@ -1,6 +1,5 @@
 """A job's own schedule. It has the job's id, and the script that stores the job stores it, too. Internal."""
 
-import json
 from datetime import datetime
 
 from common.domain.errors import InvalidJob, InvalidSchedule
@@ -9,6 +8,7 @@ from common.domain.schedules.decision import initial_decision
 from common.domain.schedules.schedule import Schedule, load_zone
 from common.domain.schedules.timing import format_time, parse_time
 from common.service.stage5 import with_calendar
+from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.documents import Timetable
 from stage5_ops.automation.jobs.model import Job
@@ -54,12 +54,12 @@ def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> l
     return store.schedule_args(job_id, schedule, decision, stored.due.revision if stored else "0")
 
 
-def timetable(zone: str, following: str | None, paused: str | None, trouble: str | None, ids: str | None) -> Timetable:
-    """Return how a schedule stands, given its time zone and its fields `next`, `paused`, `trouble` and `troubleId`."""
-    trouble = with_phrases(trouble, decode_phrases(ids))
-    found: Timetable = {"next": None, "paused": json.loads(paused or "false"), "trouble": trouble or None}
-    if following:
-        time = parse_time(following)
+def timetable(zone: str, stored: StoredSchedule) -> Timetable:
+    """Return how a schedule stands, given its time zone and its `next`, `paused`, `trouble` and `trouble_id`."""
+    trouble = with_phrases(stored.trouble, decode_phrases(stored.trouble_id))
+    found: Timetable = {"next": None, "paused": stored.paused, "trouble": trouble or None}
+    if stored.next:
+        time = parse_time(stored.next)
         local = datetime.fromtimestamp(time, load_zone(zone).info).isoformat()
         found["next"] = {"utc": format_time(time), "local": local}
     return found

@@ -14,7 +14,7 @@ from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore, StoredJob, needs_admin_text
-from stage5_ops.base.job_keys import field_of_jobs
+from stage5_ops.base.store.jobs import JobHash, field_of_jobs
 
 NAMED = re.compile(r'"job": ?"([^"]+)"')
 """Finds the jobs that a stored definition may name. Validating thousands of definitions would take seconds."""
@@ -68,7 +68,7 @@ class Protection:
     @cached_property
     def _users(self) -> dict[str, list[str]]:
         users: dict[str, list[str]] = {}
-        for job_id, spec in field_of_jobs(self._store, "spec").items():
+        for job_id, spec in field_of_jobs(self._store, JobHash.spec_json).items():
             for named in set(NAMED.findall(spec)):
                 users.setdefault(named, []).append(job_id)
         return users
@@ -85,7 +85,7 @@ def current_job(store: TaskStore, job_id: str) -> StoredJob | None:
     for one in old.values():
         if (job := _readable(one)) and (job.needs_admin or _has_allowed_receiver(store, one.job_id, job)):
             trusted.update([one.job_id], job.workflow.jobs if job.workflow else ())
-    jobs.decide({name: one.fields.get("digest", "") if name in trusted else "" for name, one in old.items()})
+    jobs.decide({name: one.digest if name in trusted else "" for name, one in old.items()})
     return jobs.get(job_id)
 
 

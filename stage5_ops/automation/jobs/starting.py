@@ -18,6 +18,7 @@ from common.domain.work import Way
 from common.domain.workflows.workflow import Workflow
 from common.service.admission import admit
 from common.service.documents import PlacementCheck, agent_documents
+from common.store.codec import StoredRun
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.agent_values import agent_problems
 from stage5_ops.automation.jobs.documents import Started, started_document
@@ -29,7 +30,7 @@ from stage5_ops.automation.jobs.references.runs import find, resolve_workflow, w
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run, with_receivers
 from stage5_ops.automation.jobs.values import message_of
 from stage5_ops.base.runs import KINDS, RunRef
-from stage5_ops.history.runs.reader import RunReader
+from stage5_ops.base.store.runs import read_runs
 
 INVALID = "INVALID"
 """The answer for invalid parameters."""
@@ -83,7 +84,7 @@ class JobStarter:
     """Thread-safe; raises the errors of TaskStore."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store, self._runs, self._clock = store, RunReader(store), SystemClock()
+        self._store, self._clock = store, SystemClock()
         self._ids = IdGenerator(self._clock)
         self._placing = PlacementCheck(lambda: agent_documents(store), self._clock)
 
@@ -180,10 +181,10 @@ class JobStarter:
     def _earlier(self, job_id: str, request: RunRequest) -> Started | None:
         """Return SAME or CONFLICT if a task or workflow has the id of this run."""
         refs = [RunRef(kind, request.run_id) for kind in KINDS]
-        hashes = zip(refs, self._runs.fields(refs, "createdAt", "job", "jobRequest", strict=True), strict=True)
-        existing = {ref: fields for ref, fields in hashes if "createdAt" in fields}
-        for ref, fields in existing.items():
-            if (fields.get("job"), fields.get("jobRequest", "")) == (job_id, request.digest):
+        runs = read_runs(self._store, refs, StoredRun.created_at, StoredRun.job_id, StoredRun.job_request)
+        existing = {ref: run for ref, run in zip(refs, runs, strict=True) if run.created_at}
+        for ref, run in existing.items():
+            if (run.job_id, run.job_request) == (job_id, request.digest):
                 # The first call may have ended before the replicas had its run.
                 self._store.await_replicas()
                 return started_document(Answer.SAME, ref)

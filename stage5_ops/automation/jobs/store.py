@@ -12,6 +12,7 @@ from common.domain.formatting import compact_json
 from common.domain.phrases import Phrase
 from common.domain.status import Answer
 from common.service.operations import Document
+from common.store.scheduling import StoredSchedule
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -23,40 +24,30 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import UNSCHEDULED, schedule_args, timetable, why_id_is_taken
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.store.jobs import JobHash, read_jobs
+from stage5_ops.base.store.schedules import read_schedules
 
 KEPT_REVISIONS = 50
 TRIES = 5
 """How often to store a job again whose schedule was paused or resumed at the same time."""
 MAX_CACHED = 20_000
 """The longest definition that is kept in memory once it was parsed, in characters."""
-SUMMARY = ("jobId", "revision", "source", "summary", "createdAt", "updatedAt", "updatedBy")
+SUMMARY = (
+    *(JobHash.job_id, JobHash.revision, JobHash.source, JobHash.summary_json),
+    *(JobHash.created_at, JobHash.updated_at, JobHash.updated_by),
+)
 """The fields of the hash that lists need."""
 
 
 @dataclass(frozen=True, slots=True)
-class StoredJob:
-    """A job as stored in its hash; all fields are text."""
-
-    fields: Mapping[str, str]
-
-    @property
-    def job_id(self) -> str:
-        return self.fields.get("jobId", "")
-
-    @property
-    def revision(self) -> int:
-        return int(self.fields["revision"])
-
-    @property
-    def source(self) -> str:
-        """Where `dts apply` took it from; '' if it was written by hand."""
-        return self.fields.get("source", "")
+class StoredJob(JobHash):
+    """A job as stored in its hash, with its parsed definition."""
 
     @property
     def summary(self) -> Document:
         """What lists show of its definition; see `summary_of`. Empty if it is damaged."""
         try:
-            return dict(json.loads(self.fields.get("summary", "")))
+            return dict(json.loads(self.summary_json))
         except (ValueError, TypeError):
             return {}
 
@@ -68,7 +59,7 @@ class StoredJob:
     @property
     def job(self) -> Job:
         """Its definition. Raises InvalidJob if this version can't read it."""
-        spec = self.fields.get("spec", "")
+        spec = self.spec_json
         try:
             return _cached(spec) if len(spec) <= MAX_CACHED else Job.parse(spec)
         except InvalidJob as error:
@@ -79,17 +70,17 @@ class StoredJob:
     @property
     def current(self) -> Revision:
         """Its definition with its id and number. Raises InvalidJob."""
-        return Revision(self.job_id, self.revision, self.job, self.trusted, self.fields.get("updatedBy", ""))
+        return Revision(self.job_id, self.revision, self.job, self.trusted, self.updated_by)
 
     @property
     def trusted(self) -> bool:
         """Whether an admin has stored it as it is now. With secrets, an approval or a hook, nobody else could."""
-        return self.fields.get("secrets") == "1" or self.fields.get("trusted") == self.fields.get("digest", "")
+        return self.needs_admin or self.trusted_digest == self.digest
 
     @property
     def is_decided(self) -> bool:
         """Whether `trusted` is known. Earlier releases did not record it (protection.py)."""
-        return "trusted" in self.fields
+        return self.trusted_digest is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,12 +115,9 @@ class JobStore:
 
     def summaries(self, job_ids: Sequence[str]) -> list[StoredJob]:
         """Return those of the jobs that exist, without their definitions."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for job_id in job_ids:
-                pipe.hmget(self._keys.job(job_id), *SUMMARY)
-            rows = [row for row in pipe.execute(raise_on_error=False) if isinstance(row, list)]
-        found = (_stored({name: value or "" for name, value in zip(SUMMARY, row, strict=True)}) for row in rows)
-        return [one for one in found if one]
+        return [
+            StoredJob(job.fields) for job in read_jobs(self._store, job_ids, *SUMMARY, strict=False) if job.is_valid
+        ]
 
     def earlier(self, stored: StoredJob, number: int) -> StoredJob | None:
         """Return the job as it was in a revision; None if that is not kept."""
@@ -137,7 +125,8 @@ class JobStore:
             spec, about = self._redis.hmget(self._keys.revisions(stored.job_id), str(number), f"{number}:about")
         if not (spec and about):
             return None
-        return StoredJob({**stored.fields, **json.loads(about), "spec": str(spec), "revision": str(number)})
+        then = {JobHash.spec_json.name: str(spec), JobHash.revision.name: str(number)}
+        return StoredJob({**stored.fields, **json.loads(about), **then})
 
     def revisions(self, stored: StoredJob) -> list[RevisionDocument]:
         """Return the revisions that are kept, newest first."""
@@ -149,11 +138,9 @@ class JobStore:
     def timetables(self, jobs: Sequence[StoredJob]) -> list[Timetable]:
         """Return how each job's own schedule stands."""
         zones = {job.job_id: zone for job in jobs if (zone := job.timezone)}
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for job_id in zones:
-                pipe.hmget(self._store.keys.schedule(job_id), "next", "paused", "trouble", "troubleId")
-            rows = zip(zones, pipe.execute(), strict=True)
-        found = {job_id: timetable(zones[job_id], *row) for job_id, row in rows}
+        fields = StoredSchedule.next, StoredSchedule.paused, StoredSchedule.trouble, StoredSchedule.trouble_id
+        schedules = zip(zones, read_schedules(self._store, zones, *fields), strict=True)
+        found = {job_id: timetable(zones[job_id], stored) for job_id, stored in schedules}
         return [found.get(job.job_id, UNSCHEDULED) for job in jobs]
 
     def put(self, job_id: str, job: Job, writer: Writer, source: str | None = None) -> tuple[Answer, bool]:
@@ -223,7 +210,7 @@ _cached = lru_cache(2048)(Job.parse)
 
 
 def _stored(fields: Any) -> StoredJob | None:
-    return StoredJob(fields) if isinstance(fields, dict) and fields.get("revision", "").isdecimal() else None
+    return job if isinstance(fields, dict) and (job := StoredJob(fields)).is_valid else None
 
 
 def needs_admin_text(job_id: str) -> str:

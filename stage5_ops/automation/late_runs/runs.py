@@ -5,18 +5,22 @@ task-manager makes it. The exception is a command that ended in time while its r
 checked before the report arrives.
 """
 
-from collections.abc import Mapping
 from typing import Any
 
 from common.domain.status import FINAL, Status
 from common.domain.timestamps import to_seconds
 from common.domain.workflows.steps import step_name
 from common.service.documents import NO_DECISION
+from common.store.codec import StoredRun
 from common.store.tasks import TaskStore
 from stage5_ops.automation.late_runs.model import LateRun, stamp
 from stage5_ops.base.runs import Run
+from stage5_ops.base.store.tasks import StoredTask
 
-FIELDS = ("lateAt", "lateAfter", "late", "job", "status", "finishedAt", "warnings", "approval", "jobNumber")
+FIELDS = (
+    *(StoredRun.late_at, StoredRun.late_after, StoredRun.late, StoredRun.job_id, StoredRun.job_number),
+    *(StoredRun.warnings_json, StoredTask.status, StoredTask.finished_at, StoredTask.approval_json),
+)
 """The fields of a run's hash that checks need."""
 NAMED = 10
 """How many steps of a workflow a notification names."""
@@ -43,14 +47,14 @@ def details(store: TaskStore, run: Run) -> dict[str, Any]:
     return found
 
 
-def late_run(run: Run, fields: Mapping[str, str], now: float) -> LateRun:
+def late_run(run: Run, stored: StoredRun, now: float) -> LateRun:
     """Return the entry of a run that was found late."""
     return LateRun(
         kind=run.ref.kind,
         id=run.ref.id,
         job=run.job_id or None,
-        due_at=stamp(to_seconds(fields["lateAt"]) - float(fields["lateAfter"])),
-        late_at=fields["lateAt"],
+        due_at=stamp(to_seconds(stored.late_at) - float(stored.late_after)),
+        late_at=stored.late_at,
         noticed_at=stamp(now),
         open=not run.status.final,
         status=run.status,

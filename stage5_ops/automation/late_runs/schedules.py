@@ -16,14 +16,14 @@ from common.domain.status import Answer
 from common.domain.task import TaskSpec
 from common.domain.timestamps import to_seconds
 from common.service.stage5 import with_calendar
-from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.automation.late_runs.model import Cause, Check, LateRun, stamp
-from stage5_ops.automation.late_runs.store import Checked, LateStore, MissingRuns, Progress
+from stage5_ops.automation.late_runs.store import Checked, LateStore, MissingRuns, Progress, WatchedSchedule
 from stage5_ops.base.runs import RunRef
+from stage5_ops.base.store.runs import read_runs
+from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.runs.reader import RunReader
 
 BATCH = 1000
@@ -57,15 +57,15 @@ class ScheduleChecks:
         """Return the schedules that may name a job."""
         ids = self._store.schedule_ids()
         found = zip(ids, self._store.schedules(ids), strict=True)
-        return [one for one, stored in found if stored and '"job"' in stored.fields.get("spec", "")]
+        return [one for one, stored in found if stored and '"job"' in stored.spec_json]
 
     def check(self, check: Check, now: float) -> MissingRuns | None:
         """Check the times that have become late since the last check. Returns those that this call has marked."""
-        (stored,) = self._store.schedules([check.id])
+        stored = self._late.schedule(check.id)
         if stored is None:
             self._late.check_again([Checked(check)])
             return None
-        schedule, revision = with_calendar(self._store, stored.schedule), stored.fields["revision"]
+        schedule, revision = with_calendar(self._store, stored.schedule), stored.revision
         jobs = self._jobs_of(schedule)
         late_after = _late_after(schedule, jobs)
         until = parse_time(stored.paused) if isinstance(stored.paused, str) else 0
@@ -73,15 +73,15 @@ class ScheduleChecks:
             self._late.mark_missing(Checked(check, until if until > now else None), revision, Progress(), None)
             return None
         # Times from before the schedule or its job got a lateAfter are not late.
-        since = parse_time(stored.fields["since"])
-        checked = int(stored.fields.get("lateChecked") or max([since, *map(_changed_at, jobs)]))
+        since = parse_time(stored.since)
+        checked = int(stored.late_checked or max([since, *map(_changed_at, jobs)]))
         waiting = stored.due.state.waiting
         times = list(islice(takewhile(lambda time: time + late_after < now, _times(schedule, waiting, checked)), BATCH))
         checked = max(times, default=checked)
         following = next(_times(schedule, waiting, checked), None)
         again = None if following is None else following + late_after
         # A time from before the last change may only be one of the new definition.
-        expected = following and (following > since or str(following) == stored.fields.get("lateNext"))
+        expected = following and (following > since or str(following) == stored.late_next)
         progress = Progress(str(checked), str(following) if expected else "")
         if schedule.calendar:
             again = min(now + CALENDAR_EVERY, again or float("inf"))
@@ -92,11 +92,11 @@ class ScheduleChecks:
 
     def is_open(self, entry: LateRun) -> bool:
         """Return whether the schedule is unchanged, and has started no run for these times or a later one."""
-        (stored,) = self._store.schedules([entry.id])
-        if stored is None or stored.fields["updatedAt"] > entry.noticed_at:
+        stored = self._late.schedule(entry.id)
+        if stored is None or stored.updated_at > entry.noticed_at:
             return False
         last = to_seconds(entry.until or entry.due_at)
-        if "rewoundFrom" in stored.fields and last > self._store.now():
+        if stored.was_rewound and last > self._store.now():
             # It was late only by a wrong clock.
             return False
         return not any(time >= last for time, _ in _fired(self._store.schedule_history(entry.id, 100)))
@@ -114,14 +114,12 @@ class ScheduleChecks:
                     found.append(stored)
         return found
 
-    def _without_run(self, stored: StoredSchedule, times: Sequence[int], late_after: float) -> Iterator[_Missing]:
-        schedule_id, state, keys = stored.due.schedule_id, stored.due.state, self._store.keys
-        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
-            for run_id in (PendingRun(time).run_of(schedule_id) for time in times):
-                pipe.exists(keys.task(run_id), keys.workflow(run_id))
-            absent = [time for time, exists in zip(times, pipe.execute(), strict=True) if not exists]
+    def _without_run(self, stored: WatchedSchedule, times: Sequence[int], late_after: float) -> Iterator[_Missing]:
+        schedule_id, state = stored.due.schedule_id, stored.due.state
+        have_runs = self._late.have_runs(PendingRun(time).run_of(schedule_id) for time in times)
+        absent = [time for time, exists in zip(times, have_runs, strict=True) if not exists]
         history = self._store.schedule_history(schedule_id) if absent else []
-        given_up, fired, trouble = list(_given_up(history)), sorted(_fired(history)), stored.fields.get("trouble")
+        given_up, fired, trouble = list(_given_up(history)), sorted(_fired(history)), stored.trouble
         ended_at = cache(self._ended_at)
         for time in absent:
             if time > state.last or PendingRun(time) in state.waiting:
@@ -129,7 +127,7 @@ class ScheduleChecks:
                 yield _Missing(time, cause, trouble or REASONS[cause])
                 continue
             outcome = next((one for first, last, one in given_up if first <= time <= last), None)
-            if not outcome and str(time) == stored.fields.get("lateNext") and time not in dict(fired):
+            if not outcome and str(time) == stored.late_next and time not in dict(fired):
                 outcome = CHANGED
             later = next((run for at, run in fired if at > time), None)
             # Without an outcome, its run was deleted, or it was not a time of the schedule then.
@@ -137,13 +135,14 @@ class ScheduleChecks:
                 yield _Missing(time, outcome["outcome"], f"it was {outcome['outcome']}: {outcome.get('reason')}")
 
     def _ended_at(self, ref: RunRef) -> float:
-        run = self._runs.get(ref, *self._runs.fields([ref], "status", "finishedAt"))
+        (stored,) = read_runs(self._store, [ref], StoredTask.status, StoredTask.finished_at, strict=False)
+        run = self._runs.get(ref, stored.fields)
         return to_seconds(run.finished_at) if run and run.finished_at else float("inf")
 
-    def _entry(self, stored: StoredSchedule, absent: Sequence[_Missing], late_after: float, now: float) -> MissingRuns:
+    def _entry(self, stored: WatchedSchedule, absent: Sequence[_Missing], late_after: float, now: float) -> MissingRuns:
         schedule_id, first, last = stored.due.schedule_id, absent[0], absent[-1]
         run_ids = [PendingRun(one.time).run_of(schedule_id) for one in absent]
-        name = stored.fields.get("lateEntry", "")
+        name = stored.late_entry
         (before,) = self._late.entries([name])
         if before and self._continues(before, stored, first.time, late_after):
             entry = replace(before, count=before.count + len(absent), until=stamp(last.time), cause=last.cause)
@@ -163,12 +162,9 @@ class ScheduleChecks:
         data = {"count": entry.count, "until": entry.until, "cause": last.cause, "reason": last.reason}
         return MissingRuns(f"missing:{run_ids[0]}", replace(entry, open=self.is_open(entry)), run_ids, data)
 
-    def _continues(self, entry: LateRun, stored: StoredSchedule, time: int, late_after: float) -> bool:
+    def _continues(self, entry: LateRun, stored: WatchedSchedule, time: int, late_after: float) -> bool:
         """Return whether a time follows those of a recent entry, with no run and no change between them."""
-        if (
-            stored.fields["updatedAt"] > entry.noticed_at
-            or time + late_after >= to_seconds(entry.noticed_at) + TOGETHER
-        ):
+        if stored.updated_at > entry.noticed_at or time + late_after >= to_seconds(entry.noticed_at) + TOGETHER:
             return False
         last = to_seconds(entry.until or entry.due_at)
         return not any(last <= at < time for at, _ in _fired(self._store.schedule_history(entry.id)))
@@ -181,7 +177,7 @@ def _times(schedule: Schedule, waiting: Sequence[PendingRun], after: int) -> Ite
 
 
 def _changed_at(job: StoredJob) -> float:
-    return to_seconds(job.fields["updatedAt"])
+    return to_seconds(job.updated_at)
 
 
 def _late_after(schedule: Schedule, jobs: Sequence[StoredJob]) -> float | None:

@@ -15,12 +15,14 @@ from common.domain.versions import LATE_AFTER
 from common.process.failpoints import failpoint
 from common.process.service import UNTIL_WOKEN, Service
 from common.startup.resources import Resources
+from common.store.codec import StoredRun
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from stage5_ops.automation.late_runs.model import Check, LateRun
 from stage5_ops.automation.late_runs.runs import FIELDS, details, ended_by, late_run
 from stage5_ops.automation.late_runs.schedules import ScheduleChecks
 from stage5_ops.automation.late_runs.store import Checked, LateStore
+from stage5_ops.base.store.runs import read_runs
 from stage5_ops.history.runs.reader import RunReader
 
 log = logging.getLogger("dts.late")
@@ -56,14 +58,14 @@ class LateScan(Service):
         again = now + max(EVERY, self._late.count_open() / CHECKS_PER_SECOND)
         entries = self._late.entries([one.name for one in checks])
         refs = [check.run for check in checks if check.run]
-        hashes = dict(zip(refs, self._runs.fields(refs, *FIELDS), strict=True))
+        hashes = dict(zip(refs, read_runs(self._store, refs, *FIELDS, strict=False), strict=True))
         results = []
         for check, entry in zip(checks, entries, strict=True):
-            fields = hashes[check.run] if check.run else {}
+            stored = hashes[check.run] if check.run else StoredRun({})
             try:
-                if entry and (entry.open or "late" in fields):
-                    results.append(self._follow(check, entry, fields, again))
-                elif result := self._check(check, fields, now):
+                if entry and (entry.open or stored.late):
+                    results.append(self._follow(check, entry, stored, again))
+                elif result := self._check(check, stored, now):
                     results.append(result)
             except (ValueError, KeyError, TypeError, CorruptTask, InvalidSchedule) as error:
                 log.warning("can't check whether %s %s is late: %s", check.kind, check.id, error)
@@ -71,11 +73,11 @@ class LateScan(Service):
         self._late.check_again(results)
         return 0 if len(checks) == BATCH else EVERY
 
-    def _follow(self, check: Check, entry: LateRun, fields: dict[str, str], again: float) -> Checked:
+    def _follow(self, check: Check, entry: LateRun, stored: StoredRun, again: float) -> Checked:
         """Check whether a run that was reported has ended, or was retried."""
         if check.kind == "missing":
             changed = replace(entry, open=self._schedules.is_open(entry))
-        elif check.run and "late" in fields and (run := self._runs.get(check.run, fields)):
+        elif check.run and stored.late and (run := self._runs.get(check.run, stored.fields)):
             changed = replace(entry, open=not run.status.final, status=run.status, finished_at=run.finished_at or None)
             changed = replace(changed, has_warnings=bool(run.warnings), waits_for_approval=run.waits_for_approval)
         else:
@@ -83,21 +85,21 @@ class LateScan(Service):
             return Checked(check, again, replace(entry, open=False, status=None))
         return Checked(check, again if changed.open else None, None if changed == entry else changed)
 
-    def _check(self, check: Check, fields: dict[str, str], now: float) -> Checked | None:
+    def _check(self, check: Check, stored: StoredRun, now: float) -> Checked | None:
         """Mark what is late. Returns None if the result is stored already."""
         if check.kind == "schedule":
             self._check_schedule(check, now)
             return None
-        run = self._runs.get(check.run, fields) if check.run and "lateAt" in fields and "late" not in fields else None
+        run = self._runs.get(check.run, stored.fields) if check.run and stored.late_at and not stored.late else None
         if run is None:
             return Checked(check)
-        if (late_at := to_seconds(fields["lateAt"])) >= now:
+        if (late_at := to_seconds(stored.late_at)) >= now:
             return Checked(check, late_at)
-        if ended_by(self._store, run, fields["lateAt"]):
+        if ended_by(self._store, run, stored.late_at):
             return Checked(check)
-        if self._late.mark_late(check, late_run(run, fields, now), details(self._store, run)) is Answer.OK:
+        if self._late.mark_late(check, late_run(run, stored, now), details(self._store, run)) is Answer.OK:
             failpoint("run-marked-late")
-            log.warning("%s %s is late: it had not ended by %s", check.kind, check.id, fields["lateAt"])
+            log.warning("%s %s is late: it had not ended by %s", check.kind, check.id, stored.late_at)
         return None
 
     def _check_schedule(self, check: Check, now: float) -> None:

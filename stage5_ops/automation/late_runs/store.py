@@ -7,6 +7,8 @@ from typing import Any, NamedTuple
 
 from common.domain.formatting import json_object
 from common.domain.status import Answer
+from common.store.fields import mark_field, required_field, text_field
+from common.store.scheduling import StoredSchedule
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
@@ -40,6 +42,21 @@ class MissingRuns:
     """The data of their notification; None if they are added to an entry that was reported."""
 
 
+@dataclass(frozen=True, slots=True)
+class WatchedSchedule(StoredSchedule):
+    """A schedule with the fields that only the checks for late runs read."""
+
+    since = required_field("since")
+    """The time from which its present definition applies."""
+    was_rewound = mark_field("rewoundFrom")
+    """Whether the clock went back after it had started runs."""
+    late_checked = text_field("lateChecked")
+    late_next = text_field("lateNext")
+    """This and `late_checked` are the stored Progress."""
+    late_entry = text_field("lateEntry")
+    """The name of its newest entry in the list of late runs."""
+
+
 class Progress(NamedTuple):
     """The last time of a schedule that was checked, and the next one, in seconds; '' while it is not watched."""
 
@@ -63,6 +80,19 @@ class LateStore:
             )
         names = ((str(name).partition(":"), int(score)) for name, score in found)
         return now, [Check(kind, own_id, at) for (kind, _, own_id), at in names]
+
+    def schedule(self, schedule_id: str) -> WatchedSchedule | None:
+        """Return a schedule; None if it does not exist."""
+        (stored,) = self._store.schedules([schedule_id])
+        return WatchedSchedule(stored.fields) if stored else None
+
+    def have_runs(self, run_ids: Iterable[str]) -> list[bool]:
+        """Return for each id whether Redis has a task or workflow with it."""
+        keys = self._store.keys
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            for run_id in run_ids:
+                pipe.exists(keys.task(run_id), keys.workflow(run_id))
+            return [*map(bool, pipe.execute())]
 
     def check_again(self, results: Iterable[Checked]) -> None:
         """Store the results, except of checks that somebody else has done meanwhile."""

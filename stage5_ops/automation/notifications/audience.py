@@ -77,7 +77,7 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
         workflow_id, schedule_id = task.workflow, _schedule_of(own_id, task.spec.tags)
     run_of = "" if workflow_id else data.get("job")
     if workflow_id and (stored := store.workflows([workflow_id])[0]):
-        written, job = json.loads(stored.fields.get("spec", "{}")), stored.fields.get("job", "")
+        written, job = json.loads(stored.spec_json or "{}"), stored.job_id
         data["job"], run_of = data.get("job") or job or None, job
         whole = [(one, job) for one in (written.get("notify"), *_of_tasks(written))]
         if (note.get("data") or {}).get("scope") == "workflow" and (run := stored.job):
@@ -90,7 +90,7 @@ def find_subject(store: TaskStore, note: Mapping[str, Any]) -> Subject:
             schedule_id = schedule_id or _schedule_of(workflow_id, one.get("tags", {}))
     jobs = list(dict.fromkeys(job for _, job in notify if job))
     if schedule_id and (found := store.schedules([schedule_id])[0]):
-        written = json.loads(found.fields.get("spec", "{}"))
+        written = json.loads(found.spec_json or "{}")
         data |= {"job": written.get("job")} if kind == "schedule" else {"schedule": schedule_id}
         # Anybody can use the id and the tag of a scheduled run, and name its job in a step. That is no run of the job.
         job = written.get("job", "") if kind == "schedule" or written.get("job") == run_of else ""

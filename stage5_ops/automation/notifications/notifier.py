@@ -15,7 +15,7 @@ from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent
-from stage5_ops.automation.notifications.store import NotificationStore
+from stage5_ops.automation.notifications.store import NotificationStore, StoredNotification
 from stage5_ops.automation.notifications.streaks import TEST
 
 log = logging.getLogger("dts.notifications")
@@ -77,8 +77,8 @@ class Notifier(Service):
         free = AT_ONCE - len(self._threads)
         taken = self._store.deliver(free, HELD, self._by) if free else []
         self._backlog = len(taken) == free
-        for fields in taken:
-            thread = threading.Thread(target=self._keep_sending, args=[fields], name="notification", daemon=True)
+        for stored in map(StoredNotification, taken):
+            thread = threading.Thread(target=self._keep_sending, args=[stored], name="notification", daemon=True)
             self._threads.append(thread)
             thread.start()
         return REST
@@ -89,37 +89,41 @@ class Notifier(Service):
         for thread in self._threads:
             thread.join(max(0.0, end - self._clock.monotonic()))
 
-    def _keep_sending(self, first: Mapping[str, str]) -> None:
+    def _keep_sending(self, first: StoredNotification) -> None:
         self._send(first)
         # The next step meets the same error, and logs it.
         with suppress(DtsError):
             while self._backlog and (taken := self._store.deliver(1, HELD, self._by)):
-                self._send(taken[0])
+                self._send(StoredNotification(taken[0]))
 
-    def _send(self, fields: Mapping[str, str]) -> None:
+    def _send(self, stored: StoredNotification) -> None:
         try:
-            state, why, again, answer = self._tried(fields)
+            state, why, again, answer = self._tried(stored)
             failpoint("notification-sent")
             # Only operators can send tests. Others must not use notifications to read what a server answers.
-            shown = answer if fields["event"] == TEST else ""
-            self._store.delivered(fields["id"], state, self._by, why, again, answer=shown)
+            shown = answer if stored.event == TEST else ""
+            self._store.delivered(stored.notification_id, state, self._by, why, again, answer=shown)
         except DtsError as error:
             # It is due again after HELD seconds.
-            log.warning("notification %s was sent or has failed, but that could not be stored: %s", fields["id"], error)
+            log.warning(
+                "notification %s was sent or has failed, but that could not be stored: %s",
+                stored.notification_id,
+                error,
+            )
         except Exception:
-            log.exception("notification %s was not sent", fields.get("id"))
+            log.exception("notification %s was not sent", stored.notification_id)
 
-    def _tried(self, fields: Mapping[str, str]) -> _Tried:
-        body, headers = json.loads(fields["body"]), json.loads(fields.get("headers", "{}"))
-        body = with_phrases(body, decode_phrases(fields.get("phrases")))
+    def _tried(self, stored: StoredNotification) -> _Tried:
+        body, headers = json.loads(stored.body_json), json.loads(stored.headers_json or "{}")
+        body = with_phrases(body, decode_phrases(stored.phrases))
         # Senders that were written for 0.3.0 take no job.
-        default, job = int(fields.get("default", 0)), {"job": fields["job"]} if "job" in fields else {}
+        job = {} if stored.job_id is None else {"job": stored.job_id}
         try:
-            answer = self._courier.send(fields["id"], fields["url"], body, headers, default, **job)
+            answer = self._courier.send(stored.notification_id, stored.url, body, headers, stored.default, **job)
         except NotSent as error:
-            log.info("%s was not accepted: %s", fields["id"], error)
+            log.info("%s was not accepted: %s", stored.notification_id, error)
             # Those that failed together don't come back together.
-            again = retry_delay(int(fields["tries"]), error.again_after) * random.uniform(1.0, 1.1)
-            final = error.final or fields["event"] == TEST
+            again = retry_delay(stored.tries, error.again_after) * random.uniform(1.0, 1.1)
+            final = error.final or stored.event == TEST
             return _Tried("failed" if final else "waiting", str(error), again, error.answer)
         return _Tried("sent", answer=answer)

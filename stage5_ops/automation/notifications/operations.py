@@ -12,7 +12,7 @@ from common.process.tokens import Role
 from common.service.audit import Audited
 from common.service.codecs import TUPLE
 from common.service.operations import Document, Operations, changes, reads
-from stage5_ops.automation.notifications.store import NotificationStore, Outcome, notification
+from stage5_ops.automation.notifications.store import NotificationStore, Outcome, StoredNotification, notification
 from stage5_ops.automation.notifications.streaks import TEST, webhook_body
 
 PATH = "/api/v1/notifications"
@@ -84,10 +84,11 @@ def receiver_for_test(url: str, headers: Mapping[str, str] | Sequence[str] | str
 
 def notification_document(fields: Mapping[str, str]) -> Document:
     """Return a notification as a JSON object, without what its URL may have of secrets."""
+    stored = StoredNotification(fields)
     return {
-        "notificationId": fields.get("id", ""),
-        "to": redact_url(fields.get("url", "")) + (f" ({int(fields['default']) + 1})" if "default" in fields else ""),
-        "tries": int(fields.get("tries") or 0),
+        "notificationId": stored.notification_id,
+        "to": redact_url(stored.url) + (f" ({stored.default + 1})" if stored.default else ""),
+        "tries": stored.tries,
         **{name: fields.get(name) or None for name in _SHOWN},
     }
 

@@ -32,6 +32,7 @@ from stage5_ops.automation.notifications.store import (
     FailureCounter,
     NotificationStore,
     Outcome,
+    StoredNotification,
     notification,
 )
 from stage5_ops.automation.notifications.streaks import FailureStreak, update_streak, webhook_body
@@ -202,7 +203,7 @@ class NotificationPlanner(Service):
             # No task-manager ran for a long time, or this was an earlier stage until now.
             log.warning("the notification about %s is not sent, because it is more than a day late", about)
             return {}
-        of_job = {"job": job} if job and secret_of(notify.url) else {}
+        of_job = {StoredNotification.job_id.name: job} if job and secret_of(notify.url) else {}
         for number, default in enumerate(self._defaults):
             if notify is default:
                 # A default is read again when it is sent: it may be a secret, and is stored nowhere.
@@ -231,7 +232,7 @@ class NotificationPlanner(Service):
         return ()
 
     def _of_workflow(self, stored: StoredWorkflow) -> list[Notify]:
-        return parse_receivers(json.loads(stored.fields.get("spec", "{}")).get("notify")) or self._defaults
+        return parse_receivers(json.loads(stored.spec_json or "{}").get("notify")) or self._defaults
 
     def _workflow(self, workflow_id: str) -> Iterator[EndEvent]:
         """Yield the end of a workflow, if all its tasks have ended and nobody has noticed that so far."""
@@ -249,7 +250,7 @@ class NotificationPlanner(Service):
         failed = failed_steps(task_documents(stored, tasks))
         data = {"workflowId": workflow_id, "status": status, "error": f"failed: {', '.join(failed[:10])}"}
         marks = [FailureCounter(self._store.keys.workflow(workflow_id), NOTICED, ended)]
-        warnings, job = stored.warnings(tasks) if status is Status.SUCCESS else (), stored.fields.get("job", "")
+        warnings, job = stored.warnings(tasks) if status is Status.SUCCESS else (), stored.job_id
         shown = data if failed else data | {"error": None}
         yield EndEvent("workflow", workflow_id, status, receivers, shown, marks, warnings, job)
 

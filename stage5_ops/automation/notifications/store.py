@@ -8,6 +8,8 @@ from typing import Any, NamedTuple
 from common.domain.notify import SINCE_0_6, needs_0_3
 from common.domain.phrases import encode_phrases, phrases_in
 from common.domain.status import Answer
+from common.store.codec import StoredRun
+from common.store.fields import number_field, optional_field, required_field, text_field
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.store.writing import milliseconds
@@ -34,6 +36,31 @@ class Outcome:
 
     counts: Sequence[FailureCounter] = ()
     notifications: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class StoredNotification:
+    """A notification as stored in its hash. `notification` returns the fields of a new one. Internal."""
+
+    fields: Mapping[str, str]
+
+    notification_id = text_field("id")
+    url = text_field("url")
+    default = number_field("default")
+    """Without a URL, the index of its default receiver."""
+    event = text_field("event")
+    about = text_field("about")
+    job_id = optional_field("job")
+    """The job whose access to secrets its URL uses."""
+    body_json = required_field("body")
+    headers_json = text_field("headers")
+    phrases = text_field("phrases")
+    created_at = text_field("createdAt")
+
+    state = text_field("state")
+    tries = number_field("tries")
+    tried_at = text_field("triedAt")
+    error = text_field("error")
 
 
 def notification(
@@ -80,7 +107,7 @@ class NotificationStore:
     def job_of(self, key: str) -> str:
         """Return the id of the job in the hash of a task or workflow; '' if it is not the run of a job."""
         with redis_errors():
-            return str(self._redis.hget(key, "job") or "")
+            return str(self._redis.hget(key, StoredRun.job_id.name) or "")
 
     def notice(self, note: str, outcome: Outcome, by: str) -> Answer:
         """Remove the oldest note and store what follows from it. SAME if somebody else did. '' is no note."""

@@ -34,5 +34,5 @@ def _hooks(store: TaskStore) -> Iterator[tuple[str, str]]:
     for batch in batches(ids, BATCH):
         for stored in jobs.read(batch):
             with suppress(InvalidJob):
-                if stored and '"hook"' in stored.fields.get("spec", "") and (hook := stored.job.hook):
+                if stored and '"hook"' in stored.spec_json and (hook := stored.job.hook):
                     yield stored.job_id, hook.secret

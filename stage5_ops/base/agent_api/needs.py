@@ -6,9 +6,12 @@ from dataclasses import dataclass
 
 from common.domain.stage5.trust import gives
 from common.domain.status import Status
+from common.store.fields import Field
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.agent_api.protocol import AttemptId, Refused
+from stage5_ops.base.store.tasks import StoredTask, read_task, read_tasks
+
+_OF_ATTEMPT = (StoredTask.status, StoredTask.attempt, StoredTask.agent, StoredTask.boot)
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,22 +26,19 @@ class Needs:
         """Return those of these needs whose results the task gets."""
         if not self.input:
             return task_ids
-        with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
-            for task_id in task_ids:
-                pipe.hget(store.keys.task(task_id), "trusted")
-            return [one for one, trusted in zip(task_ids, pipe.execute(), strict=True) if gives(self.input, trusted)]
+        needs = zip(task_ids, read_tasks(store, task_ids, StoredTask.trusted), strict=True)
+        return [task_id for task_id, need in needs if gives(self.input, need.trusted)]
 
 
 def needs_of(store: TaskStore, agent: str, request: AttemptId, boot: str) -> Needs:
     """Return the needs of the attempt's task. Raises Refused unless it runs in this boot."""
-    needs, workflow, wanted = running_fields(store, agent, request, boot, ["needs", "workflow", "input"])
-    return Needs(json.loads(needs or "[]"), workflow, wanted)
+    task = running_task(store, agent, request, boot, StoredTask.needs_json, StoredTask.workflow_id, StoredTask.input)
+    return Needs(json.loads(task.needs_json or "[]"), task.workflow_id, task.input or "")
 
 
-def running_fields(store: TaskStore, agent: str, request: AttemptId, boot: str, names: Sequence[str]) -> list[str]:
-    """Return fields of the attempt's task, with '' for missing ones. Raises Refused unless it runs in this boot."""
-    with redis_errors():
-        values = store.redis.hmget(store.keys.task(request.task_id), ["status", "attempt", "agent", "boot", *names])
-    if values[:4] != [Status.RUNNING, str(request.attempt), agent, boot]:
+def running_task(store: TaskStore, agent: str, request: AttemptId, boot: str, *fields: Field[object]) -> StoredTask:
+    """Return these fields of the attempt's task. Raises Refused unless it runs in this boot."""
+    task = read_task(store, request.task_id, *_OF_ATTEMPT, *fields)
+    if [task.fields.get(field.name) for field in _OF_ATTEMPT] != [Status.RUNNING, str(request.attempt), agent, boot]:
         raise Refused("NOT_YOURS", "the attempt does not run in this boot; don't start its command")
-    return [str(value or "") for value in values[4:]]
+    return task

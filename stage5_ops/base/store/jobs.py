@@ -3,8 +3,9 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from common.store.fields import Field, flag_field, number_field, optional_field, read_fields, text_field
+from common.store.fields import Field, flag_field, number_field, optional_field, read_fields, read_row, text_field
 from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
 from stage5_ops.base.job_keys import JobKeys
 
 
@@ -16,6 +17,7 @@ class JobHash:
 
     job_id = text_field("jobId")
     revision = number_field("revision")
+    revision_text = text_field("revision")
     is_valid = Field("revision", lambda revision: (revision or "").isdecimal())
     """Whether the job exists, and its revision can be read."""
     spec_json = text_field("spec")
@@ -32,6 +34,19 @@ class JobHash:
     """The digest that an admin has stored. None if an earlier release wrote the job, which did not record this."""
 
 
+def read_job(store: TaskStore, job_id: str, *fields: Field[object]) -> JobHash:
+    """Return these fields of a job. Raises Unavailable and CorruptTask."""
+    return JobHash(read_row(store.redis, JobKeys(store.keys).job(job_id), fields))
+
+
 def read_jobs(store: TaskStore, job_ids: Iterable[str], *fields: Field[object], strict: bool = True) -> list[JobHash]:
     """Return these fields of each job, in one round trip. See `read_fields` for `strict` and the errors."""
     return [*map(JobHash, read_fields(store.redis, map(JobKeys(store.keys).job, job_ids), fields, strict=strict))]
+
+
+def field_of_jobs(store: TaskStore, field: Field[str]) -> dict[str, str]:
+    """Return one field of each job, by its id; '' if the job is damaged. Raises Unavailable."""
+    with redis_errors():
+        job_ids = sorted(map(str, store.redis.smembers(JobKeys(store.keys).all)))
+    jobs = zip(job_ids, read_jobs(store, job_ids, JobHash.is_valid, field, strict=False), strict=True)
+    return {job_id: job.fields.get(field.name, "") if job.is_valid else "" for job_id, job in jobs}

@@ -4,12 +4,28 @@ common/store/codec.py converts a whole hash to a Task.
 """
 
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
+from typing import Any
+
+from redis import ResponseError
 
 from common.domain.stage5.steps import UNRESOLVED
 from common.store.codec import StoredRun
-from common.store.fields import Field, flag_field, mark_field, number_field, optional_field, read_fields, text_field
+from common.store.fields import (
+    Field,
+    flag_field,
+    mark_field,
+    names_of,
+    number_field,
+    optional_field,
+    read_fields,
+    read_row,
+    text_field,
+)
+from common.store.reading import Progress, decode_progress
 from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +44,9 @@ class StoredTask(StoredRun):
     files = text_field("files")
     output_limit = number_field("outputLimit")
     output_encoding = text_field("outputEncoding")
+    traceparent = text_field("traceparent")
+    tracestate = text_field("tracestate")
+    scheduled_by = text_field("scheduledBy")
 
     # Its state.
     status = text_field("status")
@@ -44,6 +63,10 @@ class StoredTask(StoredRun):
     unreachable_since = text_field("unreachableSince")
     wait_until = text_field("waitUntil")
     approval_json = text_field("approval")
+    vouched = text_field("vouched")
+    """After a retry, '1' if an admin has named it, and otherwise '0'."""
+    vouched_revision = optional_field("vouchedRevision")
+    """The revision that its job had at that retry."""
 
     # Its result.
     reason = text_field("reason")
@@ -76,12 +99,20 @@ class StoredTask(StoredRun):
     """The child run whose success the step has reported."""
 
     # Only in steps with `forEach`, and in their items.
-    item_count = number_field("itemCount")
+    item_count = Field("itemCount", lambda count: int(count or ""))
+    """The length of its list. Reading it raises ValueError until the list is pinned."""
     items_digest = text_field("itemsDigest")
+    """A hash of the list and the other values."""
     items_made = number_field("itemsMade")
+    has_items = mark_field("itemsMade")
     item_of = text_field("itemOf")
     is_item = mark_field("itemOf")
     title = optional_field("title")
+
+
+def read_task(store: TaskStore, task_id: str, *fields: Field[object]) -> StoredTask:
+    """Return these fields of a task in Redis. Raises Unavailable and CorruptTask."""
+    return StoredTask(read_row(store.redis, store.keys.task(task_id), fields))
 
 
 def read_tasks(
@@ -89,3 +120,16 @@ def read_tasks(
 ) -> list[StoredTask]:
     """Return these fields of each task in Redis, in one round trip. See `read_fields` for `strict` and the errors."""
     return [*map(StoredTask, read_fields(store.redis, map(store.keys.task, task_ids), fields, strict=strict))]
+
+
+_OF_PROGRESS = names_of([StoredTask.status, StoredTask.updated_at, StoredTask.attempt, StoredTask.is_stub])
+
+
+def read_progress(store: TaskStore, task_id: str) -> Progress | None:
+    """Return the progress of a task; None if Redis does not have it whole. Raises Unavailable and CorruptTask."""
+    with redis_errors(), suppress(ResponseError):
+        found: Any = store.redis.hmget(store.keys.task(task_id), _OF_PROGRESS)
+        status, updated_at, attempt, stub = found
+        if status and stub is None:
+            return decode_progress(task_id, status, updated_at, attempt)
+    return None

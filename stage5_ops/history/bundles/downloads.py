@@ -4,7 +4,8 @@ from base64 import b64encode
 
 from common.store.tasks import TaskStore
 from stage5_ops.base.agent_api.artifact_protocol import PIECE, FilesPieceAnswer, FilesPieceRequest
-from stage5_ops.base.agent_api.needs import running_fields
+from stage5_ops.base.agent_api.needs import running_task
+from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.objects.errors import MissingFolder, MissingObject
 from stage5_ops.history.archive.reading.guard import Guard
@@ -40,6 +41,6 @@ class BundleDownloads:
 
     def for_agent(self, agent: str, request: FilesPieceRequest) -> FilesPieceAnswer:
         """Return a piece of the bundle of the agent's own running attempt. Raises Refused for any other."""
-        (bundle_id,) = running_fields(self._store, agent, request, request.boot, ["files"])
+        bundle_id = running_task(self._store, agent, request, request.boot, StoredTask.files).files
         data, size = self.piece(bundle_id, request.offset)
         return FilesPieceAnswer(data_base64=b64encode(data).decode(), packed_size=size)

@@ -14,8 +14,8 @@ from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from common.transports.redis.client import redis_errors
 from dts_client.bundle_format import ID
-from stage5_ops.base.job_keys import JobKeys, field_of_jobs
-from stage5_ops.base.store.jobs import JobHash
+from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.store.jobs import JobHash, field_of_jobs
 from stage5_ops.base.store.tasks import StoredTask
 
 _ids_in = re.compile(ID).findall
@@ -47,7 +47,7 @@ def definitions_with(store: TaskStore, bundle_ids: set[str]) -> tuple[list[str],
     with redis_errors():
         batches = _field_of_each(store, store.keys.schedules, store.keys.schedule, StoredSchedule.spec_json)
         schedules = {name: spec for batch in batches for name, spec in batch.items()}
-    return naming(field_of_jobs(store, "spec")), naming(schedules)
+    return naming(field_of_jobs(store, JobHash.spec_json)), naming(schedules)
 
 
 def _field_of_each(

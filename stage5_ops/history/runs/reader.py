@@ -13,7 +13,6 @@ from common.domain.stage5.approval import WAITING, has_open_request
 from common.domain.status import Status
 from common.domain.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.domain.workflows.expansion import task_id_of
-from common.store.fields import text_field
 from common.store.tasks import TaskStore
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.base.store.runs import read_runs
@@ -113,18 +112,10 @@ class RunReader:
         is_step = workflow_id and self.name_of(RunRef("workflow", workflow_id)) == name
         return name + ref.id.removeprefix(workflow_id) if is_step else name
 
-    def fields(self, refs: Sequence[RunRef], *names: str, strict: bool = False) -> list[dict[str, str]]:
-        """Return fields of each run's hash, in one round trip; none if Redis has no such hash.
-
-        Unless `strict`, a key that can't be read counts as missing, so that it doesn't hide the others.
-        """
-        runs = read_runs(self._store, refs, *map(text_field, names), strict=strict)
-        return [{name: value for name, value in run.fields.items() if value} for run in runs]
-
     def get(self, ref: RunRef, fields: Mapping[str, str]) -> Run | None:
         """Return a run with its tasks, or None if it was deleted. Raises ValueError and CorruptTask if it is damaged.
 
-        `fields` come from the method of that name, and include `status` and `finishedAt`.
+        `fields` come from `read_runs`, and include `status` and `finishedAt`.
         """
         if ref.kind == "workflow":
             (stored,) = self._store.workflows([ref.id])

@@ -183,7 +183,7 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
     \b
     Exit codes: 0 resumed, or it was not on hold · 4 the restore has not finished · 5 no server
     """
-    from stage5_ops.hosting.backup.hold import HoldControl
+    from stage5_ops.hosting.backup.store.hold import HoldControl
 
     with open_target(ctx, data, redis_url) as target:
         hold, answer = target.store.hold(), HoldControl(target.store).resume()

@@ -15,7 +15,7 @@ from dts_tools.doctor.keyspace import KeySpace
 from stage5_ops.access.secrets.keys import SecretKeys
 from stage5_ops.hosting.backup.errors import BadBackup
 from stage5_ops.hosting.backup.file import OBJECTS, ROWS, STORE, BackupFile, Progress
-from stage5_ops.hosting.backup.records import Record
+from stage5_ops.hosting.backup.store.records import Record
 
 _UNREADABLE = (ValueError, TypeError, LookupError, AttributeError, EOFError, RuntimeError)
 _BAD_PACKING = (zipfile.BadZipFile, tarfile.TarError, zlib.error)

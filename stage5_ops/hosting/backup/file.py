@@ -129,7 +129,7 @@ class BackupFile:
         return self._archive.open(name)
 
     def store(self) -> IO[bytes]:
-        """Open the lines with the Redis keys; see stage5_ops.hosting.backup.records."""
+        """Open the lines with the Redis keys; see stage5_ops.hosting.backup.store.records."""
         return self._archive.open(STORE)
 
     def secret_keys(self) -> dict[str, bytes]:

@@ -10,21 +10,19 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from redis import Redis, exceptions
+from redis import Redis
 
-from common.domain.output import as_bytes
 from common.domain.status import IN_PROGRESS, Answer, Status
 from common.domain.task import Task
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.errors import find_error_rule
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.hosting.backup.bus import store_waiting_updates
 from stage5_ops.hosting.backup.errors import BackupError, TargetInUse
 from stage5_ops.hosting.backup.file import BLOCK, BackupFile, Progress
-from stage5_ops.hosting.backup.hold import HoldControl
-from stage5_ops.hosting.backup.records import Command, Record
 from stage5_ops.hosting.backup.selection import KeySelection
+from stage5_ops.hosting.backup.store.hold import HoldControl
+from stage5_ops.hosting.backup.store.records import Command, Record
+from stage5_ops.hosting.backup.store.target import TAKEN_OVER, RestoreTarget
 
 if TYPE_CHECKING:
     from stage5_ops.hosting.backup.archive.restoring import ArchiveRestore
@@ -34,9 +32,6 @@ BATCH = 1000
 PAGE = 200
 LISTED = 10_000
 """The most unfinished tasks of each status to return."""
-ARCHIVE = "archive"
-"""The hold's field with the id of the archive that a restore has begun to fill. Only that one may be emptied again."""
-TAKEN_OVER = "another `dts restore` writes to this store, or Redis has failed over. Wait for its end, or try again"
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,9 +63,10 @@ class Restore:
         archive: "ArchiveRestore | None" = None,
     ) -> None:
         self._backup, self._store, self._client, self._progress = backup, store, client, progress
-        self._redis, self._keys = store.redis, store.keys
+        self._keys = store.keys
         self._selection, self._control = KeySelection(store.keys), HoldControl(store)
         self._id = secrets.token_hex(8)
+        self._target = RestoreTarget(store, self._id)
         self._archive, self._archive_key = archive, ArchiveKeys(store.keys).id
         self._archive_id = ""
         """The id of the target's archive, if the backup's archive goes there."""
@@ -80,15 +76,15 @@ class Restore:
         self._progress("checking the target …")
         hold = self._store.hold()
         if hold and not hold.complete:
-            if any(map(self._selection.is_sign_of_life, self._names())):
+            if any(map(self._selection.is_sign_of_life, self._target.names())):
                 raise TargetInUse(f"agents are running on {target}. Stop all processes of dts there, and try again")
-        elif found := next(self._names(), None):
+        elif found := next(self._target.names(), None):
             raise TargetInUse(
                 f"{target} {self._occupied_by(found)}. Nothing was changed. Restore into a new directory (--data), an "
                 "empty Redis, or another DTS_NAMESPACE, before any process of dts uses it"
             )
         if self._archive:
-            self._archive.check(self._interrupted_archive())
+            self._archive.check(self._target.interrupted_archive())
             self._archive_id = self._archive.create() if self._backup.manifest.archive else ""
         if self._control.begin_restore(self._id, self._backup.manifest.created_at) is not Answer.OK:
             raise TargetInUse(f"another backup was restored into {target} just now. Choose another target")
@@ -96,15 +92,14 @@ class Restore:
     def write(self) -> None:
         """Delete what an interrupted restore has left, and write the archive and all keys."""
         kept = [self._keys.hold, self._keys.epoch]
-        if self._archive and self._interrupted_archive():
+        if self._archive and self._target.interrupted_archive():
             self._archive.clear()
         if self._archive_id:
-            mark = ("HSET", self._keys.hold, ARCHIVE, self._archive_id)
-            self._apply([mark, ("SET", self._archive_key, self._archive_id)])
+            self._target.begin_archive(self._archive_id)
             kept.append(self._archive_key)
-        left = (name for name in self._names() if name not in kept)
+        left = (name for name in self._target.names() if name not in kept)
         while names := list(islice(left, BATCH)):
-            self._apply([("UNLINK", *map(as_bytes, names))])
+            self._target.delete(names)
         if self._archive and (contents := self._backup.manifest.archive):
             self._archive.write(self._backup, contents)
         self._write_keys(kept)
@@ -120,10 +115,10 @@ class Restore:
                     commands += record.commands(self._keys.namespace)
                 size, done, last = size + len(line), done + (record.name != last), record.name
                 if len(commands) >= BATCH or size >= BLOCK:
-                    self._apply(commands)
+                    self._target.apply(commands)
                     commands, size = [], 0
                     self._progress(f"restoring keys: {done:,} of {self._backup.manifest.keys:,} …")
-        self._apply(commands)
+        self._target.apply(commands)
 
     def finish(self) -> Restored:
         """Store the updates that waited, and mark the restore as complete."""
@@ -136,14 +131,8 @@ class Restore:
             raise BackupError(TAKEN_OVER)
         return Restored(counts, unfinished, updates, bool(self._archive_id))
 
-    def _interrupted_archive(self) -> str:
-        with redis_errors():
-            return str(self._redis.hget(self._keys.hold, ARCHIVE) or "")
-
     def _occupied_by(self, key: str) -> str:
-        with redis_errors():
-            work = self._redis.exists(self._keys.all, self._keys.schedules, self._keys.tasks_queue)
-        if work:
+        if self._target.has_work():
             return f"has data of dts already, like the key {key}"
         return f"has no tasks or schedules, but a process of dts has used it, and left keys like {key}"
 
@@ -154,31 +143,3 @@ class Restore:
             yield from page.tasks
             if not (cursor := page.next_cursor):
                 return
-
-    def _names(self) -> Iterator[str]:
-        with redis_errors():
-            yield from filter(self._selection.is_ours, self._redis.scan_iter(self._selection.pattern, BATCH))
-
-    def _apply(self, commands: Sequence[Command]) -> None:
-        """Run commands in a transaction, if the hold still belongs to this restore."""
-        with redis_errors(), self._redis.pipeline() as pipe:
-            try:
-                pipe.watch(self._keys.hold)  # type: ignore[no-untyped-call]
-                if pipe.hget(self._keys.hold, "restoring") != self._id:
-                    raise BackupError(TAKEN_OVER)
-                pipe.multi()
-                for command in commands:
-                    pipe.execute_command(*command)  # type: ignore[no-untyped-call]
-                pipe.execute()
-            except exceptions.WatchError as error:
-                if error.__context__:
-                    # redis-py also reports a broken connection like this.
-                    raise error.__context__ from None
-                raise BackupError(TAKEN_OVER) from error
-            except exceptions.ResponseError as error:
-                if find_error_rule(error):
-                    raise
-                # The error's text has the command, which may have secrets.
-                raise BackupError("another process writes to this store. Stop dts there, and try again") from error
-        # Otherwise a failover could lose these keys, and the restore would go on without them.
-        self._store.await_replicas()

@@ -14,16 +14,15 @@ from redis.connection import AbstractConnection
 from common.domain.timestamps import from_seconds
 from common.process.release import release
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.kept_untrusted import Untrusted
 from stage5_ops.history.archive.keys import ArchiveKeys
-from stage5_ops.hosting.backup.at_rest import store_at_rest
 from stage5_ops.hosting.backup.errors import BackupError
 from stage5_ops.hosting.backup.file import STORE, Manifest, Progress, new_backup, write_manifest
-from stage5_ops.hosting.backup.paused import dump_in_one_step
-from stage5_ops.hosting.backup.records import RecordReader
 from stage5_ops.hosting.backup.selection import KeySelection
-from stage5_ops.hosting.backup.snapshot import NoSnapshot, SyncRefused, snapshot_of
+from stage5_ops.hosting.backup.store.at_rest import has_keys, store_at_rest
+from stage5_ops.hosting.backup.store.paused import dump_in_one_step
+from stage5_ops.hosting.backup.store.records import RecordReader
+from stage5_ops.hosting.backup.store.snapshot import NoSnapshot, SyncRefused, snapshot_of
 
 if TYPE_CHECKING:
     from stage5_ops.hosting.backup.archive.saving import ArchiveBackup
@@ -94,11 +93,6 @@ def _open_snapshot(
             raise NoSnapshot(f"{refusal}, and {error}. {advice}") from error
 
 
-def _has_keys(store: TaskStore) -> bool:
-    with redis_errors():
-        return bool(store.redis.dbsize())
-
-
 @contextmanager
 def _private_server_errors() -> Iterator[None]:
     try:
@@ -141,7 +135,7 @@ def _export(
                 lines.write(record.line())
                 written, last = written + (record.name != last), record.name
             progress(f"writing keys: {len(seen):,} of at most {total:,} …")
-    if not written and (foreign or (keys.namespace and _has_keys(store))):
+    if not written and (foreign or (keys.namespace and has_keys(store.redis))):
         raise BackupError(
             f"this Redis has no data of dts in the namespace {keys.namespace!r}. Check DTS_NAMESPACE and DTS_REDIS_URL"
         )

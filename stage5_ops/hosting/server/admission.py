@@ -11,8 +11,8 @@ from common.process.settings import Settings
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.data_directory import DataDirectory
-from stage5_ops.hosting.server.keys import ServerKeys
 from stage5_ops.hosting.server.shared_keys import RPC_SECRET, SharedKeys, fingerprints
+from stage5_ops.hosting.server.store import ServerStore
 
 
 def check_store_kind(directory: DataDirectory, settings: Settings) -> None:
@@ -28,8 +28,8 @@ class Admission:
     """Admits the server of a locked directory to a store. Raises BadSetting, and Unavailable; it may be repeated."""
 
     def __init__(self, directory: DataDirectory, settings: Settings, redis: Redis, *, embedded: bool) -> None:
-        self._directory, self._settings, self._redis, self._embedded = directory, settings, redis, embedded
-        self._keys, self._shared = ServerKeys(Keys(settings.namespace)), SharedKeys(directory.keys)
+        self._directory, self._settings, self._embedded = directory, settings, embedded
+        self._store, self._shared = ServerStore(redis, Keys(settings.namespace)), SharedKeys(directory.keys)
 
     def admit(self) -> str:
         """Check data and keys, create missing keys, and return this server's name, which is unique in the store."""
@@ -42,13 +42,12 @@ class Admission:
         return name
 
     def _installation(self) -> str:
-        state, stored = self._directory.state(), self._redis.get(self._keys.installation)
+        state, stored = self._directory.state(), self._store.installation()
         # A directory that was restored has data before its first start.
         local = not (self._embedded or state.redis_url) and any(self._directory.valkey.glob("appendonlydir/*"))
         if (stored != state.installation) if state.installation else local:
             raise BadSetting(self._other_data(local=local, empty=not (stored and state.installation)))
-        self._redis.set(self._keys.installation, secrets.token_hex(16), nx=True)
-        return str(self._redis.get(self._keys.installation))
+        return self._store.record_installation(secrets.token_hex(16))
 
     def _other_data(self, *, local: bool, empty: bool) -> str:
         path, namespace = self._directory.path, self._directory.state().namespace
@@ -73,7 +72,7 @@ class Admission:
         )
 
     def _check_keys(self, installation: str) -> None:
-        if not self._redis.exists(self._keys.fingerprints):
+        if not self._store.has_fingerprints():
             self._shared.create_missing()
         keys = self._shared.read()
         if self._settings.rpc_secret:
@@ -81,8 +80,8 @@ class Admission:
         ours = fingerprints(keys, installation)
         if self._embedded and RPC_SECRET in ours:
             # No other server can use this store, so the secret may change.
-            self._redis.hset(self._keys.fingerprints, RPC_SECRET, ours[RPC_SECRET])
-        stored: dict[str, str] = self._redis.eval(_RECORD, 1, self._keys.fingerprints, *_flat(ours))
+            self._store.replace_fingerprint(RPC_SECRET, ours[RPC_SECRET])
+        stored = self._store.record_fingerprints(ours)
         if different := sorted(name for name, fingerprint in stored.items() if ours.get(name) != fingerprint):
             raise BadSetting(self._other_keys(different))
         if self._settings.rpc_secret:
@@ -106,17 +105,4 @@ class Admission:
         if self._embedded:
             return host
         ours = self._directory.state().id
-        self._redis.hsetnx(self._keys.names, host, ours)
-        return host if self._redis.hget(self._keys.names, host) == ours else f"{host}-{ours[:6]}"
-
-
-_RECORD = """
-if redis.call('EXISTS', KEYS[1]) == 0 then redis.call('HSET', KEYS[1], unpack(ARGV)) end
-redis.setresp(3)
-return redis.call('HGETALL', KEYS[1])
-"""
-"""Stores ARGV unless there are fingerprints, and returns the stored ones. So only one server is first."""
-
-
-def _flat(values: dict[str, str]) -> list[str]:
-    return [part for pair in values.items() for part in pair]
+        return host if self._store.claim_name(host, ours) else f"{host}-{ours[:6]}"

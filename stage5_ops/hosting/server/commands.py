@@ -233,13 +233,13 @@ def reset(data: Path | None, as_json: bool) -> None:
     from common.store.keys import Keys
     from common.transports.redis.client import connect, redis_errors
     from stage5_ops.base.data_directory import DataDirectory
-    from stage5_ops.hosting.server.keys import ServerKeys
+    from stage5_ops.hosting.server.store import ServerStore
 
     given = Settings.load()
     store = nullcontext(given) if given.redis_url else DataDirectory(data).store()
     with store as settings, connect(settings.redis_url) as redis, redis_errors():
-        removed = redis.delete(ServerKeys(Keys(settings.namespace)).fingerprints)
-    _report("the store will accept the keys of the next server that starts", {"reset": bool(removed)}, as_json)
+        removed = ServerStore(redis, Keys(settings.namespace)).forget_fingerprints()
+    _report("the store will accept the keys of the next server that starts", {"reset": removed}, as_json)
 
 
 def _report(text: str, document: dict[str, Any], as_json: bool) -> None:

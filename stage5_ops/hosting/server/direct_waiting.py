@@ -4,21 +4,16 @@ These calls were most of the RPC calls of a run. All changes of tasks, secrets a
 """
 
 from collections.abc import Sequence
-from contextlib import suppress
-from typing import Any
-
-from redis import ResponseError
 
 from common.rpc.client import RpcClient
 from common.startup.resources import Resources
-from common.store.reading import Progress, decode_progress
-from common.transports.redis.client import redis_errors
+from common.store.reading import Progress
 from stage4_api.manager.service import RemoteService
 from stage5_ops.agents.gateway.operations import Gateway
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import REACHABLE_EVERY
 from stage5_ops.base.agent_api.protocol import POLL
-from stage5_ops.base.store.tasks import StoredTask
+from stage5_ops.base.store.tasks import read_progress
 
 
 class DirectWaiting(RemoteService):
@@ -39,13 +34,8 @@ class DirectWaiting(RemoteService):
 
     def progress(self, task_ids: Sequence[str]) -> list[Progress | None]:
         """A task-manager answers for several tasks, and for one that is missing, damaged or archived."""
-        if len(task_ids) == 1:
-            key = self._store.keys.task(task_ids[0])
-            with redis_errors(), suppress(ResponseError):
-                found: Any = self._store.redis.hmget(key, ["status", "updatedAt", "attempt", StoredTask.is_stub.name])
-                status, updated_at, attempt, stub = found
-                if status and stub is None:
-                    return [decode_progress(task_ids[0], status, updated_at, attempt)]
+        if len(task_ids) == 1 and (progress := read_progress(self._store, task_ids[0])):
+            return [progress]
         return self._remote.progress(task_ids)
 
     def agent_request(self, path: str, credential_hash: str, body: str, lease: float) -> tuple[str, str]:

@@ -13,8 +13,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from redis import Redis
-
 from common.domain.errors import BadSetting, Unavailable
 from common.domain.stage5.trust import RUN
 from common.process import logs, memory, running
@@ -23,13 +21,12 @@ from common.process.settings import Settings
 from common.store.keys import Keys
 from common.store.limits import limits_of
 from common.store.tasks import TaskStore
-from common.transports.redis.client import check_server_safety, connect, redis_errors
-from common.transports.redis.safety import risks
+from common.transports.redis.client import check_server_safety, connect
 from stage1_mvp.agent.safety.fence import make_undumpable, set_process_name
 from stage1_mvp.agent.safety.init import fork_from_init
 from stage5_ops.access.secrets.server import ensure_key_file
 from stage5_ops.access.tokens.store import create_admin_token, new_secret
-from stage5_ops.agents.enrollment.join_tokens import JoinTokens
+from stage5_ops.agents.enrollment.join_token_store import JoinTokens
 from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.base.data_directory import SECRET_KEYS, SERVER, DataDirectory
 from stage5_ops.base.files import write_private
@@ -44,6 +41,7 @@ from stage5_ops.hosting.server.local_agent.enrollment import enroll
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity
 from stage5_ops.hosting.server.parts import roles, run_agent, run_watchdog
 from stage5_ops.hosting.server.shared_keys import SharedKeys
+from stage5_ops.hosting.server.store import ServerStore
 from stage5_ops.hosting.server.supervisor import DISK_CHECK_INTERVAL, Part, Supervisor
 
 log = logging.getLogger("dts.server")
@@ -52,9 +50,6 @@ STOP_WITHIN = 15.0
 """How many seconds a part gets to stop, beyond the time that its settings let it wait."""
 RENEW_INTERVAL = 3600.0
 FIRST_COMMANDS = ("dts submit --wait 'echo hello'", "dts schedule add hello --every 1h 'echo hello'")
-_END_TERM = """
-if redis.call('HGET', KEYS[1], 'candidate') == ARGV[1] then redis.call('HSET', KEYS[1], 'until', 0) end
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +147,8 @@ class Server:
         self._first_token(store)
         if not settings.secret_keys:
             ensure_key_file(self._directory.keys / SECRET_KEYS, store, alone=self._embedded)
-        _warn_unless_durable(redis)
+        if not ServerStore(redis, store.keys).is_durable():
+            log.warning("this Redis can lose confirmed tasks in a power cut; `dts docs deployment` has its settings")
         self._settings = archived
         self._complete_settings(name)
         log_archive(self._directory, archived, shared_store=not self._embedded)
@@ -289,8 +285,7 @@ def _end_own_term(store: TaskStore, settings: Settings) -> None:
     because the lock was free. If another one has the same name, the next epoch keeps it out.
     """
     if not settings.zookeeper:
-        with redis_errors():
-            store.redis.eval(_END_TERM, 1, store.keys.office("scheduler"), settings.scheduler)
+        ServerStore(store.redis, store.keys).end_term(settings.scheduler)
 
 
 def _is_root(user: str) -> bool:
@@ -298,10 +293,3 @@ def _is_root(user: str) -> bool:
         return pwd.getpwnam(user).pw_uid == 0
     except KeyError:
         return False
-
-
-def _warn_unless_durable(redis: Redis) -> None:
-    with redis_errors():
-        found = list(risks(redis, redis.info(), "durable"))
-    if any(risk.setting == "persistence" and risk.certain for risk in found):
-        log.warning("this Redis can lose confirmed tasks in a power cut; `dts docs deployment` has its settings")

@@ -16,13 +16,11 @@ from common.domain.result import LARGEST_VALUE
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.process.logs import log_by_outcome
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from dts_client.outcomes import returned_json
 from stage1_mvp.agent.reporter import stored
-from stage5_ops.agents.enrollment.identities import Identity
-from stage5_ops.agents.gateway.manager.leases import SCRIPTS
+from stage5_ops.agents.enrollment.identity_store import Identity
+from stage5_ops.agents.gateway.manager.store import GatewayStore, OutputChunk
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import UPLOADED
 from stage5_ops.base.agent_api.conversion import end_from_wire, gap_note, log_bytes, task_to_wire
@@ -40,8 +38,7 @@ class JoinedAttempts:
     """Thread-safe; raises Refused and Unavailable."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store, self._keys = store, store.keys
-        self._scripts = Scripts(store.redis, store.keys, SCRIPTS)
+        self._store, self._gateway = store, GatewayStore(store)
 
     def start(self, who: Identity, request: protocol.StartRequest) -> protocol.StartAnswer:
         """Store the results that the request brings, and ask the start gate."""
@@ -60,15 +57,13 @@ class JoinedAttempts:
 
     def output(self, who: Identity, request: protocol.OutputRequest) -> protocol.OutputAnswer:
         """Append output, without gaps, and up to the task's `outputLimit` and the mark at its cut."""
-        keys: list[str] = []
-        args: list[str | int | bytes] = [MARK_WITHIN]
+        chunks = []
         for number, chunk in enumerate(request.chunks):
-            keys += [self._keys.task(chunk.task_id), self._keys.log(chunk.task_id, chunk.attempt)]
             try:
-                args += [chunk.attempt, chunk.boot, chunk.offset, log_bytes(chunk)]
+                chunks.append(OutputChunk(chunk.task_id, chunk.attempt, chunk.boot, chunk.offset, log_bytes(chunk)))
             except ValueError:
                 raise Refused("INVALID_BODY", f"chunks.{number}.logBase64: is not Base64") from None
-        answers = self._scripts.call("append_output", who.agent, keys, args)
+        answers = self._gateway.append_output(who.agent, chunks)
         return protocol.OutputAnswer(chunks=[protocol.Stored(answer=one, length=length) for one, length in answers])
 
     def report(self, who: Identity, request: protocol.ReportRequest) -> protocol.ReportAnswer:
@@ -102,14 +97,10 @@ class JoinedAttempts:
         doubtful = [at for at, end in enumerate(ends) if end.log.offset or end.log.end > ALWAYS_FITS]
         if not doubtful:
             return fitting
-        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
-            for task in (ends[at].task for at in doubtful):
-                pipe.hmget(self._keys.task(task.task_id), "outputLimit")
-                pipe.strlen(self._keys.log(task.task_id, task.attempt))
-            found = pipe.execute(raise_on_error=False)
-        for at, limit, length in zip(doubtful, found[::2], found[1::2], strict=True):
-            most = int(limit[0]) if isinstance(limit, list) and str(limit[0]).isdecimal() else ALWAYS_FITS
-            have = length if isinstance(length, int) else 0
+        for at, (have, limit) in zip(
+            doubtful, self._gateway.log_sizes([ends[at].task for at in doubtful]), strict=True
+        ):
+            most = ALWAYS_FITS if limit is None else limit
             fitting[at] = replace(ends[at], log=_fitted(ends[at].log, have, most + MARK_WITHIN))
         return fitting
 

@@ -9,42 +9,32 @@ from common.domain.stage5.trust import REFUSE, RUN, SANDBOX
 from common.domain.status import Answer
 from common.domain.versions import JOINED_AGENTS
 from common.store.leases import Leases
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.store.writing import milliseconds
-from common.transports.redis.client import redis_errors
-from stage5_ops.agents.enrollment.identities import Identity
-from stage5_ops.agents.presence.store import Presence, renew_every, stray_attempts
+from stage5_ops.agents.enrollment.identity_store import Identity
+from stage5_ops.agents.gateway.manager.store import GatewayStore
+from stage5_ops.agents.presence.store import Presence, renew_every
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import attempt_ids, beat_from_wire, proof_from_wire
 from stage5_ops.base.agent_api.protocol import Refused
+from stage5_ops.base.store.leases import StoredLease, read_lease
 
 log = logging.getLogger("dts.gateway")
-
-SCRIPTS = "stage5_ops.agents.gateway.scripts"
 
 
 class JoinedLeases:
     """Thread-safe; raises Refused and Unavailable."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._store, self._redis, self._keys = store, store.redis, store.keys
-        self._scripts = Scripts(store.redis, store.keys, SCRIPTS)
+        self._store, self._gateway = store, GatewayStore(store)
         self._leases, self._presence = Leases(store.redis, store.keys), Presence(store.redis, store.keys)
 
     def take(self, who: Identity, request: protocol.LeaseRequest, seconds: float) -> protocol.LeaseAnswer:
         """Take the lease for `seconds`. A boot that has it already keeps its length and its fields."""
-        keys, agent, boot = self._keys, who.agent, request.boot
+        agent, boot = who.agent, request.boot
         # Endpoints turns this refusal into a 503, so the agent tries again until the upgrade is done.
         self._store.require([JOINED_AGENTS], Rejected)
         ended = json.dumps({one.boot: one.how for one in request.ended if not one.proof or one.proof.certain})
-        identities = [keys.joined_agents, keys.agent_credentials]
-        answer, length = self._scripts.call(
-            "take_lease",
-            agent,
-            [keys.agent(agent), keys.known_agents, keys.evicted, keys.agent(""), *identities],
-            [boot, milliseconds(seconds), ended, "ended", ended, *_lease_fields(who, request)],
-        )
+        answer, length = self._gateway.take_lease(agent, boot, seconds, ended, _lease_fields(who, request))
         if answer == Answer.STALE_STATE:
             raise Unavailable("the agent's labels changed while it took its lease")
         if answer == Answer.TERMINAL:
@@ -54,7 +44,7 @@ class JoinedLeases:
                 "LEASE_HELD",
                 f"another boot of agent {agent!r} holds the lease; if it has stopped, that ends within {seconds:g} s",
             )
-        seconds = length / 1000
+        seconds = length
         if not self._presence.renew(agent, boot, seconds, request.unready):
             raise Unavailable("the lease ended while it was taken")
         if answer == Answer.OK:
@@ -69,11 +59,10 @@ class JoinedLeases:
         With another server's setting, a renewal whose answer is lost could end the lease before the agent's deadline.
         """
         agent, boot = who.agent, request.boot
-        with redis_errors():
-            holder, length = self._redis.hmget(self._keys.agent(agent), ["boot", "leaseMs"])
-        if holder != boot or not length:
+        lease = read_lease(self._store, agent, StoredLease.boot, StoredLease.length_ms)
+        if lease.boot != boot or not lease.length_ms:
             raise _lost()
-        seconds = int(length) / 1000
+        seconds = lease.length_ms / 1000
         heartbeat = beat_from_wire(request.heartbeat, agent, boot) if request.heartbeat else None
         if not self._presence.renew(agent, boot, seconds, request.unready, heartbeat):
             raise _lost()
@@ -81,29 +70,23 @@ class JoinedLeases:
 
     def release(self, who: Identity, request: protocol.ReleaseRequest) -> protocol.ReleaseAnswer:
         """End the lease, if this boot has it."""
-        with redis_errors():
-            joined = self._redis.hexists(self._keys.agent(who.agent), "joined")
         # A direct agent can hold the lease for a while after its name was given to a joined one.
-        if joined:
+        if read_lease(self._store, who.agent, StoredLease.joined).joined:
             self._leases.release(who.agent, request.boot)
         self._presence.left(who.agent, request.boot)
         return protocol.ReleaseAnswer()
 
     def desired_state(self, who: Identity, request: protocol.PollRequest) -> protocol.PollAnswer:
         """Return it at once; task-apis do the waiting."""
-        keys, agent = self._keys, who.agent
-        own = [keys.agent(agent), keys.held_tasks(agent), keys.drained, keys.task_prefix]
-        answer, *state = self._scripts.call("desired_state", agent, own, [request.boot])
-        if answer == Answer.FENCED:
+        if (state := self._gateway.desired_state(who.agent, request.boot)) is None:
             raise _lost()
-        assigned, cancel, drained, strays = state
-        cancel = sorted({*map(tuple, cancel), *stray_attempts({"strays": strays})})
+        assigned, cancel, drained = state
         digest = blake2b(repr((assigned, cancel)).encode(), digest_size=8).hexdigest()
         return protocol.PollAnswer(
             version=f"{protocol.DRAINED if drained else ''}{digest}",
             assigned=attempt_ids(assigned),
             cancel=attempt_ids(cancel),
-            drain=bool(drained),
+            drain=drained,
         )
 
 

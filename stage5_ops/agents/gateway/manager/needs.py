@@ -4,7 +4,7 @@ from common.domain.needed import NeededResult
 from common.domain.output import as_text
 from common.store.needed import NeededResults
 from common.store.tasks import TaskStore
-from stage5_ops.agents.enrollment.identities import Identity
+from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.conversion import log_to_wire
 from stage5_ops.base.agent_api.needs import needs_of

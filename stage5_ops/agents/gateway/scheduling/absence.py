@@ -11,7 +11,7 @@ from common.process.service import Service
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
-from stage5_ops.agents.gateway.scheduling.roster import Roster, RosterView
+from stage5_ops.agents.gateway.scheduling.roster_store import Roster, RosterView
 from stage5_ops.agents.presence.store import Presence
 
 log = logging.getLogger("dts.scans")
@@ -37,7 +37,7 @@ class AbsenceScan(Service):
     def step(self) -> float:
         view = self._roster.read()
         self._registry.announce(view)
-        absent = [name for name, one in view.boots.items() if view.is_silent(one) or "revoked" in one.lease]
+        absent = [name for name, one in view.boots.items() if view.is_silent(one) or one.lease.revoked]
         if absent:
             self._take_back(absent)
             self._mark(view, absent)
@@ -65,7 +65,7 @@ class AbsenceScan(Service):
         for one in [one for one in absent if view.is_lost(one)][:BATCH]:
             self._presence.lost(one.agent, one.boot, one.expiry)
             log.warning("%s is lost: its lease has ended", one.agent, extra={"boot": one.boot})
-        unmarked = [one for one in absent if one.lease and one.lease.keys().isdisjoint(("silent", "revoked"))]
+        unmarked = [one for one in absent if one.lease.fields and not (one.lease.silent or one.lease.revoked)]
         for one in [one for one in unmarked if view.absent_for(one) > one.silent_after and view.now < one.expiry][
             :BATCH
         ]:

@@ -12,8 +12,8 @@ from stage5_ops.agents.gateway.scheduling.heartbeats import HeartbeatsWithJoined
 from stage5_ops.agents.gateway.scheduling.inventory import InventoryScan
 from stage5_ops.agents.gateway.scheduling.orders import OrdersWithJoined
 from stage5_ops.agents.gateway.scheduling.registry import RegistryWithJoined
-from stage5_ops.agents.gateway.scheduling.roster import Roster
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.roster_store import Roster
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import Presence
 
 

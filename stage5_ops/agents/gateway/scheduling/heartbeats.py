@@ -8,7 +8,7 @@ from common.domain.timestamps import to_ms_or_zero
 from common.store.reading import TaskReader
 from stage2_zk.scheduler.scans.stuck import RESEND_AFTER, TAKE_BACK
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
-from stage5_ops.agents.gateway.scheduling.roster import Roster, RosterView
+from stage5_ops.agents.gateway.scheduling.roster_store import Roster, RosterView
 
 
 class HeartbeatsWithJoined(HeartbeatReader):

@@ -13,9 +13,9 @@ from common.process.service import Service
 from common.store.tasks import TaskStore
 from common.store.writing import BATCH
 from stage3_kafka.scheduler.scans.reconciliation import SETTLE, Attempt
-from stage5_ops.agents.gateway.scheduling.roster import JoinedBoot, Roster
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
-from stage5_ops.agents.presence.store import Presence, stray_attempts
+from stage5_ops.agents.gateway.scheduling.roster_store import JoinedBoot, Roster
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
+from stage5_ops.agents.presence.store import Presence
 
 log = logging.getLogger("dts.scans")
 
@@ -97,7 +97,7 @@ class InventoryScan(Service):
                 log.warning("taken back, because %s does not have it: now %s", task.agent, after, extra=about)
 
     def _stop(self, one: JoinedBoot, strays: list[Attempt]) -> None:
-        if strays == stray_attempts(one.lease):
+        if strays == one.lease.strays:
             return
         self._presence.strays(one.agent, one.boot, strays)
         if strays:

@@ -5,8 +5,9 @@ from collections.abc import Sequence
 from common.contracts import Orders
 from common.domain.messages import Order
 from stage2_zk.scheduler.live_agents import Leases
-from stage5_ops.agents.gateway.scheduling.roster import Roster
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.roster_store import Roster
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
+from stage5_ops.base.store.leases import StoredLease
 
 
 class OrdersWithJoined:
@@ -22,11 +23,11 @@ class OrdersWithJoined:
         boots = self._roster.view.boots
         joined = {one.agent for one in orders if one.agent in boots}
         unknown = {one.agent for one in orders if one.agent not in joined and self._direct.get(one.agent) != one.boot}
-        for agent, lease in self._leases(unknown).items() if unknown else ():
-            if "joined" in lease:
+        for agent, fields in self._leases(unknown).items() if unknown else ():
+            if (lease := StoredLease(fields)).joined:
                 joined.add(agent)
-            elif lease:
-                self._direct[agent] = lease.get("boot", "")
+            elif fields:
+                self._direct[agent] = lease.boot
         # First, because an outage of Kafka does not concern joined agents.
         self._wakeups.ring(joined)
         if direct := [one for one in orders if one.agent in self._direct and one.agent not in joined]:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from common.contracts import Closing, Info, Registration, Registry
 from common.domain.term import Term
 from stage2_zk.scheduler.live_agents import GROUP, Leases
-from stage5_ops.agents.gateway.scheduling.roster import JoinedBoot, Roster, RosterView
+from stage5_ops.agents.gateway.scheduling.roster_store import JoinedBoot, Roster, RosterView
 from stage5_ops.agents.presence.store import REVOKED, SILENT
 
 Changed = Callable[[Mapping[str, Info]], None]
@@ -14,9 +14,9 @@ Changed = Callable[[Mapping[str, Info]], None]
 
 def why_unready(view: RosterView, one: JoinedBoot) -> str:
     """Return why this agent gets no tasks; '' if it does."""
-    if "revoked" in one.lease:
+    if one.lease.revoked:
         return REVOKED
-    return SILENT if view.is_silent(one) else one.lease.get("unready", "")
+    return SILENT if view.is_silent(one) else one.lease.unready
 
 
 class RegistryWithJoined:

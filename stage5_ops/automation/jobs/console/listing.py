@@ -89,7 +89,7 @@ class StoreJobListing(Operations):
         jobs = StoreJobs(self._store).jobs(limit + 1, cursor, search, failing)
         found, bad = matching_schedules(self._store, list(read_json(self._store, "separate_schedules")), search)
         briefs = {job["jobId"]: job for job in jobs["jobs"]}
-        records = {record.fields.get("scheduleId", "") + _AFTER_JOB: record for record in (bad if failing else found)}
+        records = {record.schedule_id + _AFTER_JOB: record for record in (bad if failing else found)}
         rest = sorted(place for place in (*briefs, *records) if place > cursor)
         page = rest[:limit]
         stored = JobStore(self._store).read([place for place in page if place in briefs])
@@ -112,7 +112,7 @@ class StoreJobListing(Operations):
 
     def _runs(self, records: Sequence[StoredSchedule]) -> list[list[BriefRunDocument]]:
         """Return the newest runs of each schedule."""
-        fired = [self._fired(record.fields.get("scheduleId", "")) for record in records]
+        fired = [self._fired(record.schedule_id) for record in records]
         states = self._store.run_states(run_id_of(entry) for entries in fired for entry in entries)
 
         def run_of(entry: Document, record: StoredSchedule) -> Run | None:
@@ -161,7 +161,7 @@ def _timing_of(schedule: Document) -> TimingFields:
 def _plan_of(job: StoredJob) -> Plan:
     """Return when and where a job runs; nothing if it is damaged. Validating its definition would take too long."""
     with suppress(ValueError, AttributeError):
-        spec = json.loads(job.fields.get("spec", ""))
+        spec = json.loads(job.spec_json)
         own = spec.get("schedule")
         timing = own and _timing_of(own) | {"timezone": job.timezone}
         return {"schedule": timing, "after": spec.get("after"), "machines": machines_of(spec)}

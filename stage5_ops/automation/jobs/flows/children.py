@@ -19,6 +19,7 @@ from common.domain.tracing import acting_as
 from common.domain.workflows.dependencies import workflow_status
 from common.process.failpoints import failpoint
 from common.service.workflows import retry_failed
+from common.store.fields import Field
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.automation.jobs.flows.run_values import read_run_values, sources_of
@@ -26,12 +27,14 @@ from stage5_ops.automation.jobs.flows.steps import End, Step, Wait
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.resolver import SCHEDULED
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
-from stage5_ops.base.runs import Kind, RunRef
-from stage5_ops.history.runs.reader import RunReader
+from stage5_ops.base.runs import RunRef
+from stage5_ops.base.store.runs import read_workflows
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
-SUCCEEDED = "childSucceeded"
-"""The field with the child run that a step has succeeded with. If the step runs again, it needs a new one."""
-_OF_PARENT = ("job", "jobStartedBy", "createdBy", "createdAt", "lineage", "parent", "trusted")
+_OF_PARENT = (
+    *(StoredWorkflow.job_id, StoredWorkflow.job_started_by, StoredWorkflow.created_by, StoredWorkflow.created_at),
+    *(StoredWorkflow.lineage_json, StoredWorkflow.parent, StoredWorkflow.trusted),
+)
 
 
 class ChildRuns:
@@ -39,14 +42,14 @@ class ChildRuns:
 
     def __init__(self, store: TaskStore, by: str) -> None:
         self._store, self._by = store, by
-        self._runs, self._starter = RunReader(store), JobStarter(store)
+        self._starter = JobStarter(store)
 
     def advance(self, step: Step) -> End | Wait:
-        child_id = step.fields.get("child", "")
+        child_id = step.stored.child_id
         (child,) = self._store.workflows([child_id]) if child_id else (None,)
-        if child and child.fields.get("parent") != step.task_id:
+        if child and child.parent != step.task_id:
             child = None
-        if step.fields.get("childRound") == str(step.round):
+        if step.stored.child_round == str(step.round):
             if child is None:
                 raise InvalidWorkflow(phrase("nested.gone", "{} does not exist any more", child_id))
             return self._follow(step, child)
@@ -68,22 +71,26 @@ class ChildRuns:
             failed = listed([task.name for task in tasks if task.status is Status.FAILED])
             show = RunRef("workflow", child_id).show_command
             return End(status, phrase("nested.failed", "failed in its child run: {}. See `{}`", failed, show))
-        results = read_run_values(self._store, sources_of(child), child.fields["createdAt"])
-        fields = {SUCCEEDED: child_id, **({} if results.trusted else {"trusted": ""})}
+        results = read_run_values(self._store, sources_of(child), child.created_at)
+        # If the step runs again after this, it needs a new child run.
+        fields = {StoredTask.child_succeeded.name: child_id}
+        if not results.trusted:
+            fields[StoredTask.trusted.name] = ""
         return End(status, returned=compact_json(results.values), fields=fields)
 
     def _again(self, step: Step, child: StoredWorkflow) -> Wait:
         """After a retry of the step, go on with its child run, unless that had other values."""
         status = workflow_status(self._store.members(child))
-        if step.fields.get(SUCCEEDED) == child.workflow_id or child.fields.get("jobRequest") != _digest(step):
+        if step.stored.child_succeeded == child.workflow_id or child.job_request != _digest(step):
             return self._start(step) if status.final else _waiting(child.workflow_id)
         if status not in (Status.FAILED, Status.CANCELLED):
             # Another task-manager has retried it, or the step had failed for a reason of its own.
-            return Wait(fields={"childRound": str(step.round)}, again=True)
+            return Wait(fields={StoredTask.child_round.name: str(step.round)}, again=True)
         # Nobody has named the child run, so no admin vouches for an old revision of its job.
         try:
             with acting_as(admin=False):
-                retry_failed(self._store, child, step.fields.get("retriedBy", self._by), step.round)
+                by = self._by if step.stored.retried_by is None else step.stored.retried_by
+                retry_failed(self._store, child, by, step.round)
         except NeedsAdmin:
             english = (
                 "its child run {} can't continue: a job with secrets was changed or removed since; start a new run"
@@ -92,42 +99,45 @@ class ChildRuns:
         return _waiting(child.workflow_id)
 
     def _start(self, step: Step) -> Wait:
-        parent = self._fields("workflow", step.workflow_id, *_OF_PARENT)
-        start = Start(step.plan.job, step.values, parent.get("jobStartedBy", parent["createdBy"]), digest=_digest(step))
+        parent = self._workflow(step.workflow_id)
+        start = Start(step.plan.job, step.values, parent.job_started_by or parent.created_by, digest=_digest(step))
         answer = self._starter.start_caused(start, self._cause(step, parent))
         failpoint("child-run-created")
         if answer is Answer.FULL:
             return Wait(phrase("nested.full", "its child run can't start yet, because too many tasks wait"))
         return Wait(again=True)
 
-    def _cause(self, step: Step, parent: dict[str, str]) -> Cause:
+    def _cause(self, step: Step, parent: StoredWorkflow) -> Cause:
         """`today` is that of the outermost run, so that a backfill reaches the child runs."""
-        jobs = [*json.loads(parent.get("lineage", "{}")).get("jobs", ()), parent.get("job", "")]
+        jobs = [*json.loads(parent.lineage_json or "{}").get("jobs", ()), parent.job_id]
         root_id, root, depth = step.workflow_id, parent, 1
-        while outer_id := "parent" in root and self._fields("task", root["parent"], "workflow").get("workflow"):
-            root_id, root, depth = outer_id, self._fields("workflow", outer_id, *_OF_PARENT), depth + 1
-        fields = ("parent", step.task_id, "parentRound", str(step.round))
+        while outer_id := root.parent and self._task(root.parent, StoredTask.workflow_id).workflow_id:
+            root_id, root, depth = outer_id, self._workflow(outer_id), depth + 1
+        fields = (StoredWorkflow.parent.name, step.task_id, StoredWorkflow.parent_round.name, str(step.round))
         cause = Cause(
-            fields, jobs, to_seconds(root["createdAt"]), trusted=self._has_trusted_values(step, parent), depth=depth
+            fields, jobs, to_seconds(root.created_at), trusted=self._has_trusted_values(step, parent), depth=depth
         )
-        if scheduled := "jobStartedBy" in root and SCHEDULED.fullmatch(root_id):
+        if scheduled := root.job_started_by and SCHEDULED.fullmatch(root_id):
             (stored,), turn = self._store.schedules([scheduled[1]]), PendingRun.parse(scheduled[2])
             zone = stored.schedule.timezone if stored else ""
             return replace(cause, time=turn.time, timezone=zone, scheduled=(scheduled[1], turn))
         return cause
 
-    def _has_trusted_values(self, step: Step, parent: dict[str, str]) -> bool:
+    def _has_trusted_values(self, step: Step, parent: StoredWorkflow) -> bool:
         """As in jobs/inputs.py, whoever writes the workflow chooses what a step gets, even from trusted steps."""
-        whole = step.fields.get("itemOf")
-        plan = StepPlan.parse(self._fields("task", whole, "step")["step"]) if whole else step.plan
+        whole = step.stored.item_of
+        plan = StepPlan.parse(self._task(whole, StoredTask.plan_json).plan_json) if whole else step.plan
         references = (plan.for_each, *map(reference_in, plan.params.values()))
         if not any(isinstance(reference, Reference) and reference.task for reference in references):
             return True
-        needs = self._runs.fields([RunRef("task", need) for need in step.task.spec.needs], "trusted")
-        return all(fields.get("trusted") == "1" for fields in (parent, *needs))
+        needs = read_tasks(self._store, step.task.spec.needs, StoredTask.trusted, strict=False)
+        return parent.trusted and all(need.trusted for need in needs)
 
-    def _fields(self, kind: Kind, run_id: str, *names: str) -> dict[str, str]:
-        return self._runs.fields([RunRef(kind, run_id)], *names)[0]
+    def _workflow(self, workflow_id: str) -> StoredWorkflow:
+        return read_workflows(self._store, [workflow_id], *_OF_PARENT, strict=False)[0]
+
+    def _task(self, task_id: str, field: Field[str]) -> StoredTask:
+        return read_tasks(self._store, [task_id], field, strict=False)[0]
 
 
 def _waiting(child_id: str) -> Wait:

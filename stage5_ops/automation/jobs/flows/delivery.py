@@ -4,7 +4,6 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from common.domain.batches import batches
 from common.domain.formatting import compact_json
 from common.domain.phrases import phrase
 from common.domain.result import LARGEST_RETURN
@@ -13,12 +12,11 @@ from common.domain.stage5.references import BadValue
 from common.domain.task_limits import CALL
 from common.domain.versions import PARAM_FILES
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
+from stage5_ops.automation.jobs.flows.store import returned_size, returned_texts
 
 LARGEST_VARIABLE, ALL_VARIABLES = 65_536, 524_288
 """In bytes. Linux starts no program with a variable of 128 KiB, or usually with 2 MiB in all of them."""
 ALL_PARAMS = 2 * LARGEST_RETURN
-AT_ONCE = 1000
 _ADVICE = phrase("large-advice", "Return less, and pass large data as files in $TASK_ARTIFACTS")
 
 
@@ -27,21 +25,11 @@ def read_values(store: TaskStore, task_ids: Sequence[str]) -> list[Any]:
 
     Raises Unavailable, and BadValue if they are too large together.
     """
-    size = sum(_ask_each(store, "hstrlen", task_ids))
+    size = returned_size(store, task_ids)
     if size > LARGEST_RETURN:
         english = "the values are {:,} bytes together; at most {:,} are taken. {}"
         raise BadValue(phrase("large-values", english, size, LARGEST_RETURN, _ADVICE))
-    return [json.loads(text) if text else None for text in _ask_each(store, "hget", task_ids)]
-
-
-def _ask_each(store: TaskStore, command: str, task_ids: Sequence[str]) -> list[Any]:
-    answers = []
-    for batch in batches(task_ids, AT_ONCE):
-        with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
-            for task_id in batch:
-                getattr(pipe, command)(store.keys.task(task_id), "returned")
-            answers += pipe.execute()
-    return answers
+    return [json.loads(text) if text else None for text in returned_texts(store, task_ids)]
 
 
 def delivery_fields(fields: Mapping[str, str], values: Mapping[str, Any]) -> dict[str, str]:

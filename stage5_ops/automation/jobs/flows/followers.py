@@ -12,21 +12,19 @@ from dataclasses import dataclass
 from typing import Any, Self
 
 from common.domain.errors import DtsError, InvalidJob
-from common.domain.phrases import encode_phrases, phrase
+from common.domain.phrases import phrase
 from common.domain.stage5.references import BadValue
 from common.domain.status import Answer
 from common.domain.timestamps import to_seconds
 from common.domain.versions import AFTER
 from common.process.failpoints import failpoint
 from common.process.service import UNTIL_WOKEN, Service
-from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.after import After
+from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
 from stage5_ops.automation.jobs.flows.run_values import RunValues, Sources, read_run_values, sources_of
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore
-from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import RunRef
 
 log = logging.getLogger("dts.after")
@@ -76,35 +74,28 @@ class Followers(Service):
 
     def __init__(self, store: TaskStore, by: str, used: Container[str] = (AFTER,)) -> None:
         """`used` has the features in use. Until `after` is among them, it sends no command and waits for `wakeup`."""
-        self._store, self._by, self._used, self._keys = store, by, used, JobKeys(store.keys)
+        self._store, self._used, self._starts = store, used, FollowerStore(store, by)
         self._jobs, self._starter = JobStore(store), JobStarter(store)
-        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
         self.wakeup: threading.Event = threading.Event()
 
     def step(self) -> float:
         if AFTER not in self._used:
             return UNTIL_WOKEN
-        redis, keys = self._store.redis, self._keys
-        with redis_errors():
-            if not redis.exists(keys.after_due) or self._store.hold():
-                return REST
-            now = self._store.now()
-            due: Any = redis.zrange(keys.after_due, 0, int(now * 1000) + 1, byscore=True, offset=0, num=BATCH)
-            notes = redis.hmget(keys.after_ends, due) if due else []
-        for member, note in zip(due, notes, strict=True):
+        if not self._starts.any_waiting() or self._store.hold():
+            return REST
+        now = self._store.now()
+        due = self._starts.due(now, BATCH)
+        for member, note in due:
             pause: float = AGAIN
             try:
-                end = RunEnd.parse(str(note))
+                end = RunEnd.parse(note)
                 # Refused starts pile up, so old ones are tried less often.
                 pause = min(max(AGAIN, (now - end.time) / 100), AGAIN_AT_MOST)
                 why = self._try(member, end)
             except (DtsError, ValueError, KeyError, TypeError) as error:
                 # A refusal, damaged data or an archive that is away must not hold up the other followers.
                 why = str(error) or repr(error)
-            own = [keys.after_due, keys.after_ends, keys.after_troubles]
-            if self._scripts.call(
-                "postpone_follower", self._by, own, [member, encode_phrases([why]) or why, int(pause * 1000)]
-            ):
+            if self._starts.postpone(member, why, pause):
                 log.warning("the job %s can't start: %s", " after ".join(member.split()[:2]), why)
         return 0 if len(due) == BATCH else REST
 

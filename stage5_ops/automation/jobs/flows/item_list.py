@@ -17,13 +17,13 @@ from common.domain.work import Way
 from common.domain.workflows.step_spec import MAX_ITEMS
 from common.service.admission import admit
 from common.store.codec import encode_submission
+from common.store.fields import names_of
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.flows.binding import Binder
-from stage5_ops.automation.jobs.flows.steps import PINNED, Step
+from stage5_ops.automation.jobs.flows.steps import Step
 from stage5_ops.automation.jobs.flows.values import Values
+from stage5_ops.base.store.tasks import StoredTask
 
-COUNT, DIGEST, MADE = "itemCount", "itemsDigest", "itemsMade"
-"""Fields of a step: the length of its list, a hash of the list and the other values, and how many items exist."""
 BATCH, BATCH_SIZE = 200, 1_048_576
 """The most items that one script creates, and about how many characters they have."""
 LARGEST = 64 * 1_048_576
@@ -32,7 +32,11 @@ AT_ONCE = 1000
 """The default of `atOnce`. One script cancels or stops all items that have a place."""
 TITLE_LENGTH = 60
 _OF_STEP_ONLY = ("notify", "lateAfter", "delay", "startAt", "needs")
-_INHERITED = ("workflow", "traceparent", "tracestate", "scheduledBy", "retriedBy", "vouched", "vouchedRevision")
+_INHERITED = (
+    *(StoredTask.workflow_id, StoredTask.traceparent, StoredTask.tracestate, StoredTask.scheduled_by),
+    *(StoredTask.retried_by, StoredTask.vouched, StoredTask.vouched_revision),
+)
+"""The fields that items copy from their step."""
 
 
 class Item(NamedTuple):
@@ -56,7 +60,7 @@ class ItemList:
         self._references = renamed or {ITEM: Reference.model_validate({"from": ITEM})}
         self._shared = _shared_fields(step)
         self._digest = hashlib.sha256(json.dumps([self._items, params], sort_keys=True).encode()).hexdigest()[:24]
-        if MADE in step.fields and step.fields[DIGEST] != self._digest:
+        if step.stored.has_items and step.stored.items_digest != self._digest:
             english = (
                 "forEach: the list or a parameter has changed since the items were created. "
                 "Start a new run: dts workflow retry {} --all"
@@ -66,7 +70,7 @@ class ItemList:
     def pin(self) -> dict[str, str]:
         """Check all new items, so that none runs if one is invalid. Returns the fields that pin the list."""
         size = 0
-        for batch in self.batches(int(self._step.fields.get(MADE, 0))):
+        for batch in self.batches(self._step.stored.items_made):
             size += sum(item.size for item in batch)
             if size > LARGEST:
                 english = (
@@ -74,7 +78,7 @@ class ItemList:
                     "parameters. Pass large scripts as `files`, and large values as artifacts"
                 )
                 raise InvalidWorkflow(phrase("items-large", english))
-        return {COUNT: str(len(self._items)), DIGEST: self._digest}
+        return {StoredTask.item_count.name: str(len(self._items)), StoredTask.items_digest.name: self._digest}
 
     def batches(self, first: int) -> Iterator[list[Item]]:
         """Yield the admitted items from this number on."""
@@ -100,11 +104,11 @@ class ItemList:
         flat = encode_submission(task)
         own = dict(zip(flat[::2], flat[1::2], strict=True)) | self._binder.fields({} if job else values)
         fields = [text for pair in own.items() if pair[0] not in _OF_STEP_ONLY for text in pair]
-        fields += [*self._shared, "title", _title(value)]
+        fields += [*self._shared, StoredTask.title.name, _title(value)]
         if job:
             # Not in the plan's `params`, where an item could look like a reference.
-            fields += [*StepPlan(JOB, job).fields(), PINNED, compact_json(values)]
-        return Item(task, fields, sum(map(len, fields)) + len(self._step.fields.get("needs", "")))
+            fields += [*StepPlan(JOB, job).fields(), StoredTask.values_json.name, compact_json(values)]
+        return Item(task, fields, sum(map(len, fields)) + len(self._step.stored.needs_json))
 
 
 def _read_list(step: Step, values: Values) -> list[Any]:
@@ -121,8 +125,8 @@ def _read_list(step: Step, values: Values) -> list[Any]:
 
 def _shared_fields(step: Step) -> list[str]:
     """Return the names and values that make a task an item of this step."""
-    fields: dict[str, object] = {name: step.fields.get(name) for name in _INHERITED}
-    fields |= {"itemOf": step.task_id, "group": step.task_id, "linked": 1, "stage5": 1}
+    fields: dict[str, object] = {name: step.fields.get(name) for name in names_of(_INHERITED)}
+    fields |= {StoredTask.item_of.name: step.task_id, "group": step.task_id, "linked": 1, "stage5": 1}
     fields |= {"atOnce": AT_ONCE, **step.plan.rollout}
     return [text for name, value in fields.items() if value for text in (name, str(value))]
 

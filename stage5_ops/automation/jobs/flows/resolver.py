@@ -20,9 +20,10 @@ from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
 from stage5_ops.automation.jobs.flows.binding import Binder
 from stage5_ops.automation.jobs.flows.item_list import ItemList
-from stage5_ops.automation.jobs.flows.steps import PINNED, End, Kind, Resolved, Step, Wait
+from stage5_ops.automation.jobs.flows.steps import End, Kind, Resolved, Step, Wait
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
+from stage5_ops.base.store.tasks import StoredTask
 
 log = logging.getLogger("dts.steps")
 
@@ -72,7 +73,7 @@ class StepResolver(Service):
     def decide(self, step: Step, values: Values) -> Resolved | End | Wait:
         """Return what becomes of a step. Raises Unavailable."""
         try:
-            if step.fields["unresolved"] == OPEN:
+            if step.stored.phase == OPEN:
                 return self._kinds[step.plan.kind].advance(step)
             return _skip(step, values) or self._resolve(step, values)
         except Unavailable:
@@ -92,7 +93,7 @@ class StepResolver(Service):
         if step.plan.kind:
             pinned = {**step.values, **constants, **late}
             of_list = ItemList(self._store, step, values, pinned).pin() if step.plan.kind == FOR_EACH else {}
-            return Resolved({PINNED: compact_json(pinned), **of_list})
+            return Resolved({StoredTask.values_json.name: compact_json(pinned), **of_list})
         binder = Binder(step)
         admit(self._store, binder.bind(late), Way.TIME)
         # The run of a named job has its constants already, with `today` as a date.
@@ -112,6 +113,6 @@ def _skip(step: Step, values: Values) -> End | None:
         if isinstance(reference, Reference) and (end := values.skip(step, reference)):
             return end
     if condition is False or (isinstance(condition, Condition) and not condition.holds(values.whole(step, condition))):
-        cause = {"cause": f"ok {step.task_id}"}
+        cause = {StoredTask.cause.name: f"ok {step.task_id}"}
         return End(Status.CANCELLED, CONDITION_FAILED.format(step.task_id), fields=cause, reason=Reason.SKIPPED)
     return None

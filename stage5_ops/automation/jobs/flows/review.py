@@ -6,10 +6,8 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.formatting import compact_json
 from common.domain.stage5.references import Reference, reference_in
 from common.domain.stage5.steps import VALUES
-from common.domain.status import Status
 from common.store.tasks import TaskStore
-from common.transports.redis.hashes import read_hashes
-from stage5_ops.automation.jobs.flows.steps import Step
+from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
 
 LONGEST = 10_000
@@ -18,15 +16,14 @@ LONGEST = 10_000
 
 def review_step(store: TaskStore, task_id: str) -> dict[str, object]:
     """Return the `job`, `params`, `onlyIf` and `forEach` of a PENDING step. Unknown values stay references."""
-    (fields,) = read_hashes(store.redis, [store.keys.task(task_id)])
-    if "step" not in fields or fields.get("status") != Status.PENDING:
+    if (step := StepStore(store).read(task_id)) is None:
         return {}
-    step, values = Step(task_id, fields), Values(store)
+    values = Values(store)
 
     def shown(value: object) -> object:
         if not isinstance(value, Reference):
             return value
-        if value.task and fields.get("unresolved") != VALUES:
+        if value.task and step.stored.phase != VALUES:
             with suppress(InvalidWorkflow):
                 if len(compact_json(known := values.read(step, value))) <= LONGEST:
                     return known

@@ -11,9 +11,7 @@ from common.domain.stage5.steps import StepPlan
 from common.domain.status import Status
 from common.domain.task import Task
 from common.store.codec import decode_task
-
-PINNED = "stepValues"
-"""The field in which a server step keeps the values of its parameters, as JSON."""
+from stage5_ops.base.store.tasks import StoredTask
 
 
 @dataclass(frozen=True)
@@ -25,30 +23,34 @@ class Step:
     """Its whole hash."""
 
     @cached_property
+    def stored(self) -> StoredTask:
+        return StoredTask(self.fields)
+
+    @cached_property
     def task(self) -> Task:
         return decode_task(self.fields)
 
     @cached_property
     def plan(self) -> StepPlan:
-        return StepPlan.parse(self.fields["step"])
+        return StepPlan.parse(self.stored.plan_json)
 
     @cached_property
     def values(self) -> Mapping[str, Any]:
         """The parameters of an open step, except those that come from an item."""
-        return dict(json.loads(self.fields.get(PINNED) or "{}"))
+        return dict(json.loads(self.stored.values_json or "{}"))
 
     @property
     def workflow_id(self) -> str:
-        return self.fields["workflow"]
+        return self.stored.workflow_id
 
     @property
     def round(self) -> int:
         """How often it was retried."""
-        return int(self.fields.get("stepRound") or 0)
+        return self.stored.round
 
     @property
     def cancel_requested(self) -> bool:
-        return self.fields.get("cancelRequested") == "1"
+        return self.stored.cancel_requested
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,10 @@
 """Takes steps from the store, and stores what was decided about them. Internal."""
 
+from collections.abc import Sequence
 from itertools import chain
+from typing import NamedTuple
 
+from common.domain.batches import batches
 from common.domain.formatting import compact_json
 from common.domain.phrases import encode_phrases
 from common.domain.result import Reason
@@ -13,8 +16,19 @@ from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.flows.keys import DUE
 from stage5_ops.automation.jobs.flows.steps import End, Resolved, Step, Wait
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
+AT_ONCE = 1000
+"""How many tasks to read with one request."""
 _REASONS: dict[Status, str] = {Status.FAILED: Reason.EXECUTOR_ERROR, Status.CANCELLED: Reason.CANCELLED}
+
+
+class ItemProgress(NamedTuple):
+    """The answer of add_items.lua."""
+
+    answer: Answer
+    made: int
+    goes_on: bool
 
 
 class StepStore:
@@ -22,7 +36,7 @@ class StepStore:
 
     def __init__(self, store: TaskStore, by: str = "") -> None:
         self._redis, self._keys, self._by = store.redis, store.keys, by
-        self._due = store.keys.namespace + DUE
+        self._store, self._due = store, store.keys.namespace + DUE
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
     def take(self, limit: int) -> tuple[list[Step], bool]:
@@ -30,14 +44,13 @@ class StepStore:
         left, ids = self._scripts.call("take_steps", self._by, [self._due, self._keys.delayed], [limit])
         hashes = read_hashes(self._redis, [self._keys.task(task_id) for task_id in ids]) if ids else []
         # A step may have been cancelled or retried between the two requests.
-        steps = [
-            Step(task_id, fields)
-            for task_id, fields in zip(ids, hashes, strict=True)
-            if fields.get("status") == Status.PENDING
-            and fields.get("unresolved") in (VALUES, OPEN)
-            and "waitsFor" not in fields
-        ]
-        return steps, bool(left)
+        steps = [Step(task_id, fields) for task_id, fields in zip(ids, hashes, strict=True)]
+        return [step for step in steps if _is_due(step.stored)], bool(left)
+
+    def read(self, task_id: str) -> Step | None:
+        """Return a step that is PENDING; None for any other task."""
+        step = Step(task_id, *read_hashes(self._redis, [self._keys.task(task_id)]))
+        return step if step.stored.plan_json and step.stored.status == Status.PENDING else None
 
     def commit(self, step: Step, outcome: Resolved | End | Wait) -> Answer:
         """Store a decision. STALE_STATE if the step has changed since it was read."""
@@ -55,13 +68,51 @@ class StepStore:
                 if ids := encode_phrases([outcome.error]):
                     fields["errorIds"] = ids
                 if outcome.returned:
-                    fields["returned"] = outcome.returned
-        get = step.fields.get
-        seen = [step.task_id, get("createdAt", ""), get("unresolved", ""), get("stepRound", "0"), get("stepWakes", "")]
+                    fields[StoredTask.returned_json.name] = outcome.returned
+        stored = step.stored
+        # As text, so that a step with an invalid round can still be failed.
+        seen_round = step.fields.get(StoredTask.round.name, "0")
+        seen = [step.task_id, stored.created_at, stored.phase, seen_round, stored.wakes]
         keys, args = [self._keys.task(step.task_id), self._keys.delayed], [*seen, *decision, *chain(*fields.items())]
         return Answer(self._scripts.call("resolve_step", self._by, keys, args))
+
+    def add_items(self, step: Step, made: int, items: Sequence[Sequence[str]]) -> ItemProgress:
+        """Create the items of a step from the number `made` on. Each is given as the names and values of its hash."""
+        keys = self._keys
+        shared = [keys.all, keys.pending, keys.bell, keys.delayed, keys.expiring, keys.task(step.task_id)]
+        args: list[str | int] = [step.task_id, step.stored.created_at, step.round, made, self._store.pending_bound]
+        for fields in items:
+            args += [len(fields), *fields]
+        answer, made, goes_on = self._scripts.call("add_items", self._by, shared, args)
+        return ItemProgress(Answer(answer), made, bool(goes_on))
+
+    def ended_items(self, item_ids: Sequence[str]) -> list[StoredTask]:
+        """Return the status, cause, title and trust of each item."""
+        fields = StoredTask.status, StoredTask.cause, StoredTask.title, StoredTask.trusted
+        return [item for batch in batches(item_ids, AT_ONCE) for item in read_tasks(self._store, batch, *fields)]
 
     def due_before(self, time: float, limit: int) -> list[str]:
         """Return the steps that no task-manager has taken since this time, in seconds since 1970."""
         with redis_errors():
             return [str(task_id) for task_id in self._redis.zrangebyscore(self._due, "-inf", time * 1000, 0, limit)]
+
+
+def returned_size(store: TaskStore, task_ids: Sequence[str]) -> int:
+    """Return how many bytes the values of these tasks have together, without reading them. Raises Unavailable."""
+    size = 0
+    for batch in batches(task_ids, AT_ONCE):
+        with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
+            for task_id in batch:
+                pipe.hstrlen(store.keys.task(task_id), StoredTask.returned_json.name)
+            size += sum(pipe.execute())
+    return size
+
+
+def returned_texts(store: TaskStore, task_ids: Sequence[str]) -> list[str]:
+    """Return the JSON that each task in Redis has returned, or ''. Raises Unavailable."""
+    found = (read_tasks(store, batch, StoredTask.returned_json) for batch in batches(task_ids, AT_ONCE))
+    return [task.returned_json for tasks in found for task in tasks]
+
+
+def _is_due(task: StoredTask) -> bool:
+    return task.status == Status.PENDING and task.phase in (VALUES, OPEN) and task.waits_for is None

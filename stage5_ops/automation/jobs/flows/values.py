@@ -1,7 +1,7 @@
 """Reads the values that a step refers to, under the rule for trusted tasks. Internal."""
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import Any
 
 from common.domain.errors import InvalidWorkflow, Unavailable
 from common.domain.phrases import phrase
@@ -11,20 +11,14 @@ from common.domain.stage5.trust import NOTHING, gives
 from common.domain.status import FINAL, Status
 from common.domain.workflows.expansion import name_of, task_id_of
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.flows.delivery import read_values
 from stage5_ops.automation.jobs.flows.steps import End, Step
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
-
-class _Source(NamedTuple):
-    """Fields of a task's hash."""
-
-    status: str
-    reason: str
-    cause: str
-    error: str
-    trusted: str
-    stub: str
+_OF_SOURCE = (
+    *(StoredTask.status, StoredTask.reason, StoredTask.cause, StoredTask.error),
+    *(StoredTask.trusted, StoredTask.is_stub),
+)
 
 
 class Values:
@@ -32,14 +26,16 @@ class Values:
 
     def __init__(self, store: TaskStore) -> None:
         self._store = store
-        self._sources: dict[str, _Source] = {}
+        self._sources: dict[str, StoredTask] = {}
         self._values: dict[tuple[str, ...], list[Any]] = {}
 
     def skip(self, step: Step, reference: Reference) -> End | None:
         """Return the end of a step that refers to a skipped one: it is skipped for the same cause."""
         for source in self._read(_ids(step, reference)):
             if source.reason == Reason.SKIPPED:
-                return End(Status.CANCELLED, source.error, fields={"cause": source.cause}, reason=Reason.SKIPPED)
+                return End(
+                    Status.CANCELLED, source.error, fields={StoredTask.cause.name: source.cause}, reason=Reason.SKIPPED
+                )
         return None
 
     def read(self, step: Step, reference: Reference) -> Any:
@@ -69,13 +65,9 @@ class Values:
             group = name_of(task_ids[0], step.workflow_id).partition(".")[0]
             raise InvalidWorkflow(phrase("flow.of", "{}: {}", group, str(error))) from None
 
-    def _read(self, task_ids: Sequence[str]) -> list[_Source]:
+    def _read(self, task_ids: Sequence[str]) -> list[StoredTask]:
         unknown = [task_id for task_id in task_ids if task_id not in self._sources]
-        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
-            for task_id in unknown:
-                pipe.hmget(self._store.keys.task(task_id), *_Source._fields)
-            for task_id, row in zip(unknown, pipe.execute(), strict=True):
-                self._sources[task_id] = _Source._make(value or "" for value in row)
+        self._sources |= zip(unknown, read_tasks(self._store, unknown, *_OF_SOURCE), strict=True)
         return [self._sources[task_id] for task_id in task_ids]
 
 
@@ -84,8 +76,8 @@ def _ids(step: Step, reference: Reference) -> list[str]:
     return [task_id] if size is None else [f"{task_id}.{number}" for number in range(size)]
 
 
-def _check(step: Step, name: str, source: _Source) -> None:
-    if not source.status or source.stub:
+def _check(step: Step, name: str, source: StoredTask) -> None:
+    if not source.status or source.is_stub:
         raise InvalidWorkflow(
             phrase("flow.gone", "the value of {} does not exist any more; start a new run", repr(name))
         )
@@ -95,7 +87,7 @@ def _check(step: Step, name: str, source: _Source) -> None:
         raise InvalidWorkflow(phrase("flow.failed", "{} has no value, because it failed", repr(name)))
     if source.status != Status.SUCCESS:
         raise InvalidWorkflow(phrase("flow.cancelled", "{} has no value, because it was cancelled", repr(name)))
-    if not gives(wanted := step.fields.get("input"), source.trusted):
+    if not gives(wanted := step.stored.input, source.trusted):
         why = (
             phrase("flow.no-admin", "no admin wrote this workflow. An admin can store the workflow")
             if wanted == NOTHING

@@ -13,8 +13,8 @@ from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.workflows.value_types import check_use, returned_type
 from common.domain.workflows.workflow import WorkflowTaskSpec
+from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.graph import circle_text, paths_from
@@ -30,7 +30,8 @@ from stage5_ops.automation.jobs.references.step_types import why_values_misfit
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import problems_of, undeclared
-from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.store.jobs import JobHash, read_jobs
+from stage5_ops.base.store.schedules import read_schedules
 
 SHOWN = 5
 """How many problems an error lists."""
@@ -261,7 +262,8 @@ def _why_not_passed_on(source: str, given: Parameter, taken: Parameter) -> str:
 
 def _jobs_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[str, Job]]:
     jobs = JobStore(store)
-    ids = _mentioning(store, jobs.ids(), JobKeys(store.keys).job, job_ids)
+    ids = jobs.ids()
+    ids = _mentioning(ids, read_jobs(store, ids, JobHash.spec_json), job_ids)
     for name, stored in zip(ids, jobs.read(ids), strict=True):
         with suppress(InvalidJob):
             if stored:
@@ -269,17 +271,15 @@ def _jobs_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[s
 
 
 def _schedules_naming(store: TaskStore, job_ids: Collection[str]) -> Iterator[tuple[str, Schedule]]:
-    ids = _mentioning(store, sorted(store.schedule_ids()), store.keys.schedule, job_ids)
+    ids = sorted(store.schedule_ids())
+    ids = _mentioning(ids, read_schedules(store, ids, StoredSchedule.spec_json), job_ids)
     for name, stored in zip(ids, store.schedules(ids), strict=True):
         with suppress(InvalidSchedule):
             if stored and not stored.owned_by_job:
                 yield name, stored.schedule
 
 
-def _mentioning(store: TaskStore, ids: Sequence[str], key: Callable[[str], str], job_ids: Collection[str]) -> list[str]:
+def _mentioning(ids: Sequence[str], records: Sequence[JobHash | StoredSchedule], job_ids: Collection[str]) -> list[str]:
     """Return those whose definition may name one of the jobs. Validating thousands of them would take seconds."""
-    with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
-        for one in ids:
-            pipe.hget(key(one), "spec")
-        specs = pipe.execute()
-    return [one for one, spec in zip(ids, specs, strict=True) if not set(NAMED.findall(spec or "")).isdisjoint(job_ids)]
+    specs = (record.spec_json for record in records)
+    return [one for one, spec in zip(ids, specs, strict=True) if not set(NAMED.findall(spec)).isdisjoint(job_ids)]

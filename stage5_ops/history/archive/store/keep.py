@@ -5,13 +5,14 @@ import math
 
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
-from stage5_ops.base.job_keys import JobKeys, field_of_jobs
+from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.store.jobs import JobHash, field_of_jobs
 from stage5_ops.history.archive.sql.retention import DeletedJob, Keeps
 
 
 def job_keeps(store: TaskStore) -> Keeps:
     """Raises Unavailable. The runs of a damaged job are kept for ever, because its `keep` is not known."""
-    summaries = field_of_jobs(store, "summary")
+    summaries = field_of_jobs(store, JobHash.summary_json)
     # After the others, so that a job which is deleted meanwhile is in one of the two.
     with redis_errors():
         deleted = store.redis.hgetall(JobKeys(store.keys).keep)

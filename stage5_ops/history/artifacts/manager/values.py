@@ -9,7 +9,7 @@ from common.domain.result import LARGEST_RETURN
 from common.store.tasks import TaskStore
 from dts_client.outcomes import DEEPEST, returned_json
 from stage5_ops.base.agent_api.artifact_protocol import ValuePieceAnswer, ValuePieceRequest
-from stage5_ops.base.agent_api.needs import running_fields
+from stage5_ops.base.agent_api.needs import running_task
 from stage5_ops.base.agent_api.protocol import Refused
 from stage5_ops.history.artifacts.manager.upload_store import UploadStore
 
@@ -22,7 +22,7 @@ class ValueUploads:
 
     def append(self, agent: str, request: ValuePieceRequest) -> ValuePieceAnswer:
         """Store a piece. After the last one, check the value, because every reader of the task parses it."""
-        running_fields(self._store, agent, request, request.boot, [])
+        running_task(self._store, agent, request, request.boot)
         try:
             piece = b64decode(request.data_base64, validate=True)
         except ValueError:

@@ -9,6 +9,7 @@ from functools import partial
 from typing import IO
 
 from common.domain.batches import batches
+from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.objects import DamagedObject, MissingObject, StoredOutput, read_output
 from stage5_ops.history.archive.objects.names import LASTING
 from stage5_ops.history.archive.opening import Archive
@@ -77,7 +78,7 @@ class ArchiveRestore:
                 self._progress(f"restoring archived tasks: {tasks:,} of {contents.tasks:,} …")
 
     def _with_excerpts(self, task: ArchivedTask) -> ArchivedTask:
-        encoding = task.fields.get("outputEncoding", "")
+        encoding = StoredTask(task.fields).output_encoding
         return replace(task, outputs=[self._with_excerpt(output, encoding) for output in task.outputs])
 
     def _with_excerpt(self, output: ArchivedOutput, encoding: str) -> ArchivedOutput:

@@ -11,6 +11,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Self
 
+from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.objects.errors import MissingObject, UnlistedObject
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.sql import audit, counts, dump
@@ -96,7 +97,7 @@ class ArchiveBackup:
                 if isinstance(row, ArchivedTask):
                     self._named |= {one.key: row.key for one in row.outputs if one.key}
                     self._named |= dict.fromkeys(stored_objects(row.task_id, row.fields), row.key)
-                    if bundle_id := row.fields.get("files"):
+                    if bundle_id := StoredTask(row.fields).files:
                         self._bundles[bundle_id] = row.key
                     if tasks % dump.BATCH == 0:
                         progress(f"writing archived tasks: {tasks:,} of {self._tasks:,} …")

@@ -9,7 +9,7 @@ from common.process.settings import Settings
 from common.store.tasks import TaskStore
 from stage1_mvp.agent.reporter import StoreReport
 from stage1_mvp.agent.safety.spool import Spool
-from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.base.agent_api.protocol import credential_hash
 from stage5_ops.hosting.server.local_agent.files import LocalIdentity, read_identity, write_identity
 from stage5_ops.hosting.server.local_agent.run import revoked_message

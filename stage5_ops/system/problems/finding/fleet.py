@@ -14,6 +14,7 @@ from common.domain.workflows.expansion import AGENT_LABEL
 from common.store.tasks import TaskStore
 from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.base.problems import ProblemKind
+from stage5_ops.base.store.leases import StoredLease
 from stage5_ops.system.problems.finding.store import AgentRow, SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey
 
@@ -99,25 +100,26 @@ class FleetReader:
 
 def _agent(name: str, lease: str, seen: str, expected: str) -> Agent:
     fields = {field: str(value) for field, value in json_object(lease or seen).items() if value}
-    unready = with_phrases(fields.get("unready", ""), decode_phrases(fields.get("unreadyId")))
-    if "revoked" in fields:
+    stored = StoredLease(fields)
+    unready = with_phrases(stored.unready, decode_phrases(stored.unready_id))
+    if stored.revoked:
         state = State.REVOKED
     elif "stopped" in fields or unready == STOPPING:
         state = State.STOPPED
-    elif expected or "silent" in fields or not (lease or "at" in fields):
+    elif expected or stored.silent or not (lease or "at" in fields):
         state = State.UNKNOWN
     elif lease:
         state = State.UNREADY if unready else State.READY
     else:
         state = State.LOST
-    labels = {label: str(value) for label, value in json_object(fields.get("labels", "{}")).items()}
+    labels = {label: str(value) for label, value in json_object(stored.labels_json or "{}").items()}
     abilities = Candidate(
         name,
         boot="",
         slots=1,
         labels=labels | {AGENT_LABEL: name},
-        types=frozenset(filter(None, fields.get("types", "").split(","))),
-        users=frozenset(fields.get("users", "").split(",")),
+        types=stored.types,
+        users=frozenset(stored.users.split(",")),
         lacks=kinds_refused(fields) | (fields_lacking(fields) if lease else frozenset()),
     )
-    return Agent(name, state, abilities, fields.get("host", name), "joined" in fields, unready, fields.get("at", ""))
+    return Agent(name, state, abilities, stored.host or name, stored.joined, unready, fields.get("at", ""))

@@ -101,7 +101,7 @@ class ScheduleCheck:
             if not stored:
                 continue
             name, why = suspect.id, with_phrases(suspect.trouble, decode_phrases(suspect.trouble_id))
-            job = json_object(stored.fields.get("spec", "")).get("job")
+            job = json_object(stored.spec_json).get("job")
             jobs = (str(job),) if job else ()
             survey.explained.add(f"schedule:{name}")
             if (cause := self._cause(stored, why)) in survey.found and not survey.reported(Kind.SCHEDULE_BROKEN, name):

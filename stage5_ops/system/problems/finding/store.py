@@ -8,6 +8,7 @@ from redis.exceptions import ResponseError
 from common.domain.formatting import json_object
 from common.domain.timestamps import to_seconds_or_zero
 from common.store.agents import scored_members
+from common.store.fields import names_of
 from common.store.reading import SEEN_WITHIN
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
@@ -16,12 +17,14 @@ from common.transports.redis.hashes import read_hashes
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.automation.late_runs.keys import LateKeys
 from stage5_ops.automation.notifications.keys import NotificationKeys
+from stage5_ops.automation.notifications.store import StoredNotification
 from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.store.leases import ABILITIES, StoredLease
 
 PART = 500
 """How many schedules one script reads. Redis serves nobody else meanwhile."""
-_LEASE = ("boot", "host", "joined", "labels", "types", "users", "fields", "version", "untrusted")
-_HEALTH = ("unready", "unreadyId", "silent", "revoked")
+_LEASE = (*names_of([StoredLease.boot, StoredLease.host, StoredLease.joined]), *ABILITIES)
+_HEALTH = names_of([StoredLease.unready, StoredLease.unready_id, StoredLease.silent, StoredLease.revoked])
 
 
 class AgentRow(NamedTuple):
@@ -145,19 +148,8 @@ class SurveyStore:
     def deliveries(self, notification_ids: Sequence[str]) -> dict[str, Delivery]:
         """Return the delivery of each notification. Those whose key has another type are left out."""
         hashes = read_hashes(self._redis, [*map(NotificationKeys(self._keys).notification, notification_ids)])
-        return {
-            name: Delivery(
-                url=fields.get("url", ""),
-                default=fields.get("default", ""),
-                event=fields.get("event", ""),
-                state=fields.get("state", ""),
-                error=fields.get("error", ""),
-                created_at=to_seconds_or_zero(fields.get("createdAt")),
-                tried_at=to_seconds_or_zero(fields.get("triedAt")),
-            )
-            for name, fields in zip(notification_ids, hashes, strict=True)
-            if isinstance(fields, dict)
-        }
+        found = zip(notification_ids, hashes, strict=True)
+        return {name: _delivery(StoredNotification(fields)) for name, fields in found if isinstance(fields, dict)}
 
     def memory(self) -> Memory:
         """Return how much memory Redis uses, and may use."""
@@ -168,3 +160,16 @@ class SurveyStore:
             # INFO may be forbidden, or not supported by an imitation of Redis.
             return Memory()
         return Memory(*(info.get(name) or 0 for name in ("used_memory", "maxmemory", "total_system_memory")))
+
+
+def _delivery(stored: StoredNotification) -> Delivery:
+    return Delivery(
+        url=stored.url,
+        # As text, so that one damaged notification does not hide the others.
+        default=stored.fields.get(StoredNotification.default.name, ""),
+        event=stored.event,
+        state=stored.state,
+        error=stored.error,
+        created_at=to_seconds_or_zero(stored.created_at),
+        tried_at=to_seconds_or_zero(stored.tried_at),
+    )

@@ -13,7 +13,7 @@ from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.tokens.doctor import checks
 from stage5_ops.access.tokens.operations import issue
-from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.identity_store import Identities
 from tests.stage5.access.secrets.conftest import VALUE, add_keyring, key_file
 from tests.stage5.access.tokens.conftest import Managers, ask
 from tests.stage5.access.tokens.test_console import logged_in

@@ -98,7 +98,7 @@ def test_a_way_in_meets_every_guard(server: Site, receiver: WebhookReceiver, row
 
 FOLDERS = ("common", "stage*", "dts_tools/cli")
 STARTS = re.compile(
-    r"(?i:store)\b.*\.(submit|retry)$|\b(put_workflow|retry_together|act_on_schedules|_add_items)$"
+    r"(?i:store)\b.*\.(submit|retry)$|\b(put_workflow|retry_together|act_on_schedules|add_items)$"
     r"|\b(store_workflow|_?put_copy|_request_runs)$|(JobStarter\(.*|self\._starter)\.start(_caused)?$|DeadLetters\.replay$"
 )
 """The methods of the store that make tasks pending, and the helpers around them that several ways could share."""

@@ -5,7 +5,7 @@ import re
 import pytest
 from selenium.webdriver import Chrome, Keys
 
-from stage5_ops.agents.enrollment.join_tokens import JoinTokens
+from stage5_ops.agents.enrollment.join_token_store import JoinTokens
 from tests.stage5.access.tokens.test_browser import log_in
 from tests.stage5.access.tokens.test_console import logged_in
 from tests.stage5.agents.enrollment.conftest import join

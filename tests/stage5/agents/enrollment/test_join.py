@@ -16,8 +16,8 @@ from common.domain.errors import BadSetting, DuplicateAgent, Rejected
 from common.process.tokens import hash_secret
 from dts_client import Client
 from dts_tools.lab.until import until
-from stage5_ops.agents.enrollment.identities import Identities
-from stage5_ops.agents.enrollment.join_tokens import JoinTokens
+from stage5_ops.agents.enrollment.identity_store import Identities
+from stage5_ops.agents.enrollment.join_token_store import JoinTokens
 from stage5_ops.agents.enrollment.models import NewJoinToken
 from stage5_ops.agents.enrollment.operations import issue
 from stage5_ops.agents.enrollment.token_format import JoinToken
@@ -159,7 +159,7 @@ def test_invalid_terms_create_no_token(api: ConsoleApp, admin: str, body: dict[s
 
 
 def test_spent_tokens_make_room_at_the_limit(api: ConsoleApp, admin: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.agents.enrollment.join_tokens.MAX_TOKENS", 1)
+    monkeypatch.setattr("stage5_ops.agents.enrollment.join_token_store.MAX_TOKENS", 1)
     token = new_token(api, admin)
     assert "which is the limit" in refusal(ask(api, admin, "POST", TOKENS))
     join(api, token)

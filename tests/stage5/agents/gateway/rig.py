@@ -14,7 +14,7 @@ from common.domain.versions import JOINED_AGENTS
 from common.service.store_service import StoreService
 from common.store.attempts import Assignment
 from common.store.tasks import TaskStore
-from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.base.agent_api.protocol import PREFIX, Refused, credential_hash
 

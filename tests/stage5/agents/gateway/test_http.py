@@ -23,7 +23,7 @@ from stage5_ops.agents.gateway.api.credentials import KnownCredentials
 from stage5_ops.agents.gateway.api.limits import KEPT_CONNECTIONS, LEASES, OUTPUT, POLLS, AgentLimits
 from stage5_ops.agents.gateway.api.polls import LongPolls
 from stage5_ops.agents.gateway.api.wiring import add_agent_api
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.protocol import PollRequest, Refused
 from tests.stage5.agents.gateway.rig import Agent, Document, Rig

@@ -93,7 +93,7 @@ GUARDS = (
         "stage5/agents/gateway/scheduling/test_scheduling.py",
         (
             "agents get one lease after an outage",
-            f"{GATEWAY}/scheduling/roster.py",
+            f"{GATEWAY}/scheduling/roster_store.py",
             "max(one.renewed, self.since)",
             "one.renewed",
         ),

@@ -15,7 +15,7 @@ from common.service.store_service import StoreService
 from common.store.attempts import Assignment
 from common.store.tasks import TaskStore
 from stage2_zk.agent.inbox import AssignedAttempts, AssignedInbox
-from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.agents.joined.backend import GatewayBackend
 from stage5_ops.agents.joined.client import GatewayClient

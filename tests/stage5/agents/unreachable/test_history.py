@@ -10,7 +10,7 @@ from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.revocations import read_revocations
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from dts_tools.doctor.stalled_work import StalledWorkCheck
-from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.identity_store import Identities
 from tests.stage2.conftest import EPOCH
 from tests.stage5.agents.unreachable.waiting import PAST, Outage, seconds
 from tests.tools.doctor.history.notation import DAWN, DONE, LOST, NOW, ONCE, RUN, SUBMIT, task, violations_of

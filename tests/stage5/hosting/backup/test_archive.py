@@ -19,8 +19,8 @@ from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.history.archive.sql.database import ArchiveDatabase
 from stage5_ops.history.artifacts.manager.store import ArtifactStore
-from stage5_ops.hosting.backup import snapshot
 from stage5_ops.hosting.backup.archive.saving import ArchiveBackup
+from stage5_ops.hosting.backup.store import snapshot
 from tests.stage5.hosting.backup.archived import ArchivedSystem
 from tests.stage5.hosting.backup.helpers import contents, dts, dts_json
 from tests.support.archives import local_variables, opened

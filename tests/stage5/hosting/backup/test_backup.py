@@ -19,10 +19,10 @@ from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
 from stage5_ops.access.tokens.keys import TokenKeys
 from stage5_ops.base.data_directory import DataDirectory
-from stage5_ops.hosting.backup import paused, snapshot
 from stage5_ops.hosting.backup.errors import BackupError, TargetInUse
-from stage5_ops.hosting.backup.records import ITEMS, PART
 from stage5_ops.hosting.backup.saving import save
+from stage5_ops.hosting.backup.store import paused, snapshot
+from stage5_ops.hosting.backup.store.records import ITEMS, PART
 from tests.conftest import OwnRedis
 from tests.stage5.hosting.backup.conftest import AT_ONCE
 from tests.stage5.hosting.backup.helpers import contents, driver_on, dts, dts_json

@@ -6,7 +6,7 @@ import pytest
 
 from dts_client import Client
 from stage5_ops.base.target import directory_target
-from stage5_ops.hosting.backup.hold import HoldControl
+from stage5_ops.hosting.backup.store.hold import HoldControl
 from tests.stage5.hosting.server.running import ServerProcess
 
 pytestmark = pytest.mark.long

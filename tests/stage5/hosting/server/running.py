@@ -18,7 +18,7 @@ from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.lab.until import until
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.hosting.server.addresses import Address
 from tests.stage5.processes import PROGRAM, Process, in_test, run_dts, start

@@ -14,7 +14,7 @@ from common.rpc.client import NoProvider, RpcClient
 from common.rpc.connections import RpcConnection
 from common.startup.resources import Resources
 from common.store.watches import END
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import REACHABLE_EVERY
 from stage5_ops.base.agent_api.protocol import POLL, REPORT, START
 from stage5_ops.hosting.server.direct_waiting import DirectWaiting

@@ -12,7 +12,7 @@ from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.store.watches import END
 from common.transports.redis.client import redis_errors
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.store_client import embedded_client
 from tests.support.task_driver import TaskDriver

@@ -8,7 +8,8 @@ from common.domain.stage5.trust import KINDS
 from common.service.documents import agent_documents
 from stage2_zk.scheduler.scans.crash_loops import BOOTS
 from stage5_ops.agents.gateway.scheduling import inventory
-from stage5_ops.agents.presence.store import SILENT, stray_attempts
+from stage5_ops.agents.presence.store import SILENT
+from stage5_ops.base.store.leases import StoredLease
 from tests.stage5.agents.gateway.scheduling.scheduling import LEASE, JoinedLeader
 
 # Its scripts read the real clock of Redis, and a gap of 2.5 s counts as an outage.
@@ -207,7 +208,7 @@ def test_an_attempt_that_is_not_the_agents_own_is_stopped(leader: JoinedLeader) 
     for held in ([("just-ended", 1), ("stray", 1)], [("stray", 1)], []):
         leader.renew("db1", held=[(own, 1), *held])
         leader.step()
-        seen.append((stray_attempts(leader.store.leases(["db1"])["db1"]), leader.rung()))
+        seen.append((StoredLease(leader.store.leases(["db1"])["db1"]).strays, leader.rung()))
     assert seen == [([], []), ([("stray", 1)], ["db1"]), ([], [])]
 
 

@@ -3,7 +3,7 @@
 from redis import Redis
 
 from common.store.keys import Keys
-from stage5_ops.agents.gateway.scheduling.wakeups import Wakeups
+from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 
 
 def test_each_reader_gets_the_agents_that_were_rung_after_its_cursor(redis: Redis) -> None:

@@ -21,7 +21,7 @@ PASSED_ON, RULE = "1 approve PENDING PENDING 0 by=manager-1 withStep=w.a", Store
 
 
 def step(*steps: str, **stored: Any) -> TaskRecords:
-    usual = {"workflow": "w", "is_step": True, "on_server": True, "unresolved": "open"}
+    usual = {"workflow": "w", "is_step": True, "on_server": True, "phase": "open"}
     return task(SUBMIT, *steps, task_id="w.a", **usual | stored)
 
 
@@ -58,14 +58,14 @@ def test_a_group_keeps_to_its_limits(limits: Any, first: list[str], second_at: i
 
 def test_a_step_waits_for_its_work_but_not_for_a_task_manager() -> None:
     assert violations_of(step(OPENED), item(JUDGED)) == []
-    assert "no task-manager has resolved it" in violations_of(task(SUBMIT, unresolved="values"))[0]
+    assert "no task-manager has resolved it" in violations_of(task(SUBMIT, phase="values"))[0]
 
 
 NEED, STOPS = task(SUBMIT, *RUN, DONE, task_id="w.n", workflow="w"), Group("w.a", 0, stop_after=1)
 SHARD = item(held=True, item_of="", needs=("w.n",))
 GOOD = {
     "its group is full": [step(OPENED), item(JUDGED), item(number=1, held=True)],
-    "its step is not open": [step(unresolved="values", waits_for="w.n"), item(held=True)],
+    "its step is not open": [step(phase="values", waits_for="w.n"), item(held=True)],
     "its need has not ended": [task(SUBMIT, task_id="w.n", workflow="w"), SHARD],
     "its last item has just ended": [step(OPENED), item(JUDGED, *RUN, "990 report RUNNING SUCCESS 1")],
     "its child run cleans up": [step(OPENED, FLAGGED, child="c"), task(SUBMIT, workflow="c")],

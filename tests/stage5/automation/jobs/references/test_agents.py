@@ -6,7 +6,7 @@ import pytest
 
 from common.domain.errors import Rejected
 from common.store.tasks import TaskStore
-from stage5_ops.agents.enrollment.identities import Identities
+from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.system.runners.service import RunnerService
 from tests.stage5.automation.jobs.references.conftest import System
 

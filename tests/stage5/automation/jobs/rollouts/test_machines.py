@@ -6,12 +6,12 @@ import pytest
 
 from common.domain.errors import InvalidWorkflow, Unavailable
 from common.domain.status import Answer
-from stage5_ops.agents.enrollment.identities import Identities, Identity
+from stage5_ops.agents.enrollment.identity_store import Identities, Identity
 from stage5_ops.agents.enrollment.models import LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.operations import LabelsRefused, issue, relabel
 from stage5_ops.agents.enrollment.token_format import JoinToken
 from stage5_ops.agents.gateway.manager.leases import JoinedLeases
-from stage5_ops.agents.gateway.scheduling.roster import Roster
+from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.base.agent_api.protocol import LeaseRequest
 from tests.stage5.automation.jobs.rollouts.conftest import Rollout
 

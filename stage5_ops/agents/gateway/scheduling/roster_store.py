@@ -12,14 +12,16 @@ from redis import Redis
 from common.contracts import Info
 from common.domain.errors import BadMessage
 from common.domain.messages import Heartbeat
+from common.store.fields import decode_row, names_of
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.agents.presence.store import renew_every
+from stage5_ops.base.store.leases import StoredLease
 
 LATE = 3.0
 """By how many seconds a renewal may be late before the agent counts as silent."""
-_OF_LEASE = ("boot", "unready", "silent", "revoked", "strays")
+_OF_LEASE = (StoredLease.boot, StoredLease.unready, StoredLease.silent, StoredLease.revoked, StoredLease.strays)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,8 +37,8 @@ class JoinedBoot:
     """What a direct agent would register."""
     abilities: Mapping[str, str]
     """The fields of its lease that say which tasks it can run."""
-    lease: Mapping[str, str]
-    """The fields of its lease that change; empty if it had none when it was read."""
+    lease: StoredLease
+    """The fields of its lease that change; none if it had no lease when it was read."""
     heartbeat: Heartbeat | None
 
     @property
@@ -68,7 +70,7 @@ class RosterView:
 
     def is_silent(self, one: JoinedBoot) -> bool:
         """Return whether its renewal is overdue, whoever is to blame."""
-        return not one.lease or self.now - one.renewed > one.silent_after
+        return not one.lease.fields or self.now - one.renewed > one.silent_after
 
 
 class Roster:
@@ -114,14 +116,14 @@ class Roster:
             pipe.hmget(self._own.boots, agents)
             pipe.hmget(self._own.heartbeats, agents)
             for agent in agents:
-                pipe.hmget(self._keys.agent(agent), _OF_LEASE)
+                pipe.hmget(self._keys.agent(agent), names_of(_OF_LEASE))
             entries, beats, *leases = pipe.execute()
         found = {}
         for (agent, expiry), text, beat, values in zip(expiries, entries, beats, leases, strict=True):
             entry = _object(text)
             if "boot" in entry:
                 boot = entry["boot"]
-                lease = {name: value for name, value in zip(_OF_LEASE, values, strict=True) if value}
+                lease = StoredLease({name: value for name, value in decode_row(_OF_LEASE, values).items() if value})
                 found[agent] = JoinedBoot(
                     agent=agent,
                     boot=boot,
@@ -129,7 +131,7 @@ class Roster:
                     length=entry["lease"],
                     info=_object(entry["info"]) | {"boot": boot},
                     abilities=entry["abilities"],
-                    lease=lease if lease.get("boot") == boot else {},
+                    lease=lease if lease.boot == boot else StoredLease({}),
                     heartbeat=_heartbeat(beat),
                 )
         return found

@@ -16,6 +16,12 @@ COUNTERS = (CHANGES, "rdb_last_save_time", "rdb_saves", "run_id")
 """Fields of INFO. Each write changes the first; a save or a restart resets it, and changes another."""
 
 
+def has_keys(redis: Redis) -> bool:
+    """Return whether the client's database has any key. Raises Unavailable."""
+    with redis_errors():
+        return bool(redis.dbsize())
+
+
 @contextmanager
 def store_at_rest(redis: Redis, why: str, progress: Progress) -> Iterator[tuple[AbstractConnection, Progress]]:
     """Yield a connection for a RecordReader, and a `progress` that fails early. `why` says why there is no snapshot.

@@ -10,7 +10,7 @@ from typing import Any
 from redis import Redis, exceptions
 
 from common.transports.redis.client import redis_errors
-from stage5_ops.hosting.backup.snapshot import SILENT_FOR, NoSnapshot
+from stage5_ops.hosting.backup.store.snapshot import SILENT_FOR, NoSnapshot
 
 MAX_KEYS, MAX_BYTES = 100_000, 100_000_000
 """They keep the pause below the time limit of other clients' commands."""

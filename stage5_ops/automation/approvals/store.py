@@ -1,0 +1,28 @@
+"""ApprovalStore: finds the tasks that wait for an approval, and stores decisions. Internal."""
+
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.approvals.keys import waiting_key
+from stage5_ops.base.store.tasks import StoredTask, read_tasks
+
+
+class ApprovalStore:
+    """Thread-safe; raises Unavailable and Unanswered."""
+
+    def __init__(self, store: TaskStore) -> None:
+        self._store, self._waiting = store, waiting_key(store.keys)
+        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    def waiting(self, limit: int) -> dict[str, StoredTask]:
+        """Return the status, approval and workflow of the tasks in the index, by id. The index is only a hint."""
+        with redis_errors():
+            ids = list(map(str, self._store.redis.zrange(self._waiting, 0, limit - 1)))
+        fields = StoredTask.status, StoredTask.approval_json, StoredTask.workflow_id
+        return dict(zip(ids, read_tasks(self._store, ids, *fields, strict=False), strict=True))
+
+    def decide(self, task_id: str, decision: str, comment: str, asked_at: str, *, by: str, admin: bool) -> str:
+        """Decide on the request that was made at `asked_at`. Returns the answer of decide.lua."""
+        keys = self._store.keys
+        used = [keys.task(task_id), keys.delayed, keys.pending, keys.bell, keys.expiring, self._waiting]
+        return str(self._scripts.call("decide", by, used, [task_id, decision, comment, asked_at, int(admin)]))

@@ -1,0 +1,36 @@
+"""FollowerStore: the starts of jobs with `after` that are due. Internal."""
+
+from typing import Any
+
+from common.domain.phrases import encode_phrases
+from common.store.scripts import Scripts
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from stage5_ops.base.job_keys import JobKeys
+
+
+class FollowerStore:
+    """Thread-safe; raises Unavailable. Repeating a call is safe."""
+
+    def __init__(self, store: TaskStore, by: str) -> None:
+        self._redis, self._keys, self._by = store.redis, JobKeys(store.keys), by
+        self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
+
+    def any_waiting(self) -> bool:
+        """Return whether a follower has to start, now or later."""
+        with redis_errors():
+            return bool(self._redis.exists(self._keys.after_due))
+
+    def due(self, now: float, limit: int) -> list[tuple[str, str]]:
+        """Return the members of after:due whose time has come, each with its value in after:ends."""
+        keys = self._keys
+        with redis_errors():
+            due: Any = self._redis.zrange(keys.after_due, 0, int(now * 1000) + 1, byscore=True, offset=0, num=limit)
+            notes = self._redis.hmget(keys.after_ends, due) if due else []
+        return list(zip(due, map(str, notes), strict=True))
+
+    def postpone(self, member: str, why: str, seconds: float) -> bool:
+        """Try a start again after `seconds`, or forget it if `why` is ''. Returns True at its first failure."""
+        keys = [self._keys.after_due, self._keys.after_ends, self._keys.after_troubles]
+        args: list[str | int] = [member, encode_phrases([why]) or why, int(seconds * 1000)]
+        return bool(self._scripts.call("postpone_follower", self._by, keys, args))

@@ -1,0 +1,76 @@
+"""ServerStore: what `dts server` reads and writes in Redis about itself. Internal."""
+
+from collections.abc import Mapping
+from itertools import chain
+
+from redis import Redis
+
+from common.store.keys import Keys
+from common.transports.redis.client import redis_errors
+from common.transports.redis.safety import risks
+from stage5_ops.hosting.server.keys import ServerKeys
+
+_RECORD = """
+if redis.call('EXISTS', KEYS[1]) == 0 then redis.call('HSET', KEYS[1], unpack(ARGV)) end
+redis.setresp(3)
+return redis.call('HGETALL', KEYS[1])
+"""
+_END_TERM = """
+if redis.call('HGET', KEYS[1], 'candidate') == ARGV[1] then redis.call('HSET', KEYS[1], 'until', 0) end
+"""
+
+
+class ServerStore:
+    """Thread-safe; raises Unavailable. Repeating a call is safe."""
+
+    def __init__(self, redis: Redis, keys: Keys) -> None:
+        self._redis, self._keys, self._own = redis, keys, ServerKeys(keys)
+
+    def installation(self) -> str:
+        """Return the id of the data in this store; '' before the first server has started."""
+        with redis_errors():
+            return str(self._redis.get(self._own.installation) or "")
+
+    def record_installation(self, installation: str) -> str:
+        """Store this id unless the store has one. Returns the one that is stored."""
+        with redis_errors():
+            self._redis.set(self._own.installation, installation, nx=True)
+        return self.installation()
+
+    def has_fingerprints(self) -> bool:
+        """Return whether a server has recorded the fingerprints of its keys."""
+        with redis_errors():
+            return bool(self._redis.exists(self._own.fingerprints))
+
+    def record_fingerprints(self, fingerprints: Mapping[str, str]) -> dict[str, str]:
+        """Store these unless the store has some, and return the stored ones. So only one server is first."""
+        with redis_errors():
+            stored: dict[str, str] = self._redis.eval(_RECORD, 1, self._own.fingerprints, *chain(*fingerprints.items()))
+        return stored
+
+    def replace_fingerprint(self, name: str, fingerprint: str) -> None:
+        """Store the fingerprint of one key, whatever it was before."""
+        with redis_errors():
+            self._redis.hset(self._own.fingerprints, name, fingerprint)
+
+    def forget_fingerprints(self) -> bool:
+        """Let the store accept the keys of the next server. Returns whether it had fingerprints."""
+        with redis_errors():
+            return bool(self._redis.delete(self._own.fingerprints))
+
+    def claim_name(self, name: str, directory_id: str) -> bool:
+        """Give a name to the server of a data directory. Returns False if another one has it."""
+        with redis_errors():
+            self._redis.hsetnx(self._own.names, name, directory_id)
+            return self._redis.hget(self._own.names, name) == directory_id
+
+    def end_term(self, scheduler: str) -> None:
+        """End the term of the leading scheduler at once, if it has this name."""
+        with redis_errors():
+            self._redis.eval(_END_TERM, 1, self._keys.office("scheduler"), scheduler)
+
+    def is_durable(self) -> bool:
+        """Return False if this Redis is known to lose confirmed changes in a power cut."""
+        with redis_errors():
+            found = list(risks(self._redis, self._redis.info(), "durable"))
+        return not any(risk.setting == "persistence" and risk.certain for risk in found)
