@@ -4,7 +4,7 @@ In a checkout, these are the files that git tracks. Without git (an sdist, an ar
 those that Dockerfile.dockerignore allows.
 """
 
-import shutil
+import re
 import subprocess
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -17,12 +17,12 @@ ALLOWED = "stage5_ops/deploy/Dockerfile.dockerignore"
 TEMPLATES = ("stage5_ops/deploy/*", "stage5_ops/monitoring/*.yml", "stage5_ops/monitoring/*.yaml")
 """Files into which operators may have written secrets. They are packed as they were at the last `git add`."""
 CLIENT_ONLY = {"dts_client/pyproject.toml", "dts_client/README.md"}
-PACKED_TWICE = {"common/executors/warm/values.py": "dts_client/outcomes.py"}
-"""Links and their targets, by name because a ZIP file or Windows may lose links. Hatch packs each source only once."""
+MANUAL = re.compile(r"docs/[^/]+\.md|README\.zh-CN\.md")
+"""The pages of `dts docs`. They are packed into dts_tools/manual."""
 
 
 class TrackedFiles(BuildHookInterface):
-    """Adds the files of the `packages` that pyproject.toml names."""
+    """Adds the files of the `packages` that pyproject.toml names, and the manual."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         self._originals = TemporaryDirectory()
@@ -31,15 +31,13 @@ class TrackedFiles(BuildHookInterface):
         root = Path(self.root)
         tracked = tracked_files(root)
         for name in sorted((tracked or allowed_files(root)) - CLIENT_ONLY):
-            # dts_tools/manual has links to docs.
-            source = (root / name).resolve()
-            if name.partition("/")[0] not in self.config["packages"] or not source.is_file():
+            source = root / name
+            target = f"dts_tools/manual/{source.name}" if MANUAL.fullmatch(name) else name
+            if target.partition("/")[0] not in self.config["packages"] or not source.is_file():
                 continue
             if tracked and any(fnmatchcase(name, pattern) for pattern in TEMPLATES):
                 source = self._unedited(root, name)
-            if name in PACKED_TWICE:
-                source = Path(shutil.copy(root / PACKED_TWICE[name], self._originals.name))
-            build_data["force_include"][str(source)] = name
+            build_data["force_include"][str(source)] = target
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         self._originals.cleanup()

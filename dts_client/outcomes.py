@@ -1,7 +1,7 @@
 """Describes what a function returned or raised, for agents and for the test mode. Internal.
 
-The process of a call loads this file as common/executors/warm/values.py, a link, and may have no dts. So it needs only
-the standard library of CPython 3.9.
+The process of a call may have no dts, and loads only this file of the client (common/executors/warm/start.py). So it
+needs only the standard library of CPython 3.9.
 """
 
 from __future__ import annotations

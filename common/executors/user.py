@@ -30,6 +30,9 @@ class TaskUser(Protocol):
         """Make the user the owner of a private directory and its contents. The agent must not write there later."""
         ...
 
-    def readable(self, folder: Path) -> Path:
-        """Return this folder of dts or, if the user can't read it, a copy. Raises OSError."""
+    def readable(self, folder: Path, *modules: Path) -> Path:
+        """Return this folder of dts or, if the user can't read it or the `modules` that it needs, a copy.
+
+        The copy contains those modules, too. Raises OSError.
+        """
         ...

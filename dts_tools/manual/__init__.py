@@ -1,4 +1,4 @@
-"""The documentation for `dts docs`. The files here are links to those in docs/, so that they are installed, too."""
+"""The documentation for `dts docs`. A build copies the pages into this folder; a checkout has them in docs/."""
 
 import re
 from dataclasses import dataclass
@@ -33,14 +33,20 @@ def groups() -> dict[str, list[Page]]:
 
 def names() -> list[str]:
     """Return the names of all pages, like `runbooks`."""
-    return sorted(path.stem for path in FOLDER.glob("*.md"))
+    return sorted(_files())
 
 
 def text_of(name: str) -> str:
     """Return the Markdown text of a page. Raises KeyError."""
-    if name not in names():
-        raise KeyError(name)
-    return (FOLDER / f"{name}.md").read_text(encoding="utf-8")
+    return _files()[name].read_text(encoding="utf-8")
+
+
+def _files() -> dict[str, Path]:
+    if (FOLDER / "index.md").exists():
+        return {file.stem: file for file in FOLDER.glob("*.md")}
+    # hatch_build.py copies the same files.
+    checkout = FOLDER.parents[1]
+    return {file.stem: file for pattern in ("docs/*.md", "README.zh-CN.md") for file in checkout.glob(pattern)}
 
 
 def sections(text: str) -> dict[str, str]:

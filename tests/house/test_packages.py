@@ -1,5 +1,6 @@
 """Wheels and sdists contain the files that git tracks, and none of the others in a checkout."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from dts_tools import manual
 from tests.support.doc_pages import ROOT
 
 SECRET = b"do-not-" + b"pack-this"
@@ -32,7 +34,12 @@ OPERATORS_FILES = (
     "stage5_ops/monitoring/alertmanager.yml.orig",
     "stage5_ops/密钥.pem",
 )
-LIKE_OUR_FILES = ("common/local_settings.py", "dts_tools/manual/passwords.md", "dts_client/try_it.py")
+LIKE_OUR_FILES = (
+    "common/local_settings.py",
+    "dts_tools/manual/passwords.md",
+    "docs/passwords.md",
+    "dts_client/try_it.py",
+)
 FILLED_IN = ("stage5_ops/monitoring/alertmanager.yml", "stage5_ops/deploy/kubernetes/settings.env")
 
 
@@ -79,12 +86,13 @@ def tracked(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
         # The tests run in an unpacked archive.
         run(empty := tmp_path_factory.mktemp("empty"), "git", "init")
         command = ["git", f"--git-dir={empty}/.git", "ls-files", "--others", "--exclude-standard"]
-    return [name for name in run(ROOT, *command, "-z").split("\0") if name and (ROOT / name).exists()]
+    return [name for name in run(ROOT, *command, "-z").split("\0") if name and os.path.lexists(ROOT / name)]
 
 
 @pytest.fixture
 def expected(tracked: list[str]) -> set[str]:
-    return {name for name in tracked if name.startswith(PACKAGES)} - CLIENT_ONLY
+    pages = {f"dts_tools/manual/{name}.md" for name in manual.names()}
+    return {name for name in tracked if name.startswith(PACKAGES)} - CLIENT_ONLY | pages
 
 
 @pytest.fixture
@@ -107,6 +115,11 @@ def checkout(archive: Path) -> Path:
     return archive
 
 
+def test_the_source_has_no_symbolic_links(tracked: list[str]) -> None:
+    """ZIP files and Windows lose them. If a package needs a file from elsewhere, let hatch_build.py copy it."""
+    assert [name for name in tracked if not name.startswith("tests/") and (ROOT / name).is_symlink()] == []
+
+
 @pytest.mark.long
 def test_a_wheel_contains_the_tracked_files_and_no_secret(checkout: Path, expected: set[str]) -> None:
     (checkout / "common/process/release.py").write_text("# not committed yet\n")
@@ -126,6 +139,15 @@ def test_an_sdist_contains_no_secret_and_builds_the_whole_wheel(checkout: Path, 
 def test_without_git_the_dockerignore_file_lets_all_files_of_dts_through(archive: Path, expected: set[str]) -> None:
     litter(archive, *OPERATORS_FILES)
     assert packed(built(archive, "wheel")) == expected
+
+
+@pytest.mark.long
+def test_an_installed_wheel_shows_the_manual(archive: Path, tmp_path: Path) -> None:
+    shutil.unpack_archive(built(archive, "wheel"), tmp_path / "installed", "zip")
+    program = "from dts_tools import manual as m; print(m.FOLDER, *m.names()); print(m.text_of('tasks'), end='')"
+    first, _, text = run(tmp_path / "installed", sys.executable, "-X", "utf8", "-c", program).partition("\n")
+    assert first == " ".join([str(tmp_path / "installed/dts_tools/manual"), *manual.names()])
+    assert text == manual.text_of("tasks")
 
 
 def test_a_checkout_that_git_cannot_read_is_not_packed(archive: Path) -> None:

@@ -17,7 +17,7 @@ import click
 from dts_tools.output.console import print_table
 
 ROOT = Path(__file__).parents[2]
-COPIED = ("common", "dts_client", "dts_start", "dts_tools", "stage*_*", "tests", "pyproject.toml")
+COPIED = ("common", "dts_client", "dts_start", "dts_tools", "stage*_*", "tests", "docs", "*.md", "pyproject.toml")
 CRASH_POINTS = "tests/stage1/test_crash_points.py::test_a_crash_loses_no_task_and_causes_no_overlap"
 
 

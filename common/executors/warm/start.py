@@ -11,7 +11,9 @@ if __name__ == "__main__":
     # Tasks must not find the files in this folder by their short names, so they are loaded as a package.
     sys.path[:] = [path for path in sys.path if path not in ("", folder)]
     package = sys.modules["_dts_warm"] = type(sys)("_dts_warm")
-    package.__path__ = [folder]
+    # outcomes.py is in dts_client. A copy of this folder for another user has its own.
+    package.__path__ = [folder, os.path.join(folder, "..", "..", "..", "dts_client")]
+    sys.modules["_dts_warm.values"] = __import__("_dts_warm.outcomes").outcomes
     short = "worker" if sys.argv[1] == "worker" else "program"
     program = getattr(__import__(f"_dts_warm.{short}"), short)
     for name in [name for name in sys.modules if name.startswith("_dts_warm")]:

@@ -1,1 +1,8 @@
-../../../dts_client/outcomes.py
+"""The functions of dts_client/outcomes.py that the programs in this folder use.
+
+The Python of a task may have no dts, so there start.py loads that file in place of this one.
+"""
+
+from dts_client.outcomes import brief, raised, returned, returned_json, to_json
+
+__all__ = ["brief", "raised", "returned", "returned_json", "to_json"]

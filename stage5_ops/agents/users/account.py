@@ -81,14 +81,17 @@ class Account:
                     os.lchown(entry.path, self.uid, self.gid)
         os.lchown(directory, self.uid, self.gid)
 
-    def readable(self, folder: Path) -> Path:
-        if self.modes_allow(folder) and all(file.stat().st_mode & stat.S_IROTH for file in folder.glob("*.py")):
+    def readable(self, folder: Path, *modules: Path) -> Path:
+        folders, files = [folder, *(module.parent for module in modules)], [*folder.glob("*.py"), *modules]
+        if all(map(self.modes_allow, folders)) and all(file.stat().st_mode & stat.S_IROTH for file in files):
             return folder
         copy = self._work_dir / f"{folder.name}.{self.uid}"
         with self._copying:
             # With the compiled files and their times, because the user can't write new ones.
             if not copy.exists():
                 unfinished = shutil.copytree(folder, copy.with_name(f"{copy.name}.new"), dirs_exist_ok=True)
+                for module in modules:
+                    _copy_module(module, unfinished)
                 for path in (unfinished, *unfinished.rglob("*")):
                     path.chmod(0o755 if path.is_dir() else 0o644)
                 unfinished.rename(copy)
@@ -100,3 +103,11 @@ class Account:
         if seen.st_uid == self.uid:
             return bool(seen.st_mode & stat.S_IXUSR)
         return self.uid == 0 or bool(seen.st_mode & (stat.S_IXGRP if seen.st_gid in self.groups else stat.S_IXOTH))
+
+
+def _copy_module(module: Path, folder: Path) -> None:
+    """Copy a Python file and its compiled files into a folder."""
+    shutil.copy2(module, folder)
+    (cache := folder / "__pycache__").mkdir(exist_ok=True)
+    for compiled in module.parent.glob(f"__pycache__/{module.stem}.*.pyc"):
+        shutil.copy2(compiled, cache)

@@ -52,7 +52,7 @@ def test_every_promise_of_a_stage_holds_on_fakeredis(number: str) -> None:
 @pytest.mark.parametrize("broken", BROKEN_GUARDS, ids=lambda broken: broken[0])
 def test_a_broken_guard_fails_the_replay_of_its_stage(broken: tuple[str, ...], tmp_path: Path) -> None:
     number, claim, file, code, replacement = broken
-    for package in {"dts_start", "common", file.partition("/")[0]}:
+    for package in {"dts_start", "dts_client", "common", file.partition("/")[0]}:
         shutil.copytree(ROOT / package, tmp_path / package)
     Guard(claim, file, ((code, replacement),), ()).switch_off(tmp_path)
 
