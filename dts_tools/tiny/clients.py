@@ -3,9 +3,9 @@
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
-from typing import Any
+from http.client import HTTPConnection
+from urllib.parse import urlsplit
 
-import urllib3
 from redis import Redis
 
 QUEUE, COUNTER = "queue:tasks", "last-task-number"
@@ -93,9 +93,10 @@ def send(settings: Settings, topic: str, text: str) -> int | None:
 def request(settings: Settings, method: str, path: str, body: str | None = None) -> str:
     """Send a request to the task-api, and return the status and body of its answer."""
     headers = {"Authorization": f"Bearer {settings['DTS_API_TOKEN']}", "Content-Type": "application/json"}
-    options: dict[str, Any] = {"headers": headers, "retries": False, "timeout": LIMIT}
-    answer = urllib3.request(method, settings["DTS_API_URL"] + path, body=body.encode() if body else None, **options)
-    text = answer.data.decode(errors="replace").strip()
+    with closing(HTTPConnection(urlsplit(settings["DTS_API_URL"]).netloc, timeout=LIMIT)) as connection:
+        connection.request(method, path, body.encode() if body else None, headers)
+        with connection.getresponse() as answer:
+            text = answer.read().decode(errors="replace").strip()
     with suppress(ValueError):
         # Flask escapes all characters outside of ASCII.
         text = json.dumps(json.loads(text), ensure_ascii=False, separators=(",", ":"))

@@ -2,9 +2,10 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Any
-
-import urllib3
+from urllib.parse import quote, urlsplit
 
 from common.clock import Clock
 from common.domain.errors import Unavailable
@@ -13,7 +14,7 @@ from stage4_api.manager.poller import Poller
 
 EVERY, SOON = 5.0, 0.4
 """Seconds between two reads, and how many a page waits for the first."""
-WITHIN = urllib3.Timeout(connect=2, read=5)
+CONNECT_WITHIN, READ_WITHIN = 2.0, 5.0
 WORST_FIRST = ("critical", "warning", "info")
 
 
@@ -24,17 +25,33 @@ def alert_poller(prometheus: str, clock: Clock) -> Poller[Sequence[Mapping[str, 
 
 def firing_alerts(prometheus: str) -> Sequence[Mapping[str, str]]:
     """Return the firing alerts, the most severe first. Raises Unavailable."""
-    context = trusting() if prometheus.startswith("https:") else None
     try:
-        with urllib3.PoolManager(timeout=WITHIN, retries=False, ssl_context=context) as pool:
-            answer = pool.request("GET", f"{prometheus.rstrip('/')}/api/v1/alerts")
-            found = json.loads(answer.data)["data"]["alerts"]
-            shown = [_alert_row(one) for one in found if one["state"] == "firing"]
-    except urllib3.exceptions.HTTPError as error:
+        answer = _get(f"{prometheus.rstrip('/')}/api/v1/alerts")
+    except (OSError, HTTPException, ValueError) as error:
         raise Unavailable(f"Prometheus does not answer: {error}") from error
+    try:
+        shown = [_alert_row(one) for one in json.loads(answer)["data"]["alerts"] if one["state"] == "firing"]
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise Unavailable("DTS_PROMETHEUS_URL is not the address of a Prometheus") from error
     return sorted(shown, key=lambda one: (_rank(one["severity"]), one["since"]))
+
+
+def _get(url: str) -> bytes:
+    """Return the body of the answer, whatever its status is. Uses no proxy, and follows no redirect."""
+    parts = urlsplit(url)
+    host = parts.hostname or ""
+    if parts.scheme == "https":
+        connection: HTTPConnection = HTTPSConnection(
+            host, parts.port or 443, timeout=CONNECT_WITHIN, context=trusting()
+        )
+    else:
+        connection = HTTPConnection(host, parts.port or 80, timeout=CONNECT_WITHIN)
+    with closing(connection):
+        connection.connect()
+        connection.sock.settimeout(READ_WITHIN)
+        connection.request("GET", quote(parts.path, safe="%/:@!$&'()*+,;="))
+        with connection.getresponse() as answer:
+            return answer.read()
 
 
 def _alert_row(alert: Mapping[str, Any]) -> Mapping[str, str]:
