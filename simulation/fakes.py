@@ -26,7 +26,8 @@ from common.process.plugins import plugin_packages
 from common.process.service import Service
 from common.registries.factory import create_registry
 from common.rpc import server as rpc_server
-from common.rpc.protocol import connection, dial
+from common.rpc.protocol import dial
+from common.rpc.transport import connection
 from simulation.disk import FakeFcntl, FakeOs
 from simulation.machine import Machine, SimulatedExecutor, WakingCancelToken
 from simulation.rpc import FakeRpcConnection, FakeRpcListener, FakeSocket, RpcRouter

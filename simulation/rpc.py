@@ -107,15 +107,14 @@ class FakeSocket:
 
 
 class FakeRpcConnection:
-    """Replaces the connection that `common.rpc.protocol.connection` returns to a client."""
+    """Replaces the connection that `common.rpc.transport.connection` returns to a client."""
 
     def __init__(self, dialled: FakeSocket, _: float) -> None:
         self._exchange, self._address = dialled.exchange, dialled.address
         self._there = self._exchange.reach(self._address)
         self.closed = False
-        self._channel = self
 
-    def poll(self, _: float) -> bool:
+    def has_input(self) -> bool:
         """Whether the other side has closed it."""
         return self._exchange.reach(self._address) != self._there
 

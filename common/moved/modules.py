@@ -269,6 +269,7 @@ MOVED = {
     "common.transports.factory": "common.messaging.factory",
     "common.transports.kafka.access": "common.messaging.kafka.access",
     "common.transports.kafka.bus": "common.messaging.kafka.bus",
+    "common.transports.kafka.consumer": "common.transports.kafka.internals",
     "common.transports.kafka.dead_letters": "common.messaging.kafka.dead_letters",
     "common.transports.kafka.letters": "common.messaging.kafka.dead_letters",
     "common.transports.kafka.queue": "common.messaging.kafka.queue",

@@ -12,7 +12,8 @@ from common.clock import Clock
 from common.domain.errors import Rejected, Unanswered, Unavailable
 from common.domain.tracing import caller
 from common.rpc.privacy import EXPOSED, SECRET, is_on_this_machine, is_private
-from common.rpc.protocol import ProtocolError, ProviderStopping, connection, decode_response, dial, encode_request
+from common.rpc.protocol import ProviderStopping, decode_response, dial, encode_request
+from common.rpc.transport import ProtocolError, connection
 
 IDLE = 64
 """How many idle connections to keep per provider."""
@@ -50,7 +51,7 @@ class RpcConnection:
     def usable(self) -> bool:
         """Return False if the provider closed the connection or sent unexpected data."""
         try:
-            return not (self._connection.closed or self._connection._channel.poll(0))  # noqa: SLF001
+            return not (self._connection.closed or self._connection.has_input())
         except (EOFError, OSError):
             return False
 

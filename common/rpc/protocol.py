@@ -7,28 +7,16 @@
     server → client    the value, or an error of dts by its name; and so on
 
 Each proof covers the random bytes of both sides, so it can't be replayed, and the secret is never sent. The calls are
-encrypted only if the connection uses TLS, which starts before all this.
-
-rpyc can share references to objects, look up attributes, unpickle data and recreate exceptions. All of this is
-switched off here, for every client. https://rpyc.readthedocs.io/en/latest/docs/security.html
+encrypted only if the connection uses TLS, which starts before all this. transport.py sends them with rpyc.
 """
 
 import hmac
 import secrets
-import select
 import socket
 import ssl
-import time
-from collections.abc import Callable
-from contextlib import closing, suppress
-from typing import Any, TypeVar
+from typing import Any
 
-import rpyc
 from pydantic_core import PydanticSerializationError, from_json, to_json
-from rpyc.core import brine, consts
-from rpyc.core.channel import Channel
-from rpyc.core.stream import SocketStream
-from rpyc.lib import Timeout
 
 from common.domain import errors
 from common.domain.errors import DtsError, Unanswered, Unavailable
@@ -37,13 +25,6 @@ from common.domain.tracing import caller
 from common.process.logs import request
 from dts_client.bundle_format import InvalidBundle
 
-CALL = 64
-"""The number of the request. Those of rpyc are lower."""
-MAX_FRAME = 128 * 1_048_576
-"""The largest message, in bytes. A thousand submissions of usual size take a thousandth of it."""
-
-T = TypeVar("T")
-Handler = Callable[[str, bytes], bytes]
 REMOTE_ERRORS: tuple[type[DtsError], ...] = (
     errors.InvalidTask,
     errors.InvalidSchedule,
@@ -165,182 +146,6 @@ def _read(sock: socket.socket, count: int) -> bytes:
 
 def _proof(secret: str, side: bytes, service: str, first: bytes, second: bytes) -> bytes:
     return hmac.digest(secret.encode(), b"\0".join([side, service.encode(), first, second]), "sha256")
-
-
-class ProtocolError(Exception):
-    """The other side sent something other than plain values. The connection can't be used any more."""
-
-
-class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no types
-    """One side of the connection. One thread may use it at a time. Its root answers calls, or is None.
-
-    `ask` and `serve_all` leave out rpyc's locks and callbacks for shared connections, which cost more than most calls.
-    """
-
-    def ask(self, method: str, body: bytes, within: float) -> bytes:
-        """Call the other side's `method`.
-
-        Raises EOFError if the connection broke, TimeoutError after `within` seconds, and ProtocolError. Then the call
-        may have run, and the connection must be closed.
-        """
-        number = self._get_seq_id()
-        self._send(consts.MSG_REQUEST, number, (CALL, self._box((method, body))))
-        kind, answered, package = self._receive(within)
-        if kind == consts.MSG_EXCEPTION:
-            raise self._unbox_exc(package)
-        if (kind, answered) != (consts.MSG_REPLY, number):
-            raise ProtocolError("the message is not the answer to this call")
-        answer = self._unbox(package)
-        if not isinstance(answer, bytes):
-            raise ProtocolError("the answer is not bytes")
-        return answer
-
-    def serve_all(self) -> None:
-        """Answer calls until the connection ends. Raises ProtocolError."""
-        with closing(self), suppress(EOFError):
-            while True:
-                kind, number, call = self._receive(None)
-                if kind != consts.MSG_REQUEST:
-                    raise ProtocolError("the message is not a call")
-                self._dispatch_request(number, call)
-
-    def _receive(self, within: float | None) -> tuple[int, Any, Any]:
-        """Return the kind, the number and the content of the next message."""
-        if not self._channel.poll(within):
-            raise TimeoutError
-        data = self._channel.recv()
-        number, content = brine.load(data[1:])
-        return data[0], number, content
-
-    def close(self) -> None:
-        """Close at once, without a message to the other side, which may not respond any more."""
-        if not self.closed:
-            self._cleanup()
-
-    @classmethod
-    def _request_handlers(cls) -> dict[int, Callable[..., Any]]:
-        return {CALL: cls._answer}
-
-    def _answer(self, method: Any, body: Any) -> bytes:
-        if not (isinstance(method, str) and isinstance(body, bytes) and self._local_root):
-            raise ProtocolError("a call must have a method and bytes")
-        answer: bytes = self._local_root.answer(method, body)
-        return answer
-
-    def _box(self, obj: Any) -> Any:
-        return consts.LABEL_VALUE, obj
-
-    def _unbox(self, package: Any) -> Any:
-        label, value = package
-        if label != consts.LABEL_VALUE:
-            raise ProtocolError("only plain values are accepted")
-        return value
-
-    def _box_exc(self, typ: Any, val: Any, tb: Any) -> Any:
-        return "refused"
-
-    def _unbox_exc(self, raw: Any) -> Any:
-        return ProtocolError("the other side refused the request")
-
-
-class CallHandler:
-    """Answers calls: the root of a ValueConnection."""
-
-    def __init__(self, answer: Handler) -> None:
-        self.answer = answer
-
-    def on_disconnect(self, _: Any) -> None:
-        """Do nothing: a connection has no state."""
-
-
-def connection(sock: socket.socket, patience: float, answer: Handler | None = None) -> ValueConnection:
-    """Create a connection from a socket. It is closed if a message is interrupted for `patience` seconds."""
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    root = CallHandler(answer or _refuse)
-    return ValueConnection(root, _BoundedChannel(_TimeoutStream(sock, patience)), {"logger": None})
-
-
-def _refuse(_: str, __: bytes) -> bytes:
-    raise ProtocolError("this side has no methods")
-
-
-_WANTS: dict[type[Exception], int] = {ssl.SSLWantReadError: select.POLLIN, ssl.SSLWantWriteError: select.POLLOUT}
-"""Errors by which TLS asks to wait for the socket."""
-
-
-class _TimeoutStream(SocketStream):  # type: ignore[misc]  # rpyc has no types
-    """A stream with a time limit for the rest of a message.
-
-    Each use of the socket can give the processor to another thread. So one read takes all data that is there, and the
-    socket is non-blocking, because Python otherwise checks before each use whether it is ready.
-    """
-
-    def __init__(self, sock: socket.socket, patience: float) -> None:
-        super().__init__(sock)
-        sock.setblocking(False)
-        self._timeout = patience
-        self._ahead = b""
-        """Data that was read together with the previous message."""
-
-    def poll(self, timeout: float | Timeout | None) -> bool:
-        # TLS may have decrypted more than was read. The socket itself has no data then.
-        here = self._ahead or (isinstance(self.sock, ssl.SSLSocket) and self.sock.pending())
-        return bool(here) or self._wait(select.POLLIN, timeout.timeleft() if isinstance(timeout, Timeout) else timeout)
-
-    def _wait(self, ready: int, seconds: float | None) -> bool:
-        if (descriptor := self.sock.fileno()) < 0:
-            raise EOFError("the connection is closed")
-        there = select.poll()
-        there.register(descriptor, ready)
-        return bool(there.poll(None if seconds is None else max(0.0, seconds) * 1000))
-
-    def read(self, count: int) -> bytes:
-        until, parts, got = time.monotonic() + self._timeout, [self._ahead], len(self._ahead)
-        while got < count:
-            more = self._turn(lambda: self.sock.recv(self.MAX_IO_CHUNK), select.POLLIN, until)
-            if not more:
-                self.close()
-                raise EOFError("the other side closed the connection")
-            parts.append(more)
-            got += len(more)
-        data = b"".join(parts)
-        self._ahead = data[count:]
-        return data[:count]
-
-    def write(self, data: bytes) -> None:
-        rest = memoryview(data)
-        while rest:
-            piece, until = rest[: self.MAX_IO_CHUNK], time.monotonic() + self._timeout
-            rest = rest[self._turn(lambda piece=piece: self.sock.send(piece), select.POLLOUT, until) :]  # type: ignore[misc]
-
-    def _turn(self, act: Callable[[], T], ready: int, until: float) -> T:
-        """Call `act` as soon as the socket is `ready`. Raises EOFError if that takes too long."""
-        while True:
-            try:
-                return act()
-            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
-                if self._wait(_WANTS.get(type(error), ready), until - time.monotonic()):
-                    continue
-                reason = "the rest of a message did not arrive, or was not accepted, in time"
-            except OSError as error:
-                reason = str(error)
-            self.close()
-            raise EOFError(reason)
-
-
-class _BoundedChannel(Channel):  # type: ignore[misc]  # rpyc has no types
-    """A channel with a limit for the size of messages, and without compression."""
-
-    def __init__(self, stream: SocketStream) -> None:
-        super().__init__(stream, compress=False)
-
-    def recv(self) -> bytes:
-        length, packed = self.FRAME_HEADER.unpack(self.stream.read(self.FRAME_HEADER.size))
-        if packed or length > MAX_FRAME:
-            self.close()
-            raise EOFError(f"refused a message of {length} bytes{', compressed' if packed else ''}")
-        data: bytes = self.stream.read(length + len(self.FLUSHER))
-        return data[: -len(self.FLUSHER)]
 
 
 class ProviderStopping(Unavailable):

@@ -8,8 +8,6 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from rpyc.utils.server import ThreadedServer
-
 from common.clock import Clock
 from common.domain.errors import BadSetting, DtsError, UnknownMethod
 from common.domain.tracing import Caller
@@ -24,15 +22,14 @@ from common.rpc.protocol import (
     TRACE_STATE,
     UNKNOWN_METHOD,
     WITHIN,
-    CallHandler,
     HandshakeFailed,
-    connection,
     decode_request,
     encode_error,
     encode_response,
     encode_stopping,
     server_handshake,
 )
+from common.rpc.transport import ThreadPerConnection, connection
 
 READ_TIMEOUT = 30.0
 """How long a client may pause in the middle of a message, in seconds."""
@@ -44,9 +41,6 @@ LINGER = 0.2
 """For how many seconds of a shutdown new calls are answered with `Leaving`, so that clients use another provider."""
 
 log = logging.getLogger("dts.rpc")
-_quiet = logging.getLogger("dts.rpc.connections")
-# rpyc logs each connection.
-_quiet.setLevel(logging.CRITICAL)
 
 Methods = Mapping[str, Callable[[Mapping[str, Any]], Any]]
 """The methods by name. Each gets the arguments of a call and returns a value for JSON."""
@@ -170,19 +164,11 @@ class _Calls:
             return self._changed.wait_for(lambda: self._count == 0, seconds)
 
 
-class _Server(ThreadedServer):  # type: ignore[misc]  # rpyc has no types
-    """rpyc's server with this module's connections."""
+class _Server(ThreadPerConnection):
+    """Accepts the connections of an RpcServer, up to MOST at once."""
 
     def __init__(self, owner: RpcServer, host: str, port: int) -> None:
-        # rpyc calls this in a new thread for each connection.
-        self._authenticate_and_serve_client = owner.serve
-        super().__init__(
-            CallHandler(owner.answer), host, ipv6=":" in host, port=port, auto_register=False, logger=_quiet
-        )
-
-    def open(self) -> None:
-        """Start to accept connections."""
-        self._listen()
+        super().__init__(owner.serve, host, port)
 
     def accept(self) -> None:
         """Accept a connection. Waits for up to half a second."""
@@ -194,5 +180,4 @@ class _Server(ThreadedServer):  # type: ignore[misc]  # rpyc has no types
             log.warning("too many connections: %d are open, and a new one was closed", MOST)
             sock.close()
             return
-        self.clients.add(sock)
-        self._accept_method(sock)
+        self.start_thread(sock)

@@ -12,7 +12,7 @@ from common.domain.errors import BadMessage, Unavailable
 from common.domain.messages import Dispatch, StartedAttempt, StatusUpdate, Update
 from common.messaging.kafka.bus import DISPATCH, HEARTBEATS, HOUR, STATUS, inbox_topic, status_topic
 from common.transports.kafka.client import KafkaConnections, Topic
-from common.transports.kafka.consumer import Consumer
+from common.transports.kafka.internals import Consumer
 
 AGENTS = tuple(f"agent-{number}" for number in (1, 2))
 """The agents that a check may start."""

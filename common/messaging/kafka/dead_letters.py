@@ -15,8 +15,8 @@ from kafka import TopicPartition
 from common.domain.errors import Unavailable, Unready
 from common.domain.messages import split_batches
 from common.transports.kafka.client import ANSWER_WITHIN, KafkaConnections, end_offsets
-from common.transports.kafka.consumer import Consumer
 from common.transports.kafka.errors import kafka_errors
+from common.transports.kafka.internals import Consumer
 
 log = logging.getLogger("dts.queue")
 

@@ -6,18 +6,18 @@ https://kafka.apache.org/documentation/#configuration
 import logging
 import threading
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any
 
-from kafka import KafkaAdminClient, KafkaProducer, TopicPartition
+from kafka import KafkaAdminClient, TopicPartition
 from kafka import errors as kafka_error
 from kafka.errors import KafkaError
 
 from common.domain.errors import BadMessage, BadSetting, Unanswered, Unavailable
-from common.transports.kafka.consumer import Consumer
 from common.transports.kafka.errors import kafka_errors, translate_error
+from common.transports.kafka.internals import Consumer, Producer
 from common.transports.kafka.topic_settings import NEEDED, correct_settings
 
 CONNECT_WITHIN = 3.0
@@ -35,8 +35,6 @@ STUCK_AFTER = 10.0
 
 After its start, a broker may wait that long even for a member that is gone. Meanwhile nobody in the group reads.
 """
-RECONNECT_EVERY = 100
-"""The longest pause of a producer that waits to connect again, in milliseconds."""
 LARGEST = 2 * 1_048_576
 """The largest message, in bytes."""
 
@@ -98,7 +96,7 @@ class KafkaConnections:
         self._name = name
         self._options = {**_COMMON, **access}
         self._lock = threading.Lock()
-        self._producer: _Producer | None = None
+        self._producer: Producer | None = None
         self._admin: KafkaAdminClient | None = None
         self._made: set[str] = set()
         self._called: dict[str, str] = {}
@@ -240,7 +238,7 @@ class KafkaConnections:
                 self._admin.close()
                 self._admin = None
 
-    def _renew(self, producer: "_Producer") -> None:
+    def _renew(self, producer: Producer) -> None:
         """Replace the producer: after it gave up a batch, it would wait for that sequence number for ever.
 
         Its remaining messages are discarded, and their senders get an error at once.
@@ -252,10 +250,10 @@ class KafkaConnections:
                 self._producer = None
                 producer.discard()
 
-    def _sending(self) -> "_Producer":
+    def _sending(self) -> Producer:
         with self._lock:
             if self._producer is None:
-                self._producer = _Producer(
+                self._producer = Producer(
                     bootstrap_servers=self._servers,
                     client_id=self._name,
                     acks="all",
@@ -286,40 +284,6 @@ def _renamed(topics: Sequence[Topic], there: Collection[str]) -> dict[str, str]:
         else:
             others.add(topic.name)
     return renamed
-
-
-class _Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no types
-    """A producer that neither polls an unavailable broker all the time, nor waits for it when it is closed."""
-
-    def __init__(self, **options: Any) -> None:
-        super().__init__(**options)
-        client = self._sender._client  # noqa: SLF001
-        delay = client.connection_delay
-        # kafka-python (3.0.12) takes these seconds for milliseconds, and would check a thousand times a second.
-        client.connection_delay = lambda node: min(1000 * delay(node), RECONNECT_EVERY)
-
-    def send(self, topic: str, *message: Any) -> Any:
-        """See KafkaProducer.send. Raises KafkaError also if the producer or the topic goes away during the call."""
-        try:
-            return super().send(topic, *message)
-        except (RuntimeError, ValueError) as error:
-            if self._closed:
-                raise kafka_error.KafkaConnectionError("the connection was given up") from error
-            if self._metadata.partitions_for_topic(topic) is None:
-                raise kafka_error.UnknownTopicOrPartitionError(topic) from error
-            raise
-
-    def look_up(self, topic: str) -> None:
-        """Load the metadata of a topic. If that fails, the first message tries again."""
-        with suppress(KafkaError, RuntimeError):
-            self.partitions_for(topic)
-
-    def discard(self) -> None:
-        """Discard messages without a confirmation and close. Does not block."""
-        # Otherwise it would wait for the broker when it is garbage-collected.
-        self._closed = True
-        self._unregister_cleanup()
-        self._sender.force_close()
 
 
 def end_offsets(consumer: Consumer, partitions: Collection[TopicPartition]) -> Mapping[TopicPartition, int]:

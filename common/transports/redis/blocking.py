@@ -8,6 +8,7 @@ from typing import Any
 
 from redis import Redis, exceptions
 
+from common.transports.redis.internals import socket_of
 from common.transports.redis.replication import ReplicatedClient
 
 
@@ -23,7 +24,7 @@ class Interruption:
         """End the wait, if there is one now. Thread-safe."""
         with self._lock, suppress(OSError):
             # redis-py's `disconnect` would take the parser away from the thread that reads.
-            if isinstance(sock := getattr(self._connection, "_sock", None), socket.socket):
+            if sock := socket_of(self._connection):
                 self._interrupted = True
                 # The method of a TLS socket would do the same with its session.
                 socket.socket.shutdown(sock, socket.SHUT_RDWR)

@@ -1,23 +1,20 @@
 """Connecting to Redis: two kinds of client."""
 
-from collections.abc import Callable
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from urllib.parse import urlsplit
 
 from redis import DriverInfo, __version__
 from redis.backoff import ExponentialBackoff
-from redis.retry import Retry
 
 from common.domain.errors import BadSetting
 from common.transports.redis import sentinel as redis_sentinel
-from common.transports.redis.errors import certainly_not_done, redis_errors
+from common.transports.redis.errors import redis_errors
 from common.transports.redis.failover import failover_connection
+from common.transports.redis.internals import FirstErrorRetry
 from common.transports.redis.replication import ReplicatedClient, split_replicas_option
 from common.transports.redis.safety import check_server_safety
 
 __all__ = ["ReplicatedClient", "check_server_safety", "connect", "redis_errors"]
-
-T = TypeVar("T")
 
 ANSWER_WITHIN = 3.0
 """The time limit of an ordinary command, in seconds."""
@@ -48,7 +45,7 @@ def connect(
     for a blocking client, LONGEST_BLOCK more. With Sentinels it always connects to the current master.
     Raises BadSetting if the URL is invalid.
     """
-    retry = _FirstErrorRetry(ExponentialBackoff(cap=0.2, base=0.02), 0 if blocking else repeats)
+    retry = FirstErrorRetry(ExponentialBackoff(cap=0.2, base=0.02), 0 if blocking else repeats)
     timeout = answer_within + (LONGEST_BLOCK if blocking else 0)
     options = {"retry": retry, "socket_timeout": timeout, "socket_connect_timeout": answer_within, **CLIENT_OPTIONS}
     options["driver_info"] = _DRIVER
@@ -79,25 +76,3 @@ def _client(url: str, options: dict[str, Any]) -> ReplicatedClient:
         )
     # redis-py declares that these return a Redis, and not the class on which they are called.
     return cast(ReplicatedClient, client)
-
-
-class _FirstErrorRetry(Retry):
-    """If all tries fail, raises the error of the first one that may have been carried out, if there is one."""
-
-    def call_with_retry(self, do: Callable[[], T], *args: Any, **kwargs: Any) -> T:
-        doubtful: list[Exception] = []
-
-        def watched() -> T:
-            try:
-                return do()
-            except self._supported_errors as error:
-                if not certainly_not_done(error):
-                    doubtful.append(error)
-                raise
-
-        try:
-            return super().call_with_retry(watched, *args, **kwargs)
-        except self._supported_errors as last:
-            if doubtful and last is not doubtful[0]:
-                raise doubtful[0] from last
-            raise

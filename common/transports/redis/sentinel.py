@@ -13,13 +13,14 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from redis import Connection, ConnectionPool, Redis, SSLConnection, exceptions
+from redis import ConnectionPool, Redis, SSLConnection, exceptions
 from redis.backoff import NoBackoff
 from redis.connection import parse_url
 from redis.retry import Retry
 
 from common.transports.redis.errors import ANNOUNCED
 from common.transports.redis.failover import ReconnectOnFailover
+from common.transports.redis.internals import OpenSocketHook
 
 SCHEMES = ("redis+sentinel", "rediss+sentinel")
 PORT = 26379
@@ -225,17 +226,17 @@ class MasterPool(ConnectionPool):
         self.master.close()
 
 
-class _ToMaster(ReconnectOnFailover, Connection):
+class _ToMaster(ReconnectOnFailover, OpenSocketHook):
     """A connection that asks for the master's address each time it connects."""
 
     def __init__(self, *, master: MasterLocator, **options: Any) -> None:
         self._master = master
         super().__init__(**options)  # type: ignore[no-untyped-call]
 
-    def _connect(self) -> Any:
+    def open_socket(self) -> Any:
         self.host, self.port = self._master.address()
         try:
-            return super()._connect()  # type: ignore[no-untyped-call]
+            return super().open_socket()
         except OSError as error:
             self._master.doubt()
             if isinstance(error, ssl.SSLCertVerificationError) and error.verify_code in _NAME_MISMATCHES:
@@ -263,5 +264,5 @@ def _log_in_to_master(connection: _ToMaster) -> None:
     connection.send_command("ROLE")  # type: ignore[no-untyped-call]
     role = connection.read_response()[0]
     if role not in ("master", b"master"):
-        connection._master.doubt()  # noqa: SLF001
+        connection.leaves()
         raise exceptions.ConnectionError(f"connecting to {connection.host}:{connection.port}: it is not the master now")

@@ -16,8 +16,9 @@ from rpyc.core.stream import SocketStream
 
 from common.domain.errors import CorruptTask, InvalidTask, Unanswered, Unavailable, UnknownMethod
 from common.rpc.connections import RpcConnection
-from common.rpc.protocol import CALL, client_handshake, dial
+from common.rpc.protocol import client_handshake, dial
 from common.rpc.server import RpcServer
+from common.rpc.transport import CALL
 from dts_tools.lab.until import until
 from tests.common.rpc.conftest import SECRET, SERVICE, Serve
 

@@ -5,7 +5,6 @@ other programs, so it is kept in a file without a name, which is gone when this 
 """
 
 import os
-import socket
 import subprocess
 import tempfile
 import threading
@@ -21,6 +20,7 @@ from redis.connection import AbstractConnection, ConnectionPool
 from common.process.environment import without_settings
 from common.transports.redis.binary import path_binary, wheel_binary
 from common.transports.redis.client import redis_errors
+from common.transports.redis.internals import socket_of
 from stage5_ops.base.children import describe_exit, die_with
 from stage5_ops.hosting.backup.errors import BackupError
 from stage5_ops.hosting.backup.file import BLOCK, Progress
@@ -76,8 +76,9 @@ def _download(redis: Redis) -> Iterator[bytes]:
         # The pool knows the Sentinels, TLS and the password.
         connection: Any = redis.connection_pool.get_connection()
         try:
-            # redis-py can't read this answer, and has no public way to its socket.
-            raw: socket.socket = connection._sock  # noqa: SLF001
+            # redis-py can't read this answer.
+            raw = socket_of(connection)
+            assert raw  # noqa: S101 (the pool has just connected it)
             raw.settimeout(SILENT_FOR)
             with raw.makefile("rb") as answers:
                 # With `eof` the server writes no file. With `rdb-only` it does not count this client as a replica.

@@ -1,15 +1,21 @@
-"""The consumer of kafka-python, with what dts changes in it. It depends on private parts of that library."""
+"""The consumer and the producer of kafka-python, with what dts changes in them.
+
+No other file uses private parts of that library. tests/house/test_private_parts.py lists them.
+"""
 
 import threading
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
-from kafka import KafkaConsumer
-from kafka.errors import KafkaTimeoutError
+from kafka import KafkaConsumer, KafkaProducer
+from kafka.errors import KafkaConnectionError, KafkaError, KafkaTimeoutError, UnknownTopicOrPartitionError
 
 SHORTEST = 50
 """The least time to wait for an answer of the group, in milliseconds."""
+RECONNECT_EVERY = 100
+"""The longest pause of a producer that waits to connect again, in milliseconds."""
 
 
 class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no types
@@ -97,3 +103,37 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
 
 def _sets(event: threading.Event) -> Callable[[object], None]:
     return lambda _: event.set()
+
+
+class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no types
+    """A producer that neither polls an unavailable broker all the time, nor waits for it when it is closed."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__(**options)
+        client = self._sender._client  # noqa: SLF001
+        delay = client.connection_delay
+        # kafka-python (3.0.12) takes these seconds for milliseconds, and would check a thousand times a second.
+        client.connection_delay = lambda node: min(1000 * delay(node), RECONNECT_EVERY)
+
+    def send(self, topic: str, *message: Any) -> Any:
+        """See KafkaProducer.send. Raises KafkaError also if the producer or the topic goes away during the call."""
+        try:
+            return super().send(topic, *message)
+        except (RuntimeError, ValueError) as error:
+            if self._closed:
+                raise KafkaConnectionError("the connection was given up") from error
+            if self._metadata.partitions_for_topic(topic) is None:
+                raise UnknownTopicOrPartitionError(topic) from error
+            raise
+
+    def look_up(self, topic: str) -> None:
+        """Load the metadata of a topic. If that fails, the first message tries again."""
+        with suppress(KafkaError, RuntimeError):
+            self.partitions_for(topic)
+
+    def discard(self) -> None:
+        """Discard messages without a confirmation and close. Does not block."""
+        # Otherwise it would wait for the broker when it is garbage-collected.
+        self._closed = True
+        self._unregister_cleanup()
+        self._sender.force_close()

@@ -1,0 +1,54 @@
+"""What dts needs of the private parts of redis-py. Internal.
+
+No other file uses them. tests/house/test_private_parts.py lists them.
+"""
+
+import socket
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from redis import Connection
+from redis.retry import Retry
+
+from common.transports.redis.errors import certainly_not_done
+
+T = TypeVar("T")
+
+
+def socket_of(connection: object) -> socket.socket | None:
+    """Return the socket of a connection. Returns None if it is not connected, or is only simulated."""
+    sock = getattr(connection, "_sock", None)
+    return sock if isinstance(sock, socket.socket) else None
+
+
+class OpenSocketHook(Connection):
+    """A connection whose subclasses can override `open_socket`, which runs each time it connects."""
+
+    def open_socket(self) -> Any:
+        """Return a socket that is connected to `host` and `port`. Raises OSError."""
+        return super()._connect()  # type: ignore[no-untyped-call]
+
+    def _connect(self) -> Any:
+        return self.open_socket()
+
+
+class FirstErrorRetry(Retry):
+    """If all tries fail, raises the error of the first one that may have been carried out, if there is one."""
+
+    def call_with_retry(self, do: Callable[[], T], *args: Any, **kwargs: Any) -> T:
+        doubtful: list[Exception] = []
+
+        def watched() -> T:
+            try:
+                return do()
+            except self._supported_errors as error:
+                if not certainly_not_done(error):
+                    doubtful.append(error)
+                raise
+
+        try:
+            return super().call_with_retry(watched, *args, **kwargs)
+        except self._supported_errors as last:
+            if doubtful and last is not doubtful[0]:
+                raise doubtful[0] from last
+            raise
