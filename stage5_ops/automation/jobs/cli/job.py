@@ -253,7 +253,7 @@ def _definition(found: "JobDocument") -> dict[str, object]:
     """Return all that a job's file has besides id, description and parameters, so that no new field is left out."""
     from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 
-    others = {"jobId", "description", "params", *RESPONSE_FIELDS}
+    others = {"jobId", "description", "params", "stuck", *RESPONSE_FIELDS}
     return _fields(found, *(name for name in found if name not in others))
 
 

@@ -23,7 +23,9 @@ def test_a_job_is_stuck_until_its_machine_joins(own_site: Site, tmp_path: Path) 
         until(lambda: "no-agent-fits" in dts("status", "--data", data).stdout, within=60)
         for shown in (dts("status"), dts("status", "--data", data)):
             assert (shown.returncode, "no-agent-fits:role=db\t" in shown.stdout) == (1, True)
-        assert "stuck\tNo agent has the label role=db." in dts("job", "show", "dump").stdout
+        job = dts("job", "show", "dump").stdout
+        assert "stuck\tNo agent has the label role=db." in job
+        assert "stuck:" not in job
         assert "stuck: No agent has the label role=db." in dts("job", "list").stderr
         assert [job["jobId"] for job in client._http.ask("GET", "/api/v1/jobs?failing=true")["jobs"]] == ["dump"]
         checked = dts("doctor", "--data", data).stdout.splitlines()
