@@ -256,6 +256,9 @@ class Worker(ThreadWorker):  # type: ignore[misc]  # gunicorn has no types
         for left in (*self.pending_conns, *self.keepalived_conns):
             left.close()
         self.tmp.close()
+        # gunicorn leaves this pipe open, because its workers are processes that exit now.
+        for end in self.PIPE:
+            os.close(end)
 
     def leave(self) -> None:
         """Close each connection after its next answer. Can be called from any thread."""
