@@ -59,8 +59,12 @@ def queue_client(redis_at: RedisServer) -> QueueClient:
 
 
 @pytest.fixture
-def thread_agents(redis_at: RedisServer, queue_client: QueueClient, tmp_path: Path) -> Iterator[StartThreadAgent]:
+def thread_agents(
+    redis_at: RedisServer, queue_client: QueueClient, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[StartThreadAgent]:
     """Starts an agent in this process, and waits until it holds its lease: `thread_agents(slots=…, client=…)`."""
+    # An agent stops only after this wait for ended tasks.
+    monkeypatch.setattr("stage1_mvp.agent.scans.LISTEN", 0.05)
     with ExitStack() as cleanup:
 
         def start(*, client: Callable[..., Any] = redis_at.client, ready: bool = True, **settings: Any) -> ThreadAgent:
