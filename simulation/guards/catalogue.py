@@ -175,7 +175,7 @@ GUARDS: Mapping[str, Guard] = {
     "list": Guard(
         stage=5,
         prevents="I33",
-        edits=[Edit(FLOWS, "step.fields[DIGEST] != self._digest", "False")],
+        edits=[Edit(FLOWS, "step.stored.items_digest != self._digest", "False")],
         tasks=[TaskKind(0.1)],
         lists=3,
     ),
