@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable
 from contextlib import ExitStack
 from datetime import UTC, date, datetime, timedelta
+from itertools import product
 from pathlib import Path
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -28,6 +29,8 @@ TASKS = {
     "b": {"content": "b", "needs": ["a"], "when": "always"},
 }
 HOOK = "https://example.com/hook"
+Dumps = list[tuple[str, int, bytes]]
+"""The arguments of RESTORE for each key of a store."""
 
 CALLS: dict[str, Callable[[Any], Any]] = {
     "submit": lambda dts: (
@@ -147,6 +150,14 @@ def prepared(backend: ApiBackend) -> ApiBackend:
     return backend
 
 
+@pytest.fixture(scope="module")
+def dumps() -> Dumps:
+    """The data of a prepared backend. To copy it takes a fifth of the time that it takes to create it."""
+    with ExitStack() as cleanup:
+        redis = prepared(ApiBackend(cleanup)).redis
+        return [(key, max(0, redis.pttl(key)), redis.dump(key)) for key in redis.scan_iter()]
+
+
 def _env(task: Any) -> dict[str, str]:
     """Without the time of a schedule's run, because the two systems may start theirs in different seconds."""
     return {name: re.sub(r"^\d{4}-.*Z$", "a time", value) for name, value in task.spec.env.items()}
@@ -172,13 +183,15 @@ def test_every_method_is_compared() -> None:
 @pytest.mark.parametrize("name", CALLS)
 @pytest.mark.long
 def test_a_call_has_the_same_effect_and_returns_the_same_unless_documented(
-    name: str, backend: ApiBackend, tmp_path: Path
+    name: str, backend: ApiBackend, dumps: Dumps, tmp_path: Path
 ) -> None:
     with ExitStack() as cleanup:
-        other = prepared(ApiBackend(cleanup))
+        other = ApiBackend(cleanup)
+        for one, dump in product((backend, other), dumps):
+            one.redis.restore(*dump)
         for number, one in enumerate((backend, other) if re.search("secret|hook", name) else ()):
             add_keyring(one.store, key_file(tmp_path / f"keys-{number}"))
-        with Client(prepared(backend).url) as light, FullClient(other.url) as full:
+        with Client(backend.url) as light, FullClient(other.url) as full:
             same = CALLS[name](light) == CALLS[name](full)
         assert state_of(backend) == state_of(other)
     assert same is (f"`{name}`" not in OTHER_TYPES)
