@@ -38,15 +38,16 @@ def test_options_that_would_have_no_effect_are_refused(options: str) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
-    ("name", "without", "with_guard"),
+    ("name", "first", "without", "with_guard"),
     [
-        ("lease", "! the command of A#2 starts", "the command of A#1 is killed"),
-        ("epoch", "! assign", "is refused: FENCED"),
-        ("attempt", "! report A#1", "is refused: STALE_ATTEMPT"),
+        ("lease", 1, "! the command of A#2 starts", "the command of A#1 is killed"),
+        ("epoch", 1, "! assign", "is refused: FENCED"),
+        # Seed 16 is the first with a violation, so the search still has to skip one.
+        ("attempt", 15, "! report A#1", "is refused: STALE_ATTEMPT"),
     ],
 )
-def test_the_diagrams_show_what_a_guard_prevents(name: str, without: str, with_guard: str) -> None:
-    ended = CliRunner().invoke(simulate, f"--without {name} --lang en")
+def test_the_diagrams_show_what_a_guard_prevents(name: str, first: int, without: str, with_guard: str) -> None:
+    ended = CliRunner().invoke(simulate, f"--without {name} --first {first} --lang en")
     assert ended.exit_code == 0, ended.output
     first, _, second = ended.output.partition("Broken:")
     assert without in first
