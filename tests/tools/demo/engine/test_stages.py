@@ -1,4 +1,8 @@
-"""The demo of each stage is correct on real servers, including the listed gaps. See also test_replay.py."""
+"""The demo of each stage is correct on real servers, including the listed gaps.
+
+test_replay.py plays the demos on fakeredis. `make docs` plays them in the profile `embedded` to record them, and
+`.ci/run` fails if one of those fails.
+"""
 
 from collections.abc import Callable
 
@@ -13,16 +17,15 @@ from tests.tools.demo.engine.recording import RecordingAudience, player
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]
 
-# tests/tools/demo/terminal/test_demo.py plays stage 1 on its server, which is the same in both profiles.
-LATER = [number for number, spec in load_stages().items() if spec.scenario and number != "1"]
 HURTS_NO_SERVER = "4"
-RUNS = [
-    *((number, "real") for number in LATER if number != HURTS_NO_SERVER),
-    *((number, "embedded") for number in LATER),
+# tests/tools/demo/terminal/test_demo.py plays stage 1 on its server, which is the same in both profiles.
+WITH_OWN_SERVERS = [
+    number for number, spec in load_stages().items() if spec.scenario and number not in ("1", HURTS_NO_SERVER)
 ]
 
 
-@pytest.mark.parametrize(("number", "profile"), RUNS, indirect=["profile"])
+@pytest.mark.parametrize("profile", ["real"], indirect=True)
+@pytest.mark.parametrize("number", WITH_OWN_SERVERS)
 def test_all_claims_are_true_and_all_gaps_exist(number: str, profile: str) -> None:
     _check_lesson(load_stages()[number], profile)
 
