@@ -1,19 +1,16 @@
-"""Declares the fields of a stored hash with their types, and reads some of them from many hashes. Internal.
+"""Declares the fields of a stored hash with their types. Internal.
 
 Each kind of record has one class, like StoredWorkflow, that declares its fields:
 
     created_at = text_field("createdAt")
 
 `stored.created_at` is then the value in one hash, and `StoredWorkflow.created_at` names the field in a request.
+This module must not import redis, because joined agents load it.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, Protocol, Self, TypeVar, overload
-
-from redis import Redis
-
-from common.transports.redis.client import redis_errors
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -86,23 +83,3 @@ def decode_row(fields: Sequence[Field[object]], row: Any) -> dict[str, str]:
     """Convert the reply to an HMGET for these fields. Missing fields are left out; an error has none."""
     values = () if isinstance(row, Exception) else row
     return {field.name: value for field, value in zip(fields, values, strict=False) if value is not None}
-
-
-def read_row(redis: Redis, key: str, fields: Sequence[Field[object]]) -> dict[str, str]:
-    """Return some fields of one hash, without the cost of a pipeline. Raises Unavailable and CorruptTask."""
-    with redis_errors():
-        return decode_row(fields, redis.hmget(key, names_of(fields)))
-
-
-def read_fields(
-    redis: Redis, keys: Iterable[str], fields: Sequence[Field[object]], *, strict: bool = True
-) -> list[dict[str, str]]:
-    """Return some fields of each hash, in one round trip. Raises Unavailable.
-
-    A key of another type raises CorruptTask if `strict` is true, and otherwise counts as missing.
-    """
-    names = names_of(fields)
-    with redis_errors(), redis.pipeline(transaction=False) as pipe:
-        for key in keys:
-            pipe.hmget(key, names)
-        return [decode_row(fields, row) for row in pipe.execute(raise_on_error=strict)]

@@ -6,7 +6,7 @@ from common.domain.batches import batches
 from common.domain.overview import UnreachableAgent
 from common.domain.status import Answer, Status
 from common.store.attempts import EVICTED_FOR
-from common.store.fields import read_fields
+from common.store.field_reads import read_fields
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore

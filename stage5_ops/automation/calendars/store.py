@@ -10,7 +10,8 @@ from redis import Redis
 
 from common.domain.errors import InvalidCalendar
 from common.domain.status import Answer
-from common.store.fields import read_row, text_field
+from common.store.field_reads import read_row
+from common.store.fields import text_field
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore

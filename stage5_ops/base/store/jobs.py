@@ -3,7 +3,8 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from common.store.fields import Field, flag_field, number_field, optional_field, read_fields, read_row, text_field
+from common.store.field_reads import read_fields, read_row
+from common.store.fields import Field, flag_field, number_field, optional_field, text_field
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.job_keys import JobKeys

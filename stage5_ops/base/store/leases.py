@@ -4,7 +4,8 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from common.store.fields import Field, mark_field, number_field, read_row, text_field
+from common.store.field_reads import read_row
+from common.store.fields import Field, mark_field, number_field, text_field
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
-from common.store.fields import Field, read_fields
+from common.store.field_reads import read_fields
+from common.store.fields import Field
 from common.store.tasks import TaskStore
 from common.store.workflows import StoredWorkflow
 from stage5_ops.base.runs import RunRef

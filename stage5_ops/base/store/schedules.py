@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable
 
-from common.store.fields import Field, read_fields
+from common.store.field_reads import read_fields
+from common.store.fields import Field
 from common.store.scheduling import StoredSchedule
 from common.store.tasks import TaskStore
 

@@ -12,17 +12,8 @@ from redis import ResponseError
 
 from common.domain.stage5.steps import UNRESOLVED
 from common.store.codec import StoredRun
-from common.store.fields import (
-    Field,
-    flag_field,
-    mark_field,
-    names_of,
-    number_field,
-    optional_field,
-    read_fields,
-    read_row,
-    text_field,
-)
+from common.store.field_reads import read_fields, read_row
+from common.store.fields import Field, flag_field, mark_field, names_of, number_field, optional_field, text_field
 from common.store.reading import Progress, decode_progress
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors

@@ -5,7 +5,7 @@ from typing import Any
 
 from redis import Redis
 
-from common.store.fields import read_fields
+from common.store.field_reads import read_fields
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 from dts_tools.doctor.scanning import scan_members

@@ -4,7 +4,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from common.store.agents import scored_members
-from common.store.fields import Field, decode_row, mark_field, names_of, number_field, read_fields
+from common.store.field_reads import read_fields
+from common.store.fields import Field, decode_row, mark_field, names_of, number_field
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from stage5_ops.base.store.tasks import StoredTask
