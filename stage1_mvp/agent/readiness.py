@@ -23,9 +23,9 @@ class Readiness(Service):
 
     An agent that is not ready takes no tasks, and schedulers assign none to it.
 
-    Add the `checks` of a stage before the service starts. `registered` is one more check, for agents that register
-    after `checked` is set. While the agent is not ready, each step calls `return_waiting`, which gives back the tasks
-    that wait for this agent.
+    Add the `checks` of a stage before the service starts. The event `checked` is set when they have run. From stage 2
+    on, the agent then registers, and the further check `registered` passes when it has done so. While the agent is not
+    ready, each step calls `return_waiting`, which gives back the tasks that wait for this agent.
     """
 
     name = "readiness"

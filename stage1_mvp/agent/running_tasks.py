@@ -235,7 +235,7 @@ class RunningTasks:
     def expect_short(self) -> None:
         """Internal. Announce that the attempts that are added next will probably be short.
 
-        The next `wait_for_room` then waits up to TOGETHER_WITHIN seconds until as many slots are free as now.
+        The next `wait_for_room` then waits up to TOGETHER_WITHIN seconds for those attempts to end.
         """
         with self._lock:
             self._free_soon = self._free()

@@ -48,10 +48,13 @@ def is_store(path: str) -> bool:
 
 def commands_in(source: str) -> Iterator[str]:
     """Yield each use of a Redis command, also one that is passed on without being called."""
-    for node in ast.walk(ast.parse(source)):
+    nodes = list(ast.walk(ast.parse(source)))
+    assignments = [node for node in nodes if isinstance(node, ast.Assign) and isinstance(node.value, ast.Attribute)]
+    clients = {ast.unparse(node.targets[0]) for node in assignments if CLIENT.search(ast.unparse(node.value))}
+    for node in nodes:
         match node:
             case ast.Attribute(receiver, name) if name in COMMANDS:
-                if UNMISTAKABLE.fullmatch(name) or CLIENT.search(ast.unparse(receiver)):
+                if UNMISTAKABLE.fullmatch(name) or CLIENT.search(text := ast.unparse(receiver)) or text in clients:
                     yield f"{node.lineno}: {name}"
             case ast.Call(ast.Name(name) | ast.Attribute(attr=name)) if name in SENDERS:
                 yield f"{node.lineno}: {name}"
@@ -95,6 +98,7 @@ def test_one_module_of_dts_spells_the_field_unresolved() -> None:
     [
         "store.redis.get(key)",
         "self._redis.exists(key)",
+        "client = store.redis; client.delete(key)",
         "resources.redis().delete(key)",
         "client.hmget(key, 'status')",
         "with client.pipeline() as batch: ...",
