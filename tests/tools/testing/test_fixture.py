@@ -20,6 +20,7 @@ from tests.tools.demo.engine.conftest import LONG_LEASES
 READMES = sorted(ROOT.glob("stage*_*/README.md"))
 
 
+@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.parametrize("page", [*READMES, ROOT / "docs/replay.md"], ids=lambda page: page.parent.name)
 def test_the_example_on_a_page_passes(page: Path, dts_stage: StageFactory) -> None:
@@ -128,6 +129,7 @@ def test_a_stage_with_servers_leaves_no_port_open() -> None:
     assert listening() <= before
 
 
+@pytest.mark.long
 @pytest.mark.timed
 def test_the_next_boot_reports_the_result_that_a_killed_agent_has_on_disk(
     dts_stage: StageFactory, tmp_path: Path
