@@ -20,8 +20,8 @@ from dts_tools.course.servers import Servers, private_servers
 from dts_tools.course.terminal.demonstration import DemonstrationPage
 from dts_tools.demo.terminal.pace import NoPause
 
-AT_ONCE, WITH_KAFKA = 4, 2
-"""How many checks run at once. One with Kafka uses about a sixth of a core, and several stages run side by side."""
+AT_ONCE, WITH_KAFKA = 3, 1
+"""How many checks run at once. Each needs servers of its own, and a Kafka takes seconds of processor time to start."""
 PLAYED = (pytest.mark.long, pytest.mark.timed, pytest.mark.timeout(900))
 """The marks of a test with a job. Steps have short sessions and limits, and the first test waits for all jobs."""
 
