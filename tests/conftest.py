@@ -36,7 +36,7 @@ from tests.support.patience import LIMITS, PATIENCE
 from tests.support.reusable_stage import ReusableStage
 from tests.support.servers import USUAL, FakeRedisServer, RedisProcess, RedisServer, SharedDatabase
 from tests.support.shared_servers import RemoteSharedServers, SharedServers
-from tests.support.timed import is_timed
+from tests.support.timed import is_timed, phase
 
 BinaryOf = Callable[[str], Path]
 OwnRedis = Callable[..., RedisProcess]
@@ -293,7 +293,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         if unit != item.nodeid:
             item.add_marker(pytest.mark.xdist_group(unit))
         units[unit].append(item)
-    ordered = sorted(units.values(), key=lambda unit: (any(map(is_timed, unit)), -sum(map(_weight, unit))))
+    ordered = sorted(units.values(), key=lambda unit: (max(map(phase, unit)), -sum(map(_weight, unit))))
     items[:] = [item for unit in ordered for item in unit]
 
 

@@ -24,6 +24,15 @@ def is_timed(item: pytest.Item) -> bool:
     return item.get_closest_marker("timed") is not None
 
 
+def phase(item: pytest.Item) -> int:
+    """Return when a test runs: -1 before the ordinary tests, 0 among them, 1 after them.
+
+    `timed(first=True)` is for a few tests that mostly wait. At the end, the cores would be idle while they do.
+    """
+    mark = item.get_closest_marker("timed")
+    return 0 if mark is None else -1 if mark.kwargs.get("first") else 1
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--failures", type=Path, metavar="FILE", help="append each failed test to this file")
 

@@ -32,9 +32,7 @@ BROKEN_GUARDS = [
 """For each stage: the claim that must fail, a file, its code, and what replaces that."""
 
 
-# With a limit of their own, these are the first of the timed tests, and `make test` doesn't end by waiting for one.
-@pytest.mark.timed
-@pytest.mark.timeout(600)
+@pytest.mark.timed(first=True)
 @pytest.mark.parametrize("number", sorted(load_stages(), reverse=True))
 def test_every_promise_of_a_stage_holds_on_fakeredis(number: str) -> None:
     done = _dts("replay", number, "--json")
