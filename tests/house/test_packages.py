@@ -136,6 +136,7 @@ def test_an_sdist_contains_no_secret_and_builds_the_whole_wheel(checkout: Path, 
     assert packed(built(source, "wheel")) == expected
 
 
+@pytest.mark.long
 def test_without_git_the_dockerignore_file_lets_all_files_of_dts_through(archive: Path, expected: set[str]) -> None:
     litter(archive, *OPERATORS_FILES)
     assert packed(built(archive, "wheel")) == expected

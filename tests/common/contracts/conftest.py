@@ -117,7 +117,7 @@ KEPT_ELSEWHERE = ("fake", "real", "kafka")
 """Implementations that store dead letters on a server, which can be unavailable."""
 
 
-@pytest.fixture(params=[*SHARED, "kafka"])
+@pytest.fixture(params=[*SHARED, pytest.param("kafka", marks=pytest.mark.long)])
 def harness(request: pytest.FixtureRequest) -> Iterator[QueueHarness]:
     if request.param == "memory":
         yield MemoryQueueHarness()
@@ -132,7 +132,7 @@ def harness(request: pytest.FixtureRequest) -> Iterator[QueueHarness]:
     served.empty()
 
 
-@pytest.fixture(params=["memory", "fake", "real", "zookeeper"])
+@pytest.fixture(params=["memory", "fake", "real", pytest.param("zookeeper", marks=pytest.mark.long)])
 def backend(request: pytest.FixtureRequest) -> Iterator[RegistryBackend]:
     made = _place(request)
     with made.at_the_end:

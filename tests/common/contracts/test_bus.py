@@ -57,7 +57,7 @@ class BusBackend:
         return bus
 
 
-@pytest.fixture(params=["fake", "real", "kafka"])
+@pytest.fixture(params=["fake", "real", pytest.param("kafka", marks=pytest.mark.long)])
 def backend(request: pytest.FixtureRequest) -> Iterator[BusBackend]:
     if request.param == "kafka":
         backend = _kafka(request.getfixturevalue("kafka").environment["DTS_KAFKA"])

@@ -87,6 +87,7 @@ def test_a_durable_redis_writes_each_change_to_disk(embedded: str, durability: s
 
 
 @pytest.mark.usefixtures("embedded")
+@pytest.mark.long
 def test_settings_and_options_without_an_effect_are_named(home: Path) -> None:
     given = {"DTS_SLOT": "3", "DTS_AGENT": "mine", "DTS_API_LISTEN": "127.0.0.1:0"}
     done = run_dts(home, "up", "1", "-d", "--apis", "2", **given)
