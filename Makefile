@@ -28,7 +28,7 @@ help: ## show this
 demo: linux $(RUN) ## install what is needed, then show stage 1 at work (N=5 shows the whole system, ARGS=--step waits for a key)
 	@$(BIN)/dts demo $(or $(N),1) $(ARGS)
 
-replay: linux $(REPLAY) ## check the claims of all five stages on fakeredis, without a server, in a minute (N=3 chooses one)
+replay: linux $(REPLAY) ## check the claims of all five stages on fakeredis, without a server, in under two minutes (N=3 chooses one)
 	@$(BIN)/dts replay $(N) $(ARGS)
 
 test: linux $(DEV) ## install what is needed, then run the tests for every change, in 5 minutes (ARGS='-k word' chooses)
