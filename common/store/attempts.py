@@ -79,14 +79,22 @@ class Deferral:
 class LeaderOperations(TaskWriter):
     """The operations of the leading scheduler, and of operators who drain agents."""
 
-    def ready(self, limit: int = BATCH) -> list[Task]:
+    def ready(self, limit: int = BATCH, *, among: Sequence[str] = ()) -> list[Task]:
         """Return up to `limit` ready tasks in the order of the queue, without their content.
 
         The queue is only a hint: `assign` checks whether the tasks still wait. A task with invalid data is returned
         with default values, so that an agent gets it and reports the error. Otherwise it would block the queue.
+
+        With `among`, it returns those of these tasks that are in the queue, wherever they are.
         """
-        answers = self._scripts.call("ready", "", [self.keys.pending, self.keys.task_prefix], [limit, *BRIEF])
+        keys = [self.keys.pending, self.keys.task_prefix, *map(self.keys.task, among[:limit])]
+        answers = self._scripts.call("ready", "", keys, [limit, *BRIEF])
         return [decode_brief(task_id, values) for task_id, *values in answers]
+
+    def ready_ids(self) -> list[str]:
+        """Return the ids of all ready tasks in the order of the queue. Internal."""
+        with redis_errors():
+            return list(map(str, self._redis.zrange(self.keys.pending, 0, -1)))
 
     def assign(self, assignments: Sequence[Assignment], by: str, epoch: int) -> list[tuple[Answer, int]]:
         """Give tasks to agents: PENDING -> SCHEDULED. Only the leader calls this.

@@ -11,6 +11,7 @@ from common.process.service import LONG_WAIT
 from common.store.attempts import Deferral
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.idle import Activity
+from stage2_zk.scheduler.overtaking import Overtaking
 from stage2_zk.scheduler.placement import Placement
 
 LIMIT = 500
@@ -63,6 +64,7 @@ class ReadyBatches:
     ) -> None:
         self._store, self._term, self._choices = store, term, choices
         self._bell, self._clock, self._activity = bell, clock, activity
+        self._overtaking = Overtaking(store, choices, clock)
         self._read_at = 0.0
         self._empty_until = 0.0
         """The monotonic time until which the queue is assumed to be empty, unless the bell rings."""
@@ -110,11 +112,16 @@ class ReadyBatches:
         # Read no more than can be assigned: with short tasks, reading is most of the work.
         most = min(LIMIT, max(room, FEW))
         ready = self._store.ready(most)
+        if len(ready) < most:
+            self._overtaking.forget()
         if not ready:
             self._mark_early()
             self._empty_until = now + READ_ANYWAY
             return 0
         answers = assign(self._store.in_detail(ready) if self._choices.mixed else ready)
+        blocked = len(answers) < len(ready) == most and self._choices.room
+        if blocked and (behind := self._overtaking.next_tasks(most)):
+            answers = [*answers, *assign(behind)]
         if not answers:
             return LOOK_AGAIN
         if len(ready) < most:

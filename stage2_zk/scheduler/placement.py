@@ -9,6 +9,7 @@ import logging
 import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import lru_cache
 from itertools import chain, islice
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -24,7 +25,7 @@ from common.domain.versions import SANDBOX, STAGE_5_FIELDS, fields_used, lacks_o
 from common.store.attempts import Assignment, Deferral
 from common.store.reading import TaskReader
 from common.store.reasons import load_phrase
-from common.strategies.pool import AgentPool, CandidateView, Requirements, requirements_of
+from common.strategies.pool import AgentPool, CandidateView, Requirements, fits, requirements_of
 from stage2_zk.scheduler.live_agents import UNREADY
 
 log = logging.getLogger("dts.assigner")
@@ -80,6 +81,8 @@ class Placement:
         self._store, self._agents, self._clock, self._busy = store, agents, clock, busy
         self._strategies, self._usual = strategies, usual
         self._pool, self._credits = AgentPool(), PrefetchCredits()
+        # The pool's own views are too few for a rollout, whose tasks each ask for another agent.
+        self._fitting = lru_cache(10_000)(lambda asked: [agent for agent in self._pool if fits(agent, asked)])
         self._live: Sequence[Candidate] = ()
         self._unready: Mapping[str, str] = {}
         self.mixed = False
@@ -103,6 +106,7 @@ class Placement:
         if live is not self._live:
             self._live = live
             self._pool.update(live)
+            self._fitting.cache_clear()
             # The fields of stage 5 are known without reading whole tasks (codec.BRIEF).
             self.mixed = any(one.lacks.difference(STAGE_5_FIELDS, KINDS) for one in live)
             unready = {one.agent: one.unready for one in live if one.unready}
@@ -144,6 +148,15 @@ class Placement:
         An agent counts only when it has room for over half its window, to save calls.
         """
         return sum(one.room for one in self._pool if one.room > one.window // 2)
+
+    def requirements(self, tasks: Sequence[Task]) -> dict[str, Requirements]:
+        """Return what each task asks of its agent, by the task's id."""
+        narrowed = [task for task, _ in self._narrow(tasks).values()] if self._narrow else []
+        return {task.task_id: requirements_of(task) for task in (*tasks, *narrowed)}
+
+    def has_room(self, requirements: Requirements) -> bool:
+        """Return whether an agent that meets these requirements can take a task."""
+        return any(agent.room > 0 for agent in self._fitting(requirements))
 
     def _window(self, one: Candidate, held: int, now: float) -> int:
         if now < self._slots_only.get(one.agent, now):

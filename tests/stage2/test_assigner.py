@@ -189,3 +189,20 @@ def test_invalid_bytes_in_the_queue_or_in_a_task_delay_no_others(harness: Leader
     redis.zadd(harness.keys.pending, {b"\xff": 0})
     harness.assigner.step()
     assert (harness.task(sound).status, harness.task(corrupt).status) == (Status.DISPATCHED, Status.PENDING)
+
+
+def test_a_backlog_for_a_full_agent_does_not_keep_another_agent_idle(harness: LeaderHarness) -> None:
+    for name in ("web", "db"):
+        harness.agent(name, slots=3, labels={"role": name})
+    harness.look()
+    harness.submit(100, labels={"role": "web"}, priority=9)
+    first = harness.submit(labels={"role": "db"})
+    harness.assigner.step()
+    cancelled, second, _ = harness.submit(3, labels={"role": "db"})
+    urgent = harness.submit(labels={"role": "db"}, priority=5)
+    harness.store.cancel([cancelled], "test")
+    for _ in range(3):
+        harness.clock.ahead += 1
+        harness.assigner.step()
+    assert [task_id for task_id, _ in harness.told.of("db")] == [*first, *urgent, second]
+    assert len(harness.told.of("web")) == 3

@@ -1,0 +1,77 @@
+"""Overtaking: finds tasks for agents with room while the front of the queue waits for full agents. Internal.
+
+Without it, a backlog for one machine would keep all other machines idle.
+"""
+
+from heapq import nsmallest
+from itertools import islice
+
+from common.clock import Clock
+from common.domain.task import Task
+from common.store.tasks import TaskStore
+from common.strategies.pool import Requirements
+from stage2_zk.scheduler.placement import Placement
+
+AT_ONCE = 1000
+"""The most tasks whose requirements one call reads."""
+REST, REST_PER_TASK = 0.1, 1e-5
+"""Seconds between two reads of all ids in the queue. A long queue is read less often."""
+
+
+class Overtaking:
+    """Sorts the queue into one line for each set of requirements. The lines are only hints, like the queue."""
+
+    def __init__(self, store: TaskStore, choices: Placement, clock: Clock) -> None:
+        self._store, self._choices, self._clock = store, choices, clock
+        self._lines: dict[Requirements, dict[str, int]] = {}
+        """For each line, the ids of its tasks with their places in the queue, in the order of those places."""
+        self._unsorted: dict[str, int] = {}
+        self._read_at = 0.0
+
+    def next_tasks(self, most: int) -> list[Task]:
+        """Return the first ready tasks for which an agent has room. Raises Unavailable."""
+        if not self._unsorted and self._clock.monotonic() >= self._read_at:
+            self._read_queue()
+        if self._unsorted:
+            self._sort_some()
+        lines = {
+            (place, task_id): line
+            for requirements, line in self._lines.items()
+            if self._choices.has_room(requirements)
+            for task_id, place in islice(line.items(), most)
+        }
+        first = {task_id: lines[place, task_id] for place, task_id in nsmallest(most, lines)}
+        ready = self._read(list(first))
+        for task_id in first.keys() - {task.task_id for task in ready}:
+            del first[task_id][task_id]
+        return ready
+
+    def forget(self) -> None:
+        """Drop the lines, because the queue is short again."""
+        self._lines, self._unsorted, self._read_at = {}, {}, 0.0
+
+    def _read_queue(self) -> None:
+        places = {task_id: place for place, task_id in enumerate(self._store.ready_ids())}
+        self._read_at = self._clock.monotonic() + REST + REST_PER_TASK * len(places)
+        self._lines = {
+            requirements: left
+            for requirements, line in self._lines.items()
+            if (left := {task_id: places.pop(task_id) for task_id in line if task_id in places})
+        }
+        self._unsorted = places
+
+    def _sort_some(self) -> None:
+        places = {task_id: self._unsorted.pop(task_id) for task_id in list(islice(self._unsorted, AT_ONCE))}
+        disordered = set()
+        for task_id, requirements in self._choices.requirements(self._read(list(places))).items():
+            line = self._lines.setdefault(requirements, {})
+            if places[task_id] < next(reversed(line.values()), 0):
+                # It has a higher priority than tasks that came earlier.
+                disordered.add(requirements)
+            line[task_id] = places[task_id]
+        for requirements in disordered:
+            self._lines[requirements] = dict(sorted(self._lines[requirements].items(), key=lambda item: item[1]))
+
+    def _read(self, task_ids: list[str]) -> list[Task]:
+        ready = self._store.ready(len(task_ids), among=task_ids) if task_ids else []
+        return self._store.in_detail(ready) if ready and self._choices.mixed else ready
