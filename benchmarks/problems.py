@@ -1,8 +1,9 @@
 """Measures the processor time of finding the problems, in the task-manager and in the store.
 
-    python -m benchmarks.problems [--schedules 2000] [--agents 500]
+    python -m benchmarks.problems [--schedules 2000] [--agents 500] [--jobs 2000]
 
 Each agent is joined, and has its own schedules. A round includes reading the heartbeats and the registry.
+With --jobs, there are also so many jobs, each with a hook and its own secret.
 """
 
 import json
@@ -29,8 +30,11 @@ from common.store.scheduling import ScheduleChange, ScheduleWrite
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage4_api.manager.cluster_state import ClusterState, Sources
+from stage5_ops.access.secrets.store import MAX_SECRETS, Record, Secret, SecretStore
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.presence.store import Presence
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.store import JobStore, Writer
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.system.problems.finding.finder import ProblemFinder
@@ -60,6 +64,11 @@ class System:
         self.cluster = ClusterState(sources, resources.clock)
         self.cluster.vitals()
         self.finder = ProblemFinder(store, settings, self._state)
+
+    def add_job(self, name: str) -> None:
+        SecretStore(self.store).swap(Secret(name, Record()), Record(sealed="x" * 100, jobs=[name]))
+        job = Job.of({"task": {"content": "report", "secrets": {"KEY": name}}, "hook": {"secret": name}})
+        JobStore(self.store).put(name, job, Writer("bench", admin=True))
 
     def fire(self) -> list[str]:
         """Let a time of each schedule come, and return the ids of its runs."""
@@ -127,7 +136,8 @@ class System:
 @click.command()
 @click.option("--schedules", type=click.IntRange(1), default=2000, show_default=True)
 @click.option("--agents", type=click.IntRange(1), default=500, show_default=True)
-def main(schedules: int, agents: int) -> None:
+@click.option("--jobs", type=click.IntRange(0, MAX_SECRETS), default=0, show_default=True)
+def main(schedules: int, agents: int, jobs: int) -> None:
     """Print the processor time of a round in a healthy system, and in one that has lost all its agents."""
     with tempfile.TemporaryDirectory() as folder:
         valkey = Valkey(Path(folder))
@@ -135,7 +145,11 @@ def main(schedules: int, agents: int) -> None:
         try:
             system = System(valkey.url, agents, schedules)
             system.store.cancel_runs(system.fire(), "bench")
+            for number in range(jobs):
+                system.add_job(f"j{number}")
             system.measure("healthy", 0)
+            JobStore(system.store).put("new", Job.of({"task": {"content": "report"}}), Writer("bench"))
+            system.measure("healthy, after a job was stored", 0)
             system.fire()
             system.measure("a run of each schedule waits", 0)
             system.lose(list(system.live))

@@ -27,16 +27,21 @@ class Problems:
         """
         return list(self._http.ask("GET", PATH)["problems"])
 
+    def silences(self) -> list[Document]:
+        """Return the `problemId` and `silencedUntil` of each silence, also if its problem has not begun."""
+        return list(self._http.ask("GET", PATH).get("silences", ()))
+
     def silence_problem(self, problem_id: str, duration: Duration) -> bool:
         """Send no messages about a problem for `duration`: seconds or a timedelta; 0 ends its silence.
 
-        Returns whether there is such a problem. Needs the role admin.
+        The problem need not have begun, like `agent-lost:db1` before a reboot. Returns False for an unknown id, and
+        then silences nothing. Needs the role admin.
         """
         return request_silence(self._http, problem_id, seconds(duration))
 
 
 def request_silence(http: Http, problem_id: str, length: float) -> bool:
-    """Silence a problem for so many seconds, and return whether it exists. Internal."""
+    """Silence a problem for so many seconds, and return whether its id is known. Internal."""
     body = {"problemId": problem_id, "seconds": ceil(length) if length >= 0 else length}
     return if_found(lambda: http.ask("POST", f"{PATH}:silence", body), lambda: http.ask("GET", PATH)) is not None
 

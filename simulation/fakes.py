@@ -101,6 +101,8 @@ class _Enclosures:
 
 
 class _Load:
+    disk_path = ""
+
     def __init__(self, *_: object, **__: object) -> None: ...
     def disk(self) -> None: ...
     def measure(self, **_: bool) -> ResourceUsage:

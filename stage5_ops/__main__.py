@@ -159,9 +159,12 @@ def compose_manager(settings: Settings, client: Callable[..., Redis], *, watchdo
     if archive := archive_of(store):
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
-    problems = ProblemScan(store, ProblemFinder(store, settings, vitals).find, settings, resources.clock, name)
+    finder = ProblemFinder(store, settings, vitals)
+    problems = ProblemScan(store, finder.find, settings, resources.clock, name)
     groups = [partial(StoreProblems, current=problems.current)]
-    service = StoreService(store, resources.ids, problems.added_to(state), name, letters, groups=groups)
+    service = StoreService(
+        store, resources.ids, finder.with_disks(problems.added_to(state)), name, letters, groups=groups
+    )
     services = [
         *first,
         MetricsRecorder(store),

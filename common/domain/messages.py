@@ -225,6 +225,8 @@ class Heartbeat:
     """A heartbeat with very many attempts is sent in several messages with the same number."""
     disk: tuple[int, int] | None = None
     """The free and the total bytes of the disk of its work directory, if they are known."""
+    disk_path: str = ""
+    """The directory that contains the work directories of its boots, if it is known."""
 
     @property
     def busy(self) -> float:
@@ -263,6 +265,7 @@ class Heartbeat:
             "held": _pairs(self.held),
             **({"part": self.part, "parts": self.parts} if self.parts > 1 else {}),
             **({"disk": self.disk} if self.disk else {}),
+            **({"diskPath": self.disk_path} if self.disk_path else {}),
         }
         return to_json(payload)
 
@@ -284,6 +287,7 @@ class Heartbeat:
         match message.get("disk"):
             case [int(free), int(size)]:
                 values["disk"] = free, size
+                values["disk_path"] = str(message.get("diskPath", ""))
         return cls(
             **values,
             waiting=frozenset(map(_attempt, waiting)),

@@ -27,6 +27,7 @@ class Load(TypedDict):
     idle: float
     draining: bool
     disk: NotRequired[list[int] | None]
+    diskPath: NotRequired[str]
     age: float
 
 

@@ -41,6 +41,10 @@ class LoadMeter:
 
     def __init__(self, root: int, work_directory: Path | None = None, boot: str = "") -> None:
         self._work_directory, self._boot = work_directory, boot
+        # The work directory itself changes with each boot.
+        self.disk_path = (
+            str(work_directory.parent.absolute()).encode(errors="replace").decode() if work_directory else ""
+        )
         self._root, self._cores = root, psutil.cpu_count() or 1
         self._used: dict[tuple[int, float], float] = {}
         self._at = time.monotonic()
@@ -119,6 +123,7 @@ class AgentState:
             own=load.own,
             memory=load.memory,
             disk=self.load.disk(),
+            disk_path=self.load.disk_path,
             idle=round(self.assigned.idle(), 3),
             draining=self.listener.draining.is_set(),
             waiting=frozenset((one.task_id, one.attempt) for one in waiting),

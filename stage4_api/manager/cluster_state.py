@@ -145,6 +145,7 @@ def _load(beat: Heartbeat, age: float) -> Load:
         "idle": beat.idle,
         "draining": beat.draining,
         "disk": list(beat.disk) if beat.disk else None,
+        "diskPath": beat.disk_path,
         "waiting": len(beat.waiting),
         "age": round(age, 2),
     }

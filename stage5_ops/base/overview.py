@@ -33,10 +33,20 @@ class LateDocument(TypedDict):
     open: int
 
 
+class ServerDisk(TypedDict):
+    """A disk with data of the task-manager that answers. Sizes are in bytes."""
+
+    host: str
+    path: str
+    free: int
+    size: int
+
+
 class FullCluster(Cluster, total=False):
     """A part is missing while its feature is not used."""
 
     archive: ArchiveState
+    disks: list[ServerDisk]
     late: LateDocument
     problems: ProblemListDocument
 

@@ -6,7 +6,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Self, TypedDict
+from typing import NotRequired, Self, TypedDict
 
 from dts_client.run_names import RunId
 from stage5_ops.base.runs import RunRef
@@ -28,6 +28,7 @@ class ProblemKind(StrEnum):
     AGENT_UNREADY = "agent-unready"
     NO_AGENT_FITS = "no-agent-fits"
     STEPS_STUCK = "steps-stuck"
+    SECRET_UNUSABLE = "secret-unusable"  # noqa: S105
     SCHEDULE_BROKEN = "schedule-broken"
     SCHEDULE_STUCK = "schedule-stuck"
     FOLLOWER_STUCK = "follower-stuck"
@@ -40,7 +41,17 @@ class ProblemKind(StrEnum):
     CERTIFICATE_EXPIRES = "certificate-expires"
     TOKEN_EXPIRES = "token-expires"  # noqa: S105
     CALENDAR_EXPIRES = "calendar-expires"
+    RESULTS_WITHHELD = "results-withheld"
+    PARAMETER_EMPTY = "parameter-empty"
+    DAY_SKIPPED = "day-skipped"
     CHECK_FAILING = "check-failing"
+
+    @classmethod
+    def _missing_(cls, value: object) -> Self:
+        """Accept a kind of a later version, so that its problems can be shown. It does not become a member."""
+        kind = str.__new__(cls, value)
+        kind._name_ = kind._value_ = str(value)
+        return kind
 
 
 class ProblemDocument(TypedDict):
@@ -113,12 +124,20 @@ class Problem:
         )
 
 
+class SilenceDocument(TypedDict):
+    """A silence that has not ended. Its problem need not exist."""
+
+    problemId: str
+    silencedUntil: str
+
+
 class ProblemListDocument(TypedDict):
     """A ProblemList in REST, RPC and the overview."""
 
     problems: list[ProblemDocument]
     checkedAt: str | None
     hasReceiver: bool
+    silences: NotRequired[list[SilenceDocument]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,11 +149,31 @@ class ProblemList:
     """'' if no task-manager has ever checked. Then `has_receiver` is unknown."""
     has_receiver: bool
     """Whether DTS_NOTIFY_URL of the task-managers has a receiver that gets problems."""
+    silences: Sequence[SilenceDocument] = ()
 
     def document(self) -> ProblemListDocument:
         problems = [problem.document() for problem in self.problems]
-        return {"problems": problems, "checkedAt": self.checked_at or None, "hasReceiver": self.has_receiver}
+        return {
+            "problems": problems,
+            "checkedAt": self.checked_at or None,
+            "hasReceiver": self.has_receiver,
+            "silences": list(self.silences),
+        }
 
     @classmethod
     def of(cls, document: ProblemListDocument) -> Self:
-        return cls(list(map(Problem.of, document["problems"])), document["checkedAt"] or "", document["hasReceiver"])
+        problems, silences = list(map(Problem.of, document["problems"])), document.get("silences", ())
+        return cls(problems, document["checkedAt"] or "", document["hasReceiver"], silences)
+
+
+def why_not_silenced(problem_id: str) -> str:
+    """Return the error for an id that names no problem, and none that can be silenced before it begins."""
+    kind = problem_id.partition(":")[0]
+    if kind == ProblemKind.STORE_DOWN:
+        return "store-down can't be silenced, because silences are kept in the store"
+    if kind not in list(ProblemKind):
+        return f"{kind[:200]!r} is not a kind of problem; write an id like agent-lost:db1. `dts status` lists the ids"
+    return (
+        f"there is no problem {problem_id[:200]!r}; `dts status` lists the ids. To silence one before it begins, name "
+        "an existing agent, schedule, job or secret, like agent-lost:db1. See `dts docs troubleshooting#silences`"
+    )

@@ -100,6 +100,7 @@ CALLS: dict[str, Callable[[Any], Any]] = {
     "wait_for_run": lambda dts: dts.wait_for_run(dts.run_job("j"), NO_TIME).status,
     "late_runs": lambda dts: dts.late_runs(job="j*", ended=True),
     "problems": lambda dts: [problem["kind"] for problem in dts.problems()],
+    "silences": lambda dts: dts.silences(),
     "silence_problem": lambda dts: dts.silence_problem("none", timedelta(hours=1)),
     "test_notification": lambda dts: dts.test_notification(HOOK, NO_TIME)["state"],
     "notification": lambda dts: dts.notification(dts.test_notification(HOOK, timeout=0)["notificationId"])["event"],

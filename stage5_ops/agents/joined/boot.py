@@ -114,6 +114,7 @@ def _heartbeat(
         own=load.own,
         memory=load.memory,
         disk=meter.disk(),
+        disk_path=meter.disk_path,
         idle=round(assigned.idle(), 3),
         draining=orders.draining,
         waiting=frozenset(one[:2] for one in waiting),

@@ -24,6 +24,7 @@ from common.domain.tracing import remember_trace, trace_id_of
 from dts_client.status import Raised, RunWarning
 from stage5_ops.base.agent_api.protocol import (
     MAX_DISK,
+    MAX_DISK_PATH,
     MAX_HELD,
     MAX_SLOTS,
     MAX_TEXT,
@@ -189,6 +190,7 @@ def beat_to_wire(beat: Heartbeat) -> Beat:
         memory=min(max(0.0, beat.memory), 1.0),
         disk_free=disk_free,
         disk_size=disk_size,
+        disk_path=beat.disk_path[:MAX_DISK_PATH],
         idle=max(0.0, beat.idle),
         draining=beat.draining,
     )
@@ -199,7 +201,7 @@ def beat_from_wire(beat: Beat, agent: str, boot: str) -> Heartbeat:
     return Heartbeat(
         agent, boot, beat.number, 0, beat.running, beat.free, beat.cpu, beat.own, beat.memory, beat.idle,
         beat.draining, frozenset(pairs(beat.waiting)), frozenset(pairs(beat.held)),
-        disk=(beat.disk_free, beat.disk_size) if beat.disk_size else None,
+        disk=(beat.disk_free, beat.disk_size) if beat.disk_size else None, disk_path=beat.disk_path,
     )  # fmt: skip
 
 

@@ -36,6 +36,7 @@ MAX_TEXT = 8192
 """The most characters in `error` and `result` of an end."""
 MAX_DISK = 2**53
 """In bytes. Some network file systems report more."""
+MAX_DISK_PATH = 500
 NEEDS_PAGE = 50
 """How many needed tasks one answer describes."""
 STOPPING = "it is stopping"
@@ -205,6 +206,7 @@ class Beat(Model):
     memory: Share = 0.0
     disk_free: int = Field(default=0, ge=0, le=MAX_DISK)
     disk_size: int = Field(default=0, ge=0, le=MAX_DISK)
+    disk_path: Annotated[str, *_line(MAX_DISK_PATH)] = ""
     idle: Seconds = 0.0
     draining: bool = False
 

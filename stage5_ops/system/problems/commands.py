@@ -61,6 +61,10 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
             print_line("")
     else:
         print_table(COLUMNS, ([problem[name] or "-" for name in COLUMNS] for problem in problems))
+    present = {problem["problemId"] for problem in problems}
+    for silenced in () if as_json else found.get("silences", ()):
+        if silenced["problemId"] not in present:
+            print_note(f"{silenced['problemId']} is silenced until {silenced['silencedUntil']}.")
     if found["checkedAt"] and not found["hasReceiver"]:
         print_note(NO_RECEIVER)
     ctx.exit(ExitCode.FAILED if problems else ExitCode.OK)
@@ -79,7 +83,8 @@ def silence(
 ) -> None:
     """Send no messages about PROBLEM for a time, and hide its banner. `dts status` still lists it, with its id.
 
-    It needs the role admin.
+    You can silence a problem before it begins, like agent-lost:NAME before a reboot. If the problem outlasts the
+    silence, it is sent. This needs the role admin.
 
     \b
     Examples:
@@ -87,11 +92,11 @@ def silence(
       dts silence agent-lost:db1 --end
 
     \b
-    Exit codes: 0 done · 2 wrong usage · 3 there is no such problem · 4 not allowed · 5 no server
+    Exit codes: 0 done · 2 wrong usage · 3 the id is unknown · 4 not allowed · 5 no server
     """
     from common.domain.status import Answer
     from dts_client.problems import request_silence
-    from stage5_ops.base.problems import LONGEST_SILENCE
+    from stage5_ops.base.problems import LONGEST_SILENCE, why_not_silenced
 
     if end == (length is not None):
         raise click.UsageError("give either --for with a duration, like --for 2h, or --end.")
@@ -104,7 +109,7 @@ def silence(
         else:
             exists = _operations(place).silence_problem(problem_id, seconds, "cli") is not Answer.NOT_FOUND
     if not exists:
-        raise NotFound(f"there is no problem {problem_id!r}; it may have ended. `dts status` lists the ids")
+        raise NotFound(why_not_silenced(problem_id))
     if as_json:
         print_json({"problemId": problem_id, "seconds": seconds})
     elif end:

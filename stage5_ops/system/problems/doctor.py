@@ -16,12 +16,15 @@ from dts_tools.doctor.verdicts import CheckResult, bad, ok, warn
 from stage5_ops.base.overview import FullCluster
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.history.archive.store.backlog import Backlog, read_backlog
-from stage5_ops.system.problems.finding import cluster, expiry, late, space
-from stage5_ops.system.problems.finding.survey import Survey
+from stage5_ops.system.problems.finding import cluster, space
+from stage5_ops.system.problems.finding.finder import ProblemFinder
 from stage5_ops.system.problems.operations import StoreProblems
 
 SECTION = "problems"
 ARCHIVE = (ProblemKind.ARCHIVE_FAILING, ProblemKind.ARCHIVE_BEHIND)
+FOR_EXIT_CODE = ("archive", "calendars")
+WITHOUT_MANAGER = (*FOR_EXIT_CODE, "definitions", "followers", "late-runs", "bundles", "hooks", "tokens")
+"""The checks of ProblemFinder that need only the stored data."""
 SAME_CHECKS = {
     "on-hold": ["hold"],
     "no-leader": ["scheduler"],
@@ -42,7 +45,8 @@ def checks(store: TaskStore, settings: Settings) -> Iterator[CheckResult]:
     scanned = service.stored_problems().checked_at and _has_manager(store, settings)
     listed = service.problems().problems if scanned else ()
     # The exit code must not depend on a scan, which may be old or incomplete.
-    found = {problem.id: problem for problem in (*listed, *_in_data(store, settings, backlog, late_runs=not scanned))}
+    in_data = _in_data(store, settings, backlog, FOR_EXIT_CODE if scanned else WITHOUT_MANAGER)
+    found = {problem.id: problem for problem in (*listed, *in_data)}
     for problem in found.values():
         fails = unarchived if problem.kind in ARCHIVE else find_phrase(problem.summary, "found.calendar-over")
         yield (bad if fails else warn)(problem.id, problem.summary, problem.advice)
@@ -71,9 +75,8 @@ def _has_manager(store: TaskStore, settings: Settings) -> bool:
             registry.close()
 
 
-def _in_data(store: TaskStore, settings: Settings, backlog: Backlog | None, *, late_runs: bool) -> Sequence[Problem]:
+def _in_data(store: TaskStore, settings: Settings, backlog: Backlog | None, names: Sequence[str]) -> Sequence[Problem]:
     state = FullCluster(leader=None, schedulers=None, managers=None, apis=None, traffic=None, letters=None, health=[])
     if backlog:
         state["archive"] = backlog.state([])
-    survey = Survey(store, settings, lambda: state, store.now(), {})
-    return [*(late.late_runs(survey) if late_runs else ()), *cluster.archive(survey), *expiry.calendars(survey)]
+    return ProblemFinder(store, settings, lambda: state).find(only=names)

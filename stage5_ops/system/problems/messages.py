@@ -19,6 +19,8 @@ log = logging.getLogger("dts.problems")
 
 PROBLEM, RESOLVED = "problem", "resolved"
 REMIND_AFTER = 86_400.0
+SENT_ONCE = (ProblemKind.AGENT_LOST, ProblemKind.RESULTS_WITHHELD, ProblemKind.PARAMETER_EMPTY, ProblemKind.DAY_SKIPPED)
+"""These problems get no reminder, unless they hold up work."""
 SEARCHED = 200
 """How many of the newest notifications are searched for one that has reported a problem already."""
 FOUND_WITHIN = 60.0
@@ -55,7 +57,7 @@ class ProblemMessages:
         if problem.kind is ProblemKind.RUN_LATE:
             # The event `late` has reported it.
             return entry, []
-        reminds = problem.kind is not ProblemKind.AGENT_LOST or problem.runs or problem.schedules or problem.jobs
+        reminds = problem.kind not in SENT_ONCE or problem.runs or problem.schedules or problem.jobs
         # A time in the future is from a clock that was wrong.
         notified = {known.key: replace(known, notified_at=min(known.notified_at, now)) for known in entry.notified}
         messages = []

@@ -10,11 +10,13 @@ from common.domain.phrases import phrase
 from common.domain.status import Answer
 from common.process.tokens import Role
 from common.service.audit import AuditRecorder
-from common.service.codecs import ANSWER, Codec
+from common.service.codecs import ANSWER
 from common.service.operations import Operations, changes, reads
 from common.store.tasks import TaskStore
 from stage5_ops.base.problems import LONGEST_SILENCE, Problem, ProblemKind, ProblemList
-from stage5_ops.system.problems.store import ABANDONED, ProblemStore
+from stage5_ops.system.problems.rpc_form import PROBLEM_LIST
+from stage5_ops.system.problems.store import ABANDONED, ProblemStore, silencing_ids
+from stage5_ops.system.problems.subjects import can_begin
 
 RECENT = 2.0
 """A stored list is used if it is at most so many seconds old."""
@@ -32,7 +34,7 @@ class StoreProblems(Operations):
         super().__init__(store, recorder)
         self._current = current
 
-    @reads(Role.VIEWER, "GET /api/v1/problems", fresh=0.4, result=Codec(ProblemList.document, ProblemList.of))
+    @reads(Role.VIEWER, "GET /api/v1/problems", fresh=0.4, result=PROBLEM_LIST)
     def problems(self) -> ProblemList:
         """List what needs a person now, causes first, including problems that are silenced or too new for a message.
 
@@ -41,7 +43,7 @@ class StoreProblems(Operations):
         """
         return self._current() if self._current else self._from_next_scan()
 
-    @reads(Role.VIEWER, result=Codec(ProblemList.document, ProblemList.of))
+    @reads(Role.VIEWER, result=PROBLEM_LIST)
     def stored_problems(self) -> ProblemList:
         """Return the list of the last scan at once, however old it is."""
         return ProblemStore(self._store).read().listed()
@@ -50,12 +52,18 @@ class StoreProblems(Operations):
     def silence_problem(self, problem_id: str, seconds: float, by: str) -> Answer:
         """Send no message or reminder about a problem for so many seconds; 0 ends its silence. It stays in the list.
 
+        A problem of the system, or of an existing agent, schedule, job or secret, need not have begun.
         Returns OK, SAME if there was no silence to end, or NOT_FOUND. Raises Rejected for an invalid duration.
         """
         if seconds != 0 and not 1 <= seconds <= LONGEST_SILENCE:
             raise Rejected(phrase("scan.silence-length", "a silence must last from 1 second to 365 days; 0 ends it"))
         store = ProblemStore(self._store)
-        if problem_id in store.read().silences or any(found.id == problem_id for found in self.problems().problems):
+        silences = store.read().silences
+        if not seconds and (ending := [name for name in silencing_ids(problem_id) if name in silences]):
+            answers = [store.silence(name, 0, by) for name in ending]
+            return Answer.OK if Answer.OK in answers else Answer.SAME
+        known = problem_id in silences or can_begin(self._store, problem_id)
+        if known or any(found.id == problem_id for found in self.problems().problems):
             return store.silence(problem_id, seconds, by)
         return Answer.NOT_FOUND
 

@@ -24,12 +24,12 @@ def list_problems(visit: PageRequest) -> Response:
 
 def silence(visit: PageRequest) -> Response:
     """Silence a problem, or end its silence."""
-    problem_id, seconds = request.form.get("problem", ""), request.form.get("seconds", "")
+    problem_id, seconds = request.form.get("problem", "").strip(), request.form.get("seconds", "")
     if seconds not in (*SILENCES, "0"):
         raise Problem(BAD_REQUEST, visit.words("problems.choose"))
     service = StoreProblems.on(visit.context.service)
     if retry_once(lambda: service.silence_problem(problem_id, int(seconds), visit.by)) is Answer.NOT_FOUND:
-        return visit.then("/problems", FlashMessage("problems.ended", "note"))
+        return visit.then("/problems", FlashMessage("problems.unknown", "note"))
     return visit.then("/problems", FlashMessage("problems.unsilenced" if seconds == "0" else "problems.silenced"))
 
 

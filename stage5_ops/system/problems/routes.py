@@ -7,7 +7,7 @@ from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, Problem
 from stage4_api.api.requests import json_body
 from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, retry_once
-from stage5_ops.base.problems import LONGEST_SILENCE
+from stage5_ops.base.problems import LONGEST_SILENCE, why_not_silenced
 from stage5_ops.system.problems.operations import StoreProblems
 
 
@@ -27,12 +27,20 @@ class ProblemShown(ApiModel):
     silenced_until: str | None
 
 
+class SilenceShown(ApiModel):
+    """A silence that has not ended. Its problem need not exist."""
+
+    problem_id: str
+    silenced_until: str
+
+
 class ProblemsShown(ApiModel):
     """All problems, causes first."""
 
     problems: list[ProblemShown]
     checked_at: str | None
     has_receiver: bool = Field(description="whether DTS_NOTIFY_URL has a receiver that gets problems")
+    silences: list[SilenceShown]
 
 
 class Silence(ApiModel):
@@ -45,10 +53,10 @@ class Silence(ApiModel):
 
 
 def silence_problem(context: Context, request: Request) -> Reply:
-    """Send no messages about a problem for a time. It stays in the list."""
+    """Send no messages about a problem for a time, also before it begins. It stays in the list."""
     asked, service = request.body, StoreProblems.on(context.service)
     if retry_once(lambda: service.silence_problem(asked.problem_id, asked.seconds, request.by)) is Answer.NOT_FOUND:
-        raise Problem(NOT_FOUND, f"there is no problem {asked.problem_id[:200]!r}; it may have ended")
+        raise Problem(NOT_FOUND, why_not_silenced(asked.problem_id))
     return Reply(asked.model_dump(by_alias=True))
 
 

@@ -17,7 +17,7 @@ from common.transports.redis.client import redis_errors
 from dts_client.problems import why_stuck
 from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.store import RETENTION
-from stage5_ops.base.problems import Problem, ProblemKind, ProblemList
+from stage5_ops.base.problems import Problem, ProblemKind, ProblemList, SilenceDocument
 from stage5_ops.system.problems.keys import ProblemKeys
 
 log = logging.getLogger("dts.problems")
@@ -81,7 +81,7 @@ class Scan:
 
     def silenced_until(self, problem_id: str) -> str:
         """Return the end of a problem's silence; '' if it has none."""
-        until = self.silences.get(problem_id, "")
+        until = max(self.silences.get(name, "") for name in silencing_ids(problem_id))
         return until if until > from_seconds(self.at) else ""
 
     def listed(self) -> ProblemList:
@@ -89,7 +89,13 @@ class Scan:
         problems = [entry.problem for entry in self.entries if not entry.ended_at]
         problems = [replace(problem, silenced_until=self.silenced_until(problem.id)) for problem in problems]
         problems.sort(key=lambda problem: KINDS.index(problem.kind))
-        return ProblemList(problems, from_seconds(self.at) if self.at else "", self.has_receiver)
+        now = from_seconds(self.at) if self.at else ""
+        silences = [
+            SilenceDocument(problemId=problem_id, silencedUntil=until)
+            for problem_id, until in sorted(self.silences.items())
+            if until > now
+        ]
+        return ProblemList(problems, now, self.has_receiver, silences)
 
 
 class ProblemStore:
@@ -142,6 +148,15 @@ class ProblemStore:
     def scan_requested(self) -> bool:
         with redis_errors():
             return bool(self._redis.exists(self._keys.wanted))
+
+
+def silencing_ids(problem_id: str) -> list[str]:
+    """Return the ids whose silence counts for this problem.
+
+    An agent whose machine reboots is either lost or stopped, so the silence of `agent-lost` counts for both.
+    """
+    kind, _, subject = problem_id.partition(":")
+    return [problem_id, f"{ProblemKind.AGENT_LOST}:{subject}"] if kind == ProblemKind.NO_AGENT_FITS else [problem_id]
 
 
 def stuck_ids(store: TaskStore, what: Literal["jobs", "schedules"]) -> Collection[str]:

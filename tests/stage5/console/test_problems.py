@@ -111,6 +111,31 @@ def test_a_silence_needs_a_problem_and_a_duration(backend: ConsoleBackend, clien
     assert client.problems()[0]["silencedUntil"]
 
 
+def test_a_silence_without_a_problem_is_listed_and_can_be_ended(
+    backend: ConsoleBackend, browser: Browser, client: Client
+) -> None:
+    finds(backend)
+    page = browser.followed(browser.post("/problems/silence", problem="archive-failing", seconds="3600")).text
+    assert 'value="archive-failing"' in page
+    assert [silence["problemId"] for silence in client.silences()] == ["archive-failing"]
+    shown = dts(backend, "status")
+    assert (shown.exit_code, shown.stdout, "archive-failing is silenced until" in shown.stderr) == (0, "", True)
+    assert client.silence_problem("archive-failing", 0)
+    assert client.silences() == []
+
+
+def test_a_mistyped_id_silences_nothing(backend: ConsoleBackend, browser: Browser, client: Client) -> None:
+    finds(backend)
+    errors = {"agent-lots:db1": "is not a kind", "agent-lost:typo": "existing agent", "store-down": "can't be silenced"}
+    for problem_id, error in (errors | dict.fromkeys(("agent-lost", "no-leader:"), "there is no problem")).items():
+        refused = dts(backend, "silence", problem_id, "--for", "1h")
+        assert (refused.exit_code, error in refused.stderr) == (3, True)
+    assert (
+        "Nothing was silenced" in browser.followed(browser.post("/problems/silence", problem="x", seconds="3600")).text
+    )
+    assert client.silences() == []
+
+
 def test_the_banner_has_three_problems_whose_texts_stay_text(backend: ConsoleBackend, browser: Browser) -> None:
     finds(backend, *(Problem(ProblemKind.AGENT_UNREADY, name, "<b>{x}", "Run `<i>`.") for name in "abcde"))
     page = browser.get("/").text

@@ -8,11 +8,12 @@ from common.domain.errors import Unavailable
 from common.domain.phrases import phrase
 from common.process.settings import Settings
 from common.store.tasks import TaskStore
-from stage5_ops.base.overview import FullCluster
+from stage5_ops.base.overview import FullCluster, ServerDisk
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding import bundles, clock, cluster, expiry, followers, hooks, late, space, steps
 from stage5_ops.system.problems.finding.agents import AgentCheck
+from stage5_ops.system.problems.finding.definitions.check import DefinitionCheck
 from stage5_ops.system.problems.finding.notifications import NotificationCheck
 from stage5_ops.system.problems.finding.schedules import ScheduleCheck
 from stage5_ops.system.problems.finding.survey import Survey
@@ -36,6 +37,7 @@ class ProblemFinder:
     def __init__(self, store: TaskStore, settings: Settings, state: Callable[[], FullCluster]) -> None:
         self._store, self._settings, self._state = store, settings, state
         self._last: list[Problem] = []
+        self._disks: dict[str, ServerDisk] = {}
         agents = AgentCheck(store)
         # Causes come first, so that the later checks can leave out their effects.
         self._checks = [
@@ -45,9 +47,10 @@ class ProblemFinder:
             Check("agents", agents.find, [Kind.AGENT_LOST, Kind.AGENT_UNREADY, Kind.NO_AGENT_FITS]),
             Check("steps", steps.stuck_steps, [Kind.STEPS_STUCK]),
             Check("schedules", ScheduleCheck(store, agents).find, [Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK]),
+            Check("definitions", DefinitionCheck().find, DefinitionCheck.KINDS),
             Check("followers", followers.stuck, [Kind.FOLLOWER_STUCK]),
             Check("late-runs", late.late_runs, [Kind.RUN_LATE]),
-            Check("disks", lambda survey: space.disks(survey, agents.fleet), [Kind.DISK_FULL]),
+            Check("disks", lambda survey: space.disks(survey, agents.fleet, self._disks), [Kind.DISK_FULL]),
             Check("memory", space.memory, [Kind.MEMORY_FULL]),
             Check("archive", cluster.archive, [Kind.ARCHIVE_FAILING, Kind.ARCHIVE_BEHIND]),
             Check("bundles", bundles.lost_files, [Kind.FILES_LOST]),
@@ -58,15 +61,19 @@ class ProblemFinder:
             Check("calendars", expiry.calendars, [Kind.CALENDAR_EXPIRES]),
         ]
 
-    def find(self, known: Iterable[Problem] | None = None) -> list[Problem]:
+    def with_disks(self, state: Callable[[], FullCluster]) -> Callable[[], FullCluster]:
+        """Return a thread-safe function that adds this machine's `disks` to a state, as they were last measured."""
+        return lambda: state() | {"disks": list(self._disks.values())}
+
+    def find(self, known: Iterable[Problem] | None = None, only: Collection[str] = ()) -> list[Problem]:
         """Return the problems, causes first. Raises Unavailable if the store does not answer.
 
         `known` is the stored list; by default, the last result. A known problem ends only well below its threshold,
-        and stays if its check fails.
+        and stays if its check fails. `only` has the names of the checks to run; by default, all run.
         """
         before = {problem.id: problem for problem in (self._last if known is None else known)}
         survey = Survey(self._store, self._settings, self._state, self._store.now(), before)
-        for check in self._checks:
+        for check in (check for check in self._checks if not only or check.name in only):
             try:
                 for problem in check.find(survey):
                     survey.found[problem.id] = problem

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from common.domain.phrases import decode_phrases, phrase
+from common.domain.phrases import decode_phrases, find_phrase, phrase
 from stage5_ops.automation.jobs.flows.followers import DueStart
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.store import SurveyStore
@@ -18,6 +18,10 @@ def stuck(survey: Survey) -> Iterator[Problem]:
     for job_id, starts in by_job.items():
         _, run_id, why = min(starts)
         why = next(iter(decode_phrases(why)), why)
+        # That is the problem secret-unusable. After its repair, this reason stays stored until the next try.
+        lacks_secret = find_phrase(why, "secret.missing", "secret.not-this-job", "secret.other-label")
+        if lacks_secret and not survey.reported(ProblemKind.FOLLOWER_STUCK, job_id):
+            continue
         summary = phrase("found.follower", "The job {} can't start after the run {}: {}.", job_id, run_id, why)
         english = (
             "Starts that wait: {}. They run once the cause is corrected. To drop them, store the job without `after`."

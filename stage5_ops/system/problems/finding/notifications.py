@@ -4,8 +4,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
+from common.domain.notify import secret_of
 from common.domain.phrases import phrase
 from common.store.tasks import TaskStore
+from stage5_ops.automation.notifications.delivery.sender import default_receivers
 from stage5_ops.automation.notifications.operations import redact_url
 from stage5_ops.automation.notifications.streaks import TEST
 from stage5_ops.base.problems import Problem, ProblemKind
@@ -24,6 +26,8 @@ class Receiver:
     """Without the secret parts of its URL."""
     tried_at: float = 0.0
     accepted_at: float = 0.0
+    explained_at: float = 0.0
+    """When its secret was last found to be unusable. That problem explains all earlier failures."""
     refused: tuple[float, str] = (0.0, "")
     """When the newest message that it has not accepted was created, and the error."""
 
@@ -39,9 +43,13 @@ class NotificationCheck:
     def find(self, survey: Survey) -> Iterator[Problem]:
         self._read()
         self._receivers = {key: known for key, known in self._receivers.items() if survey.now - known.tried_at < DAY}
-        for (url, _), receiver in self._receivers.items():
+        defaults = {str(index): receiver.url for index, receiver in enumerate(default_receivers(survey.settings))}
+        for (url, default), receiver in self._receivers.items():
+            cause = f"{ProblemKind.SECRET_UNUSABLE}:{secret_of(url or defaults.get(default or '0', ''))}"
+            if cause in survey.found and not survey.reported(ProblemKind.NOTIFICATIONS_FAILING, receiver.name):
+                receiver.explained_at = survey.now
             created, error = receiver.refused
-            if created > receiver.accepted_at:
+            if created > max(receiver.accepted_at, receiver.explained_at):
                 summary = phrase("found.notify", "Notifications to {} are not delivered: {}.", receiver.name, error)
                 text = "Repair the receiver, then run `{}`. For an old address, this ends a day after the last try."
                 advice = phrase("found.notify-do", text, "dts notify test URL" if url else "dts notify test")

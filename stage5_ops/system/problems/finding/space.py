@@ -9,6 +9,7 @@ from urllib.parse import unquote, urlsplit
 from common.domain.formatting import format_size
 from common.domain.phrases import phrase
 from common.process.settings import Settings
+from stage5_ops.base.overview import ServerDisk
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.base.sqlite_urls import sqlite_file
 from stage5_ops.system.problems.finding.fleet import Fleet, State
@@ -22,12 +23,13 @@ RECOVERED = 1.5
 """A problem ends when this multiple of its threshold is free."""
 
 
-def disks(survey: Survey, fleet: Fleet) -> Iterator[Problem]:
-    """Check the disks of this machine, and those that agents report in their heartbeats."""
+def disks(survey: Survey, fleet: Fleet, measured: dict[str, ServerDisk]) -> Iterator[Problem]:
+    """Check the disks of this machine, which it also writes into `measured`, and those that agents report."""
     host, sizes = socket.gethostname(), set()
     for subject, path in server_disks(survey.settings):
         size, _, free = shutil.disk_usage(path)
         sizes.add(size)
+        measured[subject] = ServerDisk(host=host, path=str(path), free=free, size=size)
         if _is_low(survey, subject, free, size):
             text = "The disk of {} on the server {} is nearly full: {} of {} free."
             summary = phrase("found.disk", text, str(path), host, format_size(free), format_size(size))
@@ -45,9 +47,13 @@ def disks(survey: Survey, fleet: Fleet) -> Iterator[Problem]:
         elif not (agent.host == host and disk[1] in sizes) and _is_low(survey, name, *disk):
             text = "The disk of agent {} is nearly full: {} of {} free."
             summary = phrase("found.agent-disk", text, name, format_size(disk[0]), format_size(disk[1]))
-            text = "Free some space on the machine {}, on the disk of the agent's work directory."
-            advice = phrase("found.agent-disk-do", text, agent.host)
-            yield Problem(ProblemKind.DISK_FULL, name, summary, advice, page="/agents")
+            if directory := loads[name].get("diskPath"):
+                text = "Free some space on the machine {}, on the disk of {}."
+                advice = phrase("found.agent-path-do", text, agent.host, directory)
+            else:
+                text = "Free some space on the machine {}, on the disk of the agent's work directory."
+                advice = phrase("found.agent-disk-do", text, agent.host)
+            yield Problem(ProblemKind.DISK_FULL, name, summary, advice, page=f"/agents/{name}")
 
 
 def memory(survey: Survey) -> Iterator[Problem]:

@@ -10,10 +10,12 @@ from common.domain.timestamps import to_seconds_or_zero
 from common.store.agents import scored_members
 from common.store.fields import names_of
 from common.store.reading import SEEN_WITHIN
+from common.store.scheduling import StoredSchedule
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
+from stage5_ops.access.secrets.keys import SecretKeys
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.automation.late_runs.keys import LateKeys
 from stage5_ops.automation.notifications.keys import NotificationKeys
@@ -123,6 +125,17 @@ class SurveyStore:
         """Return the history of a schedule, oldest first. An entry that can't be read is empty."""
         with redis_errors():
             return list(map(json_object, self._redis.lrange(self._keys.schedule_history(schedule_id), 0, -1)))
+
+    def versions(self) -> set[str]:
+        """Return a text for each job, schedule and secret. It begins with the kind and the id, and changes with it."""
+        keys, jobs = self._keys, JobKeys(self._keys)
+        sources = [jobs.all, jobs.job(""), keys.schedules, keys.schedule_prefix, SecretKeys(keys).secrets]
+        return set(self._scripts.call("versions", "", sources, []).split("\n"))
+
+    def schedules(self, schedule_ids: Sequence[str]) -> list[StoredSchedule]:
+        """Return those of the schedules that exist. A key that has another type is left out."""
+        hashes = read_hashes(self._redis, [*map(self._keys.schedule, schedule_ids)])
+        return [StoredSchedule(fields) for fields in hashes if isinstance(fields, dict) and fields]
 
     def follower_troubles(self) -> dict[str, str]:
         """Return why each due start of a job with `after` has failed, by its member of `after:due`."""

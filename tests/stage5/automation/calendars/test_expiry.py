@@ -41,8 +41,12 @@ def test_a_calendar_is_reported_while_a_schedule_uses_it(
 
 def test_the_doctor_names_a_schedule_that_leaves_out_a_working_saturday(system: System) -> None:
     system.put_schedule(cron="0 9 * * 0-5")
-    _, found = checks(system.store, Settings.load({}))
-    assert (found.name, "2027-10-09 (SAT)" in found.seen) == ("schedule job", True)
+    assert [check.verdict for check in checks(system.store, Settings.load({}))] == ["ok"]
+    (found,) = problem_checks(system.store, Settings.load({}))
+    assert found.name == "day-skipped:cn"
+    assert "Change job: it does not run on the working day 2027-10-09 (SAT)" in found.advice
+    system.put_schedule(cron="0 9 * * *")
+    assert not list(problem_checks(system.store, Settings.load({})))
 
 
 def test_a_list_of_days_without_an_end_gets_a_warning(system: System) -> None:

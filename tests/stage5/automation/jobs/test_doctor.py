@@ -7,6 +7,7 @@ from common.domain.tracing import acting_as
 from common.process.settings import Settings
 from stage5_ops.automation.jobs.doctor import checks
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.system.problems.doctor import checks as problem_checks
 from tests.stage5.automation.approvals.conftest import ANN, Store
 
 STEPS = {"tasks": {"build": {"content": "make"}, "ship": {"job": "deploy", "needs": ["build"]}}}
@@ -19,12 +20,11 @@ def test_an_operators_workflows_are_named_until_an_admin_stores_them(redis: Redi
         with acting_as(admin=admin):
             store.jobs.put_job("weekly", Job.of({"params": {"day": {}}, "workflow": STEPS}), ANN, admin=admin)
             store.service.put_schedule("nightly", Schedule.of({"every": "1d", "workflow": STEPS}), ANN)
-        return {one.name: one.seen for one in checks(store.store, Settings())}
+        return {one.name: one.seen for part in (checks, problem_checks) for one in part(store.store, Settings())}
 
-    withheld = "its protected step ship gets no results of build"
+    withheld = "the protected job deploy gets no results of the steps that it needs, because they are not trusted."
     assert put(admin=False) == {
-        "job weekly": withheld,
-        "schedule nightly": withheld,
+        "results-withheld:deploy": f"In weekly, nightly, {withheld}",
         "trust": "not stored by an admin: job weekly, schedule nightly",
     }
     assert put(admin=True) == {"trust": "all were stored by admins"}

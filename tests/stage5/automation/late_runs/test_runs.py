@@ -11,7 +11,6 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.workflows.workflow import Workflow
 from common.process.settings import Settings
-from stage5_ops.automation.late_runs.doctor import checks
 from stage5_ops.automation.late_runs.services import LateScan
 from stage5_ops.automation.notifications.delivery.formats import FORMATS, message_lines, render_body
 from stage5_ops.system.problems.doctor import checks as problem_checks
@@ -217,18 +216,16 @@ def test_people_are_told_what_is_late_and_what_to_do() -> None:
     ]
 
 
-def test_the_doctor_warns_of_late_runs_and_if_nobody_looks(harness: LateHarness) -> None:
+def test_the_doctor_warns_of_late_runs(harness: LateHarness) -> None:
     def seen() -> str:
-        return str([one for part in (checks, problem_checks) for one in part(harness.store, Settings.load({}))])
+        return str(list(problem_checks(harness.store, Settings.load({}))))
 
     assert seen() == "[]"
     harness.service.submit_all([Submission.of(content="true", late_after=60)], "tester")
     assert seen() == "[]"
     harness.now += HOUR
-    assert "no task-manager checks" in seen()
     harness.looks()
     assert "should have ended by now" in seen()
-    assert "no task-manager" not in seen()
 
 
 @pytest.mark.parametrize("task_id", ["backup", "flow.build"])

@@ -17,7 +17,7 @@ from dts_client.errors import BadSetting
 from dts_tools.cli.connection import Backend, Connection
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
-from stage5_ops.automation.webhooks.doctor import checks
+from stage5_ops.system.problems.doctor import checks
 from tests.stage4.api.conftest import ApiClient
 from tests.stage5.access.secrets.conftest import Manager
 from tests.stage5.automation.webhooks.conftest import BUILD, PUSH, SECRET, push, runs
@@ -83,7 +83,7 @@ def test_the_hook_is_a_user_of_its_secret_and_the_doctor_misses_it(api: ApiClien
         "jobs": ["build"],
         "schedules": [],
     }
-    assert [one.advice for one in checks(backend.store, api.settings)] == [""]
+    assert not list(checks(backend.store, api.settings))
     backend.secrets.remove_secret("build-hook", True, "admin")
     (warning,) = checks(backend.store, api.settings)
     assert "dts secret set build-hook --job build" in warning.advice

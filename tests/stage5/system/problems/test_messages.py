@@ -24,6 +24,7 @@ from common.domain.versions import NOTIFY_0_6, features_used
 from common.process.catalogue import read_catalogue
 from common.process.settings import Settings
 from common.service.store_service import StoreService
+from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.model import Job
@@ -255,6 +256,21 @@ def test_a_silenced_problem_is_listed_and_sent_when_its_silence_is_over(system: 
     assert [(entry["verb"], entry["ids"], entry["user"]) for entry in audited] == [
         ("problem.silence", [LOST.id], "ann")
     ]
+
+
+@pytest.mark.parametrize("away", [LOST, replace(LOST, kind=ProblemKind.NO_AGENT_FITS)], ids=["lost", "stopped"])
+def test_a_planned_reboot_is_sent_only_if_it_outlasts_its_silence(system: System, away: Problem) -> None:
+    Leases(system.store.redis, system.store.keys).take("db-1", "b", 600, {"slots": 1})
+    assert system.operations.silence_problem(LOST.id, 10 * MINUTE, "api/ann") is Answer.OK
+    system.scans(MINUTE)
+    assert [silence["problemId"] for silence in system.operations.problems().silences] == [LOST.id]
+    system.has(away, lasting=8 * MINUTE)
+    assert system.told() == []
+    system.scans(2 * MINUTE)
+    assert (system.told(), system.operations.problems().silences) == ([BEGAN], [])
+    system.operations.silence_problem(LOST.id, HOUR, "api/ann")
+    assert system.operations.silence_problem(away.id, 0, "api/ann") is Answer.OK
+    assert system.operations.problems().silences == []
 
 
 def test_a_restored_system_reports_only_its_hold(system: System) -> None:

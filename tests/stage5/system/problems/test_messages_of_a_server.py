@@ -1,10 +1,13 @@
 """Messages about problems from a real `dts server`."""
 
+import shlex
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from dts_tools.lab.until import until
+from stage5_ops.system.problems.finding.store import SurveyStore
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.automation.notifications.receiver import receiving
 
@@ -29,3 +32,37 @@ def test_a_kill_loses_and_repeats_no_message_to_the_secret_receiver_of_a_job(tmp
 
         until(lambda: len(messages()) > 1, within=120)
         assert messages() == [("system.problem", ["dump"]), ("system.resolved", [])]
+
+
+def test_a_secret_that_is_given_to_another_job_is_one_message_whose_advice_works(tmp_path: Path) -> None:
+    settings = {"DTS_NOTIFY_NETWORKS": "127.0.0.1", "DTS_PROBLEM_AFTER": "1"}
+    plain, problem_id = {"content": "true"}, "secret-unusable:key"
+    task = plain | {"secrets": {"KEY": "key"}}
+    with (
+        receiving() as receiver,
+        Site(tmp_path, settings | {"DTS_NOTIFY_URL": receiver.url}) as site,
+        site.start().client() as client,
+    ):
+
+        def messages() -> list[Any]:
+            bodies = dict(zip(receiver.ids, receiver.said, strict=False)).values()
+            return [body for body in bodies if body["data"].get("kind") in ("secret-unusable", "follower-stuck")]
+
+        site.join("db1")
+        client.put_secret("key", "correct-horse-battery", jobs=["build", "dump", "ship"])
+        client.put_job("build", task=plain, hook={"secret": "key"})
+        client.put_job("dump", task=task, schedule={"cron": "0 0 1 1 *"})
+        client.put_job("ship", task=task, after={"job": "build"})
+        assert site.dts("secret", "allow", "key", "--job", "other").returncode == 0
+        client.run_job("build")
+        with site.store() as store:
+            until(SurveyStore(store).follower_troubles, within=60)
+            until(messages, within=60)
+            shown = site.dts("status").stdout
+            assert (problem_id in shown, "follower-stuck" in shown) == (True, False)
+            assert f"warn\t{problem_id}" in site.dts("doctor", "--data", site.server.data).stdout
+            assert site.dts(*shlex.split(messages()[0]["data"]["advice"].split("`")[1])[1:]).returncode == 0
+            until(lambda: messages()[1:] and not SurveyStore(store).follower_troubles(), within=60)
+        client.send_hook("build", "correct-horse-battery", {})
+        sent = [(body["type"], body["data"]["jobs"]) for body in messages()]
+        assert sent == [("system.problem", ["build", "dump", "ship"]), ("system.resolved", [])]

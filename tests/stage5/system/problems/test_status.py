@@ -1,6 +1,7 @@
-"""`dts status` on a real server, by its API and by its data directory."""
+"""`dts status` and the console on a real server."""
 
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -40,3 +41,19 @@ def test_a_job_is_stuck_until_its_machine_joins(own_site: Site, tmp_path: Path) 
     assert "\nstuck\t" not in dts("job", "show", "dump").stdout
     own_site.server.stop()
     assert dts("status", "--data", data).returncode == 5
+
+
+@pytest.mark.long
+def test_the_console_silences_a_healthy_agent_and_shows_the_disks(own_site: Site, chrome: Any) -> None:
+    agent = own_site.join("db1")
+    chrome.get(f"{own_site.url}/problems")
+    chrome.find_element("name", "token").send_keys(own_site.server.token + "\n")
+    (field,) = until(lambda: chrome.find_elements("css selector", "[name=problem][type=text]"), within=60)
+    field.send_keys("agent-lost:db1\n")
+    until(lambda: "agent-lost:db1 is silenced until" in own_site.dts("status").stderr, within=60)
+
+    def shows(page: str, path: Path) -> bool:
+        chrome.get(own_site.url + page)
+        return str(path) in chrome.page_source
+
+    until(lambda: shows("/agents/db1", agent.data) and shows("/system", own_site.server.data), within=60)

@@ -9,10 +9,10 @@ from common.domain.schedules.runs import PendingRun
 from common.domain.schedules.schedule import Schedule
 from common.domain.stage5.trust import UNTRUSTED
 from common.process.settings import Settings
-from stage5_ops.automation.jobs.doctor import checks
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.resolver import Resolver
 from stage5_ops.automation.jobs.store import JobStore, Writer
+from stage5_ops.system.problems.doctor import checks
 from tests.stage5.automation.jobs.references.conftest import HOURLY, System
 
 WIPE: dict[str, Any] = {"params": {"dir": {}}, "task": {"content": "./wipe"}}
@@ -41,7 +41,7 @@ def test_no_new_run_schedule_or_step_gets_an_empty_value(system: System) -> None
 
 def test_stored_ones_keep_running_and_doctor_names_them(system: System) -> None:
     def named() -> set[str]:
-        return {one.name for one in checks(system.store, Settings()) if "is empty" in one.seen}
+        return {check.seen for check in checks(system.store, Settings())}
 
     system.put_job("wipe", **WIPE | {"params": {"dir": {"allowEmpty": True}}})
     system.put_schedule(**EMPTY)
@@ -53,7 +53,8 @@ def test_stored_ones_keep_running_and_doctor_names_them(system: System) -> None:
     # Without the check, as version 0.5.0 stored it.
     JobStore(system.store).put("wipe", Job.of(WIPE | {"schedule": OWN}), Writer("ann"), None)
 
-    assert named() == {"schedule sales", "job steps", "job outer", "job wipe"}
+    places = "outer (workflow.tasks.a.params.dir), steps (workflow.tasks.a.params.dir), wipe (schedule.params.dir)"
+    assert named() == {f"The job wipe requires a parameter, but gets an empty text from {places} and 1 more."}
     system.put_schedule(**EMPTY, cron="5 * * * *")
     system.put_job("wipe", **WIPE, schedule=OWN, description="edited")
     assert [system.jobs.run_job(name, {}, "ann")["answer"] for name in ("steps", "outer")] == ["OK", "OK"]

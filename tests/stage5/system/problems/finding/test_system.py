@@ -1,6 +1,7 @@
 """Problems of servers, space, receivers and things that expire."""
 
 import shutil
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -29,8 +30,17 @@ from tests.stage5.system.problems.finding.conftest import Watched
 
 def report_disk(system: Watched, percent_free: int) -> None:
     beat = Heartbeat("db1", "b", 1, 0, 0, 1, 0, 0, 0, 0, False, frozenset(), frozenset(), disk=(percent_free, 100))
+    beat = replace(beat, disk_path=LoadMeter(1, Path("/srv/work/boot-1")).disk_path)
     received = Heartbeat.decode(beat_from_wire(beat_to_wire(beat), "db1", "b").encode())
     system.cluster["loads"] = {"db1": _load(received, 0)}
+
+
+def test_the_problem_of_an_agents_disk_has_its_path_unless_the_agent_is_old(system: Watched) -> None:
+    report_disk(system, 1)
+    found = system.only("disk-full:db1")
+    assert (found.advice.endswith("on the disk of /srv/work."), found.page) == (True, "/agents/db1")
+    system.cluster["loads"]["db1"]["diskPath"] = ""
+    assert "the agent's work directory" in system.only("disk-full:db1").advice
 
 
 def test_a_disk_near_its_threshold_does_not_flap(system: Watched) -> None:

@@ -1,0 +1,26 @@
+"""Which problems can be silenced before they begin. Internal."""
+
+from common.store.tasks import TaskStore
+from stage5_ops.access.secrets.store import SecretStore
+from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.base.problems import ProblemKind as Kind
+
+_OF_THE_SYSTEM = frozenset({
+    Kind.NO_LEADER, Kind.CLOCK_JUMPED, Kind.MEMORY_FULL, Kind.STEPS_STUCK, Kind.ARCHIVE_FAILING, Kind.ARCHIVE_BEHIND,
+    Kind.FILES_LOST, "server-down:ZooKeeper", "server-down:Kafka",
+    "disk-full:server:store", "disk-full:server:archive", "disk-full:server:files",
+})  # fmt: skip
+
+
+def can_begin(store: TaskStore, problem_id: str) -> bool:
+    """Return whether the id has a known kind and a subject that exists. A mistyped id would silence nothing."""
+    kind, _, subject = problem_id.partition(":")
+    if problem_id in _OF_THE_SYSTEM:
+        return True
+    if kind in (Kind.AGENT_LOST, Kind.AGENT_UNREADY, "agent-full", Kind.NO_AGENT_FITS, Kind.DISK_FULL):
+        return subject in store.agents()
+    if kind in (Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK):
+        return subject in store.schedule_ids()
+    if kind in (Kind.FOLLOWER_STUCK, Kind.HOOK_FAILING):
+        return subject in JobStore(store).ids()
+    return kind == Kind.SECRET_UNUSABLE and any(secret.name == subject for secret in SecretStore(store).all())
